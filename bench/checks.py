@@ -21,6 +21,7 @@ from bench.loads import fill
 from bench.run import Run
 from bench.servers import HOST, Server, cluster, running, until
 from super_node.remote.link import Link, fields
+from super_node.remote.reports import parse_info
 from super_node.security.tls import Files
 from tests.support.services import WELL
 from tests.support.usage import checkers_of
@@ -98,7 +99,7 @@ class Intervals:
         time.sleep(max(int(self.shown(self.number)["due_at"]) / 1000 - time.time(), 0))
         self.number += 1
         until(lambda: self.shown(self.number), "the next interval", pause_s=0.005)
-        return time.monotonic(), int(self._link.ask("INFO", "stats")["total_commands_processed"])
+        return time.monotonic(), int(parse_info(self._link.ask("INFO", "stats"))["total_commands_processed"])
 
 
 class Children:

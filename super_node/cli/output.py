@@ -3,24 +3,28 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 import signal
 import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from types import FrameType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
-from rich.cells import cell_len
-from rich.console import Console
-from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeRemainingColumn
 
 from super_node.cli.streams import json_for
 from super_node.runtime.program import PROGRAM
 
+# The functions import rich themselves: it loads slowly, and JSON and most tables can do without.
+if TYPE_CHECKING:
+    from rich.console import Console, Group
+
 Stage = Callable[[str, int | None], None]  # what is being done now; how much there is, None: nobody knows
 Advance = Callable[[int], None]  # so much more is done
+StyledLines = Sequence[tuple[str, str]]  # texts, each with one of rich's styles
 
+_PIPE_WIDTH = 160
 _WIDEST_COLUMN = 40  # a longer cell shifts the rest of its own line only
 _CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
 
@@ -33,7 +37,30 @@ def print_json(value: Any) -> None:
 
 def console() -> Console:
     """Return the console for styled text. In a file or a pipe, it wraps only very long lines."""
-    return Console(width=None if sys.stdout.isatty() else 160, highlight=False, emoji=False)
+    from rich.console import Console
+
+    return Console(width=None if sys.stdout.isatty() else _PIPE_WIDTH, highlight=False, emoji=False)
+
+
+def line_width() -> int:
+    """Return the number of columns that a line may use."""
+    return console().width if sys.stdout.isatty() else _PIPE_WIDTH
+
+
+def styled(lines: StyledLines) -> Group:
+    """Return the lines as rich prints them."""
+    from rich.console import Group
+    from rich.text import Text
+
+    return Group(*(Text(text, style) for text, style in lines))
+
+
+def print_styled(lines: StyledLines) -> None:
+    """Print the lines with their styles on a terminal, and as plain text elsewhere."""
+    if sys.stdout.isatty() or os.environ.keys() & {"FORCE_COLOR", "TTY_COMPATIBLE"}:
+        console().print(styled(lines))
+    else:
+        sys.stdout.writelines(f"{printable(line)}\n" for text, _ in lines for line in text.split("\n"))
 
 
 def printable(text: str) -> str:
@@ -52,14 +79,22 @@ def table_lines(
     for name, *cells in zip(head, *rows, strict=True):
         texts = [printable(each) if isinstance(each, str) else f"{each:,}" for each in (name, *cells)]
         if any(texts[1:]):
-            widths = [len(each) if each.isascii() else cell_len(each) for each in texts]
+            widths = [len(each) if each.isascii() else _width(each) for each in texts]
             widest = min(max(widths), _WIDEST_COLUMN)
             pads = zip(texts, (" " * (widest - width) for width in widths), strict=True)
             columns.append([pad + text if name in right else text + pad for text, pad in pads])
             total_width += widest
-    is_tight = sys.stdout.isatty() and total_width + 2 * (len(columns) - 1) > console().width
+    is_tight = sys.stdout.isatty() and total_width + 2 * (len(columns) - 1) > line_width()
     gap = " " if is_tight else "  "
     return [gap.join(line).rstrip() for line in zip(*columns, strict=True)]
+
+
+def _width(text: str) -> int:
+    if text.replace("–", "-").isascii():  # tables use this dash for ranges and empty cells
+        return len(text)
+    from rich.cells import cell_len
+
+    return cell_len(text)
 
 
 def print_table(
@@ -84,6 +119,9 @@ def failed(command: str, error: object) -> int:
 @contextlib.contextmanager
 def progress_bar() -> Iterator[tuple[Stage, Advance]]:
     """A bar that is gone at the end: stage() begins it anew, advance() moves it."""
+    from rich.console import Console
+    from rich.progress import BarColumn, Progress, TaskProgressColumn, TextColumn, TimeRemainingColumn
+
     label = TextColumn("{task.description}", markup=False)
     columns = (label, BarColumn(), TaskProgressColumn(), TimeRemainingColumn())
     errors = Console(stderr=True)  # where nobody watches, rich would leave an empty line

@@ -8,13 +8,17 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from rich.console import Group
-from rich.live import Live
-from rich.text import Text
-
 from super_node.cli.deployment import database_is_local, install_line, start_line
 from super_node.cli.options import Between, add_config, add_json, command_line
-from super_node.cli.output import console, print_json, table_lines
+from super_node.cli.output import (
+    StyledLines,
+    console,
+    line_width,
+    print_json,
+    print_styled,
+    styled,
+    table_lines,
+)
 from super_node.cli.status_timing import timing_table
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.remote.link import Failure, client_settings, whole_number
@@ -100,7 +104,7 @@ def _refusals(cluster: ClusterReport) -> list[str]:
     return [f"node {number}: {reason}" for number, reason in cluster.refusals.items()]
 
 
-def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> Group:
+def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> StyledLines:
     """The table for people, and below it a line for each node that needs them. steps: what is missing."""
     verdict = (
         f"leader: node {cluster.leader}, term {cluster.term}"
@@ -115,17 +119,17 @@ def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> Group:
     newest_commit = max((report.number("commit_index") or 0 for report in cluster.nodes), default=0)
     rows = [_row(report, newest_commit) for report in cluster.nodes]
     table = table_lines(_HEAD, rows, right=_RIGHT)
-    if any(len(line) > console().width for line in table):
+    if max(map(len, table), default=0) > line_width():
         for row in rows:
             row[_HEAD.index("log")] = ""  # an empty column is left out; --json has it
         table = table_lines(_HEAD, rows, right=_RIGHT)
-    return Group(
-        *map(Text, table, ["bold", *map(_style, cluster.nodes)]),
-        Text(verdict, "bold green" if cluster.sound and not cluster.unmeasured else "bold red"),
-        *map(Text, timing_table(cluster)),
-        *(Text(line, "bold red") for line in lost),
-        *(Text(line, "bold yellow") for line in (*steps, *cluster.notes(time.time()))),
-    )
+    return [
+        *zip(table, ["bold", *map(_style, cluster.nodes)], strict=False),
+        (verdict, "bold green" if cluster.sound and not cluster.unmeasured else "bold red"),
+        *((line, "") for line in timing_table(cluster)),
+        *((line, "bold red") for line in lost),
+        *((line, "bold yellow") for line in (*steps, *cluster.notes(time.time()))),
+    ]
 
 
 _HEAD = ("id", "clients", "role", "term", "leader", "commit", "behind", "log", "MongoDB", "up")
@@ -233,10 +237,12 @@ def run(options: argparse.Namespace) -> int:
             time.sleep(options.watch)
             print_json(to_tree(*ask()))
     elif options.watch is None:
-        console().print(to_table(cluster, steps))
+        print_styled(to_table(cluster, steps))
     else:
-        with Live(to_table(cluster, steps), console=console(), auto_refresh=False) as live:
+        from rich.live import Live  # here, because it loads slowly
+
+        with Live(styled(to_table(cluster, steps)), console=console(), auto_refresh=False) as live:
             while True:
                 time.sleep(options.watch)
-                live.update(to_table(*ask()), refresh=True)
+                live.update(styled(to_table(*ask())), refresh=True)
     return 0 if cluster.sound else 1

@@ -26,6 +26,7 @@ from super_node.clients.subscriptions import Subscriptions
 from super_node.commands import PLAIN, Command, Error, Reply, Words, lookup, unwrapped
 from super_node.machine.machine import Machine
 from super_node.machine.script_table import UNKNOWN
+from super_node.runtime.formatting import shown_address
 from super_node.runtime.sockets import Poller, Stream, send, send_waiting
 from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import TlsSocket
@@ -199,13 +200,6 @@ def close_gently(sock: Stream) -> None:
         pass  # it is gone already, or there is nothing (more) to read
     finally:
         sock.close()
-
-
-def shown_address(address: object) -> str:
-    """host:port of a socket's address, or what there is instead (a socket pair has none)."""
-    if isinstance(address, tuple) and len(address) >= 2:
-        return f"[{address[0]}]:{address[1]}" if ":" in str(address[0]) else f"{address[0]}:{address[1]}"
-    return str(address) or "unix:0"
 
 
 # --- Transactions ---

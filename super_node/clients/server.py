@@ -17,10 +17,11 @@ from collections.abc import Callable
 
 from super_node.clients import acl_commands, cluster_commands, command_docs, slow_log  # noqa: F401  # their commands
 from super_node.clients.asker import UserAsker
-from super_node.clients.connection import Backend, Connection, ServerState, close_gently, shown_address
+from super_node.clients.connection import Backend, Connection, ServerState, close_gently
 from super_node.clients.handler import Handler
 from super_node.clients.handshakes import Handshakes
 from super_node.clients.port import ClientPort
+from super_node.runtime.formatting import shown_address
 from super_node.runtime.sockets import Poller, Stream, listen
 from super_node.security import ports
 from super_node.security.quiet_log import QuietLog

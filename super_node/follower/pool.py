@@ -35,7 +35,7 @@ MOST_LOGGED = 100  # a larger pool does not log what each turn has brought
 Command = list[str]
 log = logging.getLogger(__name__)
 
-_WRONG_SECRET = "invalid username-password"  # redis-py cuts the code WRONGPASS off
+
 _NEXT_TURN = re.compile(r"OK ([0-9]{1,18}) ([0-9]{1,12})")
 
 
@@ -167,8 +167,8 @@ class FollowerPool:
                     self._serve(link)
             except (LinkLost, NodeUnfitError, ConfigError) as reason:  # ConfigError: a file is away
                 text, cause = str(reason), error_text(reason.__cause__) or ""
-                if self._shut_out and (_WRONG_SECRET in cause or cause.startswith("NOPERM")):
-                    text = "rejects the password" if _WRONG_SECRET in cause else text
+                if self._shut_out and cause.startswith(("WRONGPASS", "NOPERM")):
+                    text = "rejects the password" if cause.startswith("WRONGPASS") else text
                     self._note_refusal(node)
                 if text != told.get(node) and not self.refused:  # not each time while the cluster is away
                     log.warning("node %s:%d: %s; trying the next one", *node, text)

@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.clients.connection import shown_address
 from super_node.ledger.enrollment.logins import OPERATOR, OTHER, OWNER, OWNER_PREFIX, TREASURER
 from super_node.machine.logins import LINK_S
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, Paged, ask_pages, fields
+from super_node.runtime.formatting import shown_address
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.security.users import hash_of
 from super_node.settings import Member, Settings

@@ -13,13 +13,13 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
 
-from super_node.clients.connection import shown_address
 from super_node.remote.link import REPLY_TIMEOUT_S, Address, Link, LinkLost, client_address, error_text
 from super_node.remote.link import TryNextNode as TryNextNode
 from super_node.remote.nearest import nearest
 from super_node.remote.reports import NodeReport, open_if
 from super_node.runtime.asking import TRY_AGAIN, cluster_error
 from super_node.runtime.asking import ClusterError as ClusterError
+from super_node.runtime.formatting import shown_address
 from super_node.settings import Member, SecuritySettings, Settings
 
 ROUND_PAUSE_S = 0.2  # after every node has failed once

@@ -1,34 +1,33 @@
 """A connection to one node, with pipelined commands, subscriptions, and errors as `CODE text`.
 
-It is a thin layer over redis-py that never retries, and puts a timeout on every wait. TLS and the login come
-from `security` in config.yaml, and error messages name the key to change. A Link belongs to one thread.
+It never resends a command, and puts a timeout on every wait. TLS and the login come from `security` in
+config.yaml, and error messages name the key to change. A Link belongs to one thread.
 """
 
 from __future__ import annotations
 
 import argparse
 import errno
-import inspect
 import os
 import re
 import socket
+import ssl
 import time
 from collections.abc import Generator, Sequence
+from contextlib import ExitStack, closing, suppress
 from enum import Enum, auto
 from pathlib import Path
 from typing import Any
 
-import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
+from hiredis import ReplyError
 
-from super_node.remote.tls_problems import client_files, shown_at, tls_problem, wrong_certificate
+from super_node.remote.connection import Address as Address
+from super_node.remote.connection import Connection, client_files, shown_at, tls_context
 from super_node.runtime.asking import fields as fields
 from super_node.runtime.program import PROGRAM
 from super_node.security.pem import for_openssl
 from super_node.settings import ConfigError, Member, SecuritySettings, Settings, load_settings
 
-Address = tuple[str, int]
 OPEN = SecuritySettings()  # no TLS, no login
 # For each wait. With a round trip of 400 ms, TCP needs about 4 s for a packet that is lost twice.
 REPLY_TIMEOUT_S = 5.0
@@ -37,19 +36,8 @@ NO_REPLY = "no answer in time"
 _SPEAKS_TLS = "this port speaks TLS"  # how a node replies to a client without TLS, before it disconnects
 _NEEDS_TLS = "uses TLS: set security.client_tls to true here too"
 _WHOLE = re.compile(r"-?[0-9]{1,18}")
-# Without these options, redis-py spends a round trip on CLIENT SETINFO. Later releases have renamed them.
-_NO_SETINFO: dict[str, Any] = (
-    {"driver_info": None}
-    if "driver_info" in inspect.signature(redis.Redis).parameters
-    else {"lib_name": None, "lib_version": None}
-)
-# redis-py takes these codes off the text of an error and keeps them as a class.
-_CODES: tuple[tuple[type[Exception], str], ...] = (
-    (redis.exceptions.ClusterDownError, "CLUSTERDOWN"),
-    (redis.exceptions.NoPermissionError, "NOPERM"),
-    (redis.exceptions.ReadOnlyError, "READONLY"),
-    (redis.exceptions.TryAgainError, "TRYAGAIN"),
-)
+# These error replies concern the connection, not the command.
+_FATAL = ("NOAUTH", "WRONGPASS", "max number of clients reached", _SPEAKS_TLS)
 
 
 class Failure(Enum):
@@ -75,8 +63,8 @@ class TryNextNode(Exception):
 class Link:
     """A connection for commands and, after `subscribe`, a second connection for messages.
 
-    `timeout_s` limits each wait. With text=False, strings in replies are returned as bytes. Raises
-    ConfigError if a file that `security` names cannot be read.
+    `timeout_s` limits each wait. With text=False, strings in replies are returned as bytes, and the link
+    cannot subscribe. Raises ConfigError if a file that `security` names cannot be read.
     """
 
     def __init__(
@@ -93,21 +81,10 @@ class Link:
             security = OPEN  # this node was not started with the new settings yet
         self._security = security
         self._answered = False
-        self._client: Any = redis.Redis(
-            host=address[0],
-            port=address[1],
-            socket_timeout=timeout_s,
-            socket_connect_timeout=timeout_s,
-            retry=Retry(NoBackoff(), 0),
-            protocol=2,
-            decode_responses=text,
-            encoding_errors="replace",  # a server may send text that is no UTF-8
-            **_NO_SETINFO,
-            **login_options(security),
-        )
-        # Not from the pool, which would silently connect twice to a node that rejects the certificate.
-        self._connection: Any = self._client.connection_pool.make_connection()
-        self._pubsub: Any = None
+        self._text = text
+        self._options = login_options(security)
+        self._commands: Connection | None = None  # opened by the first command
+        self._messages: Connection | None = None
 
     def __enter__(self) -> Link:
         return self
@@ -117,16 +94,12 @@ class Link:
 
     def close(self) -> None:
         """Closes both connections; never raises."""
-        self._connection.disconnect()
-        for closing in (self._pubsub, self._client):
-            if closing is not None:
-                try:
-                    closing.close()
-                except (redis.RedisError, OSError):
-                    continue  # it is gone: that was the aim
+        self._disconnect()
+        if self._messages is not None:
+            self._messages.close()
 
     def ask(self, *words: str) -> Any:
-        """The answer to one command; an error answer comes as a redis.ResponseError. Raises LinkLost."""
+        """The answer to one command; an error answer comes as an Exception. Raises LinkLost."""
         return self.ask_all([words])[0]
 
     def ask_all(self, commands: Sequence[Sequence[str]]) -> list[Any]:
@@ -137,109 +110,137 @@ class Link:
         """Yield the replies in order, while up to `window` commands are in flight. Raises LinkLost.
 
         Closing the generator early closes the connection, and the next command opens a new one."""
-        connection, awaited = self._connection, 0
+        awaited = 0
         try:
-            if self._answered and self._was_closed():
-                connection.disconnect()  # sending connects again
-            for at, words in enumerate(commands):
+            connection = self._connected()
+            for at in range(len(commands)):
                 if more := commands[at + awaited : at + window]:
                     awaited += len(more)
-                    connection.send_packed_command(connection.pack_commands(more))
-                try:
-                    reply = self._client.parse_response(connection, words[0])
-                except redis.ResponseError as error:
-                    if str(error).startswith(_SPEAKS_TLS):
-                        raise LinkLost(_NEEDS_TLS) from error
-                    reply = error
+                    connection.send(more, self._timeout_s)
+                reply = connection.receive(self._timeout_s)
+                if (error_text(reply) or "").startswith(_FATAL):
+                    raise reply
                 awaited, self._answered = awaited - 1, True
                 yield reply
-        except (redis.RedisError, OSError) as error:
+        except (ReplyError, OSError) as error:
             raise self._lost(error) from error
         finally:
             if awaited:
-                connection.disconnect()
-
-    def _was_closed(self) -> bool:
-        """Return whether the node has closed the idle connection, for example in a restart."""
-        try:
-            return bool(self._connection.can_read())
-        except redis.ConnectionError:
-            return True
+                self._disconnect()
 
     def subscribe(self, channels: Sequence[str]) -> None:
         """Subscribes, and returns when the node confirmed it. Raises LinkLost."""
-        self._pubsub = self._client.pubsub()
         try:
-            self._pubsub.subscribe(*channels)
-            deadline = time.monotonic() + self._timeout_s
-            confirmed = 0
-            while confirmed < len(channels):
-                message = self._heard(max(0.0, deadline - time.monotonic()))
-                if message is None:
-                    raise LinkLost("did not confirm the subscription")
-                confirmed += message["type"] == "subscribe"
-        except (redis.RedisError, OSError) as error:
+            self._messages = self._log_in()
+            self._messages.send([("SUBSCRIBE", *channels)], self._timeout_s)
+        except (ReplyError, OSError) as error:
             raise self._lost(error) from error
+        deadline = time.monotonic() + self._timeout_s
+        confirmed = 0
+        while confirmed < len(channels):
+            event = self._next_event(max(0.0, deadline - time.monotonic()))
+            if event is None:
+                raise LinkLost("did not confirm the subscription")
+            confirmed += event[0] == "subscribe"
         self._answered = True
 
     def next_message(self, timeout_s: float) -> tuple[str, str] | None:
         """The next (channel, payload), or None after timeout_s without one. Raises LinkLost."""
+        event = self._next_event(timeout_s)
+        return event[1:] if event is not None and event[0] == "message" else None
+
+    def _next_event(self, timeout_s: float) -> tuple[str, str, str] | None:
+        """Return the kind, channel and payload of the subscription's next event, if one arrives in time."""
+        assert self._messages is not None, "subscribe() comes first"
         try:
-            message = self._heard(timeout_s, ignore_subscribe_messages=True)
-        except (redis.RedisError, OSError) as error:
+            received = self._messages.poll(timeout_s)
+        except OSError as error:
             raise self._lost(error) from error
-        if message is None or message["type"] != "message":
-            return None
-        return message["channel"], message["data"]
+        match received:
+            case []:
+                return None
+            case [["message" | "subscribe" as kind, str(channel), str() | int() as payload]]:
+                return kind, channel, str(payload)
+            case [ReplyError() as refusal]:
+                raise self._lost(refusal) from refusal
+        raise LinkLost("sent an invalid message")
 
-    def _heard(self, timeout_s: float, **options: bool) -> Any:
-        try:
-            message = self._pubsub.get_message(timeout=timeout_s, **options)
-        except (TypeError, LookupError, AttributeError, ValueError) as error:  # what redis-py makes of it
-            raise LinkLost("sent an invalid message") from error
-        if message is not None and message["type"] == "pong":  # redis-py's name for any text: we never ping
-            raise LinkLost("sent an invalid message")
-        return message
+    def _connected(self) -> Connection:
+        """Return the connection for commands. The node may have closed an idle one, as in a restart."""
+        with suppress(OSError):
+            if self._commands is not None and not self._commands.poll(0.0):
+                return self._commands
+        self._disconnect()
+        self._commands = self._log_in()
+        return self._commands
 
-    def _lost(self, error: Exception) -> LinkLost:
-        return LinkLost(self._reason(error), _failure(error))
+    def _disconnect(self) -> None:
+        if self._commands is not None:
+            self._commands.close()
+            self._commands = None
 
-    def _reason(self, error: Exception) -> str:
-        """Why the connection failed, in a few words: redis-py's own are long, and repeat the address."""
-        user, tls = self._security.login.user, self._security.client_tls
-        if isinstance(error, redis.AuthenticationError):
-            if "required" not in str(error):  # WRONGPASS
-                return (
-                    f"rejects security.login: the password is wrong, or the user {user} is disabled or "
-                    "unknown"
-                )
-            if user is None:  # NOAUTH
+    def _log_in(self) -> Connection:
+        """Return a new connection. Raises OSError, and ReplyError if the node rejects the login."""
+        login = self._security.login
+        with ExitStack() as on_failure:
+            connection = on_failure.enter_context(closing(self._open()))
+            if login.secret is not None:
+                user = [login.user] if login.user else []
+                connection.send([("AUTH", *user, login.secret)], self._timeout_s)
+                if isinstance(reply := connection.receive(self._timeout_s), ReplyError):
+                    raise reply
+            on_failure.pop_all()
+        return connection
+
+    def _open(self) -> Connection:
+        """The system's CAs are trusted too, as for a proxy. They are slow to load, so they come second."""
+        if (tls := tls_context(self._options)) is not None:
+            with suppress(ssl.SSLCertVerificationError):
+                return Connection(self.address, self._timeout_s, tls, text=self._text)
+            tls.load_default_certs()
+        return Connection(self.address, self._timeout_s, tls, text=self._text)
+
+    def _lost(self, error: ReplyError | OSError) -> LinkLost:
+        if isinstance(error, ReplyError):
+            return LinkLost(self._why_rejected(str(error_text(error))))
+        return LinkLost(self._tls_problem(error) or reason_of(error), _failure(error))
+
+    def _why_rejected(self, error: str) -> str:
+        """Explain an error reply that ends the connection."""
+        from super_node.remote.tls_problems import wrong_certificate  # here, because it loads cryptography
+
+        user = self._security.login.user
+        if error.startswith("NOAUTH") and "required" in error:
+            if user is None:
                 return "requires a login: set security.login.user"
             unknown = f"rejects security.login: the user {user} is disabled, is unknown, or needs a password"
             return wrong_certificate(self.address, self._timeout_s, self._security, trusted=True) or unknown
-        if isinstance(error, redis.ResponseError):  # the node's own answer to a login or to SUBSCRIBE
-            return str(error_text(error))
-        if isinstance(error, redis.TimeoutError):
-            return NO_REPLY
-        cause = error.__cause__ or error.__context__
-        if (
-            tls
-            and not self._answered
-            and (problem := tls_problem(self.address, self._timeout_s, self._security, cause))
-        ):
-            return problem
-        refused = isinstance(cause, ConnectionRefusedError)
-        if not (tls or refused or self._answered) and shown_at(self.address, self._timeout_s):
-            return _NEEDS_TLS
-        if isinstance(cause, OSError) and cause.strerror:
-            return cause.strerror.lower()
-        return str(error) or type(error).__name__
+        if error.startswith(("NOAUTH", "WRONGPASS")):
+            return f"rejects security.login: the password is wrong, or the user {user} is disabled or unknown"
+        return _NEEDS_TLS if error.startswith(_SPEAKS_TLS) else error
+
+    def _tls_problem(self, error: OSError) -> str | None:
+        """Return the mistake in the TLS settings that explains the error, if there is one."""
+        if self._answered or isinstance(error, TimeoutError | ConnectionRefusedError):
+            return None
+        if not self._security.client_tls:
+            return _NEEDS_TLS if shown_at(self.address, self._timeout_s) else None
+        from super_node.remote.tls_problems import tls_problem  # here, because it loads cryptography
+
+        return tls_problem(self.address, self._timeout_s, self._security, error)
 
 
-def _failure(error: Exception) -> Failure:
-    if isinstance(error, redis.TimeoutError):
-        return Failure.UNREACHABLE
-    match error.__cause__ or error.__context__:
+def reason_of(error: Exception) -> str:
+    """Return why a connection failed, in a few words."""
+    if isinstance(error, TimeoutError):
+        return NO_REPLY
+    return error.strerror.lower() if isinstance(error, OSError) and error.strerror else str(error)
+
+
+def _failure(error: OSError) -> Failure:
+    match error:
+        case TimeoutError():
+            return Failure.UNREACHABLE
         case ConnectionRefusedError():
             return Failure.REFUSED
         case socket.gaierror(errno=socket.EAI_NONAME | socket.EAI_AGAIN):
@@ -257,7 +258,7 @@ def client_settings(config: Path, *, needed: bool = True) -> Settings:
 
 
 def login_options(security: SecuritySettings) -> dict[str, Any]:
-    """TLS and login as redis-py wants them. Raises ConfigError if a file cannot be read."""
+    """Return TLS and the login, named as in redis-py. Raises ConfigError if a file cannot be read."""
     user, secret, found = security.login.user, security.login.secret, {}
     if secret is not None:
         found = {"username": user, "password": secret}
@@ -283,14 +284,11 @@ def login_options(security: SecuritySettings) -> dict[str, Any]:
 
 
 def error_text(answer: Any) -> str | None:
-    """`CODE text` when the answer is an error, else None."""
+    """Return `CODE text` for an error reply, only the text if the code is ERR, and otherwise None."""
     if not isinstance(answer, Exception):
         return None
-    for kind, code in _CODES:
-        if isinstance(answer, kind):
-            lacks = "; security.login.user names the user" if code == "NOPERM" else ""
-            return f"{code} {answer}{lacks}"
-    return str(answer) or type(answer).__name__
+    text = str(answer).removeprefix("ERR ") or type(answer).__name__
+    return f"{text}; security.login.user names the user" if text.startswith("NOPERM ") else text
 
 
 def is_not_a_member(error: str, node_id: int) -> bool:

@@ -13,8 +13,6 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.ledger.measurement import unmeasured
-from super_node.ledger.money.payments import LAST_MS
-from super_node.ledger.notification.notices import EXCUSED_IN_ROW
 from super_node.remote.link import (
     NO_REPLY,
     OPEN,
@@ -28,7 +26,7 @@ from super_node.remote.link import (
     whole_number,
 )
 from super_node.remote.nearest import nearest
-from super_node.runtime.formatting import counted, duration, numbered, utc_minute
+from super_node.runtime.formatting import LAST_MS, counted, duration, numbered, utc_minute
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.rules import FIRST
 from super_node.runtime.threads import DaemonThreads
@@ -156,7 +154,7 @@ class ClusterReport(msgspec.Struct, frozen=True):
         if older and newest > self._rules:
             found.append(f"the newer release's rules take effect once you upgrade {numbered('node', older)}")
         excused = max((report.number("excused_intervals") or 0 for report in members), default=0)
-        if excused >= EXCUSED_IN_ROW:
+        if excused >= unmeasured.EXCUSED_IN_ROW:
             found.append(
                 f"the last {excused:,} intervals are excused, because too many followers missed them: check "
                 "their network. Self-reporting followers are unmeasured while no report at all arrives"

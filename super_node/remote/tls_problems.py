@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import socket
 import ssl
 from pathlib import Path
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature
 
+from super_node.remote.connection import ClosedError, client_files, shown_at
 from super_node.security.pem import read_certificates, read_key
 from super_node.security.tls import Holder, holders, out_of_date
 from super_node.settings import SecuritySettings
@@ -17,18 +17,18 @@ _OTHER_HOST = (62, 64)  # OpenSSL's codes for a certificate that lacks the name,
 
 
 def tls_problem(
-    address: tuple[str, int], timeout_s: float, security: SecuritySettings, cause: BaseException | None
+    address: tuple[str, int], timeout_s: float, security: SecuritySettings, cause: Exception
 ) -> str | None:
     """What keeps TLS with this node from working; None if it is something else."""
     if isinstance(cause, ssl.SSLCertVerificationError):
         if cause.verify_code in _OTHER_HOST and (node := _node(address, timeout_s)):
             return f"its certificate is not valid for the host {address[0]}: {node.cure}"
         return f"its certificate cannot be verified with security.tls.ca: {cause.verify_message}"
-    if not isinstance(cause, ssl.SSLError | ConnectionResetError | BrokenPipeError | None):
+    if not isinstance(cause, ssl.SSLError | ConnectionResetError | BrokenPipeError | ClosedError):
         return None
     if problem := _unusable(client_files(security)):
         return problem
-    if cause is not None and not shown_at(address, timeout_s):
+    if not isinstance(cause, ClosedError) and not shown_at(address, timeout_s):
         return "does not use TLS: check that security.client_tls is true in its config.yaml"
     return wrong_certificate(address, timeout_s, security, trusted=False)
 
@@ -64,17 +64,6 @@ def _node(address: tuple[str, int], timeout_s: float) -> Holder | None:
         return None
 
 
-def client_files(security: SecuritySettings) -> dict[str, Path]:
-    """The files that a client needs for TLS, by redis-py's names for them."""
-    if not (security.client_tls and security.tls.ca):
-        return {}
-    files = {"ssl_ca_certs": Path(security.tls.ca)}
-    if security.login.user is not None and security.login.secret is None:
-        certificate = files["ssl_ca_certs"].with_name(f"client-{security.login.user}.pem")
-        files |= {"ssl_certfile": certificate, "ssl_keyfile": certificate.with_suffix(".key")}
-    return files
-
-
 def _unusable(files: dict[str, Path]) -> str | None:
     """Which of a client's files cannot be used, and why."""
     try:
@@ -94,14 +83,3 @@ def _has_signed(ca: x509.Certificate, certificate: x509.Certificate) -> bool:
     except (ValueError, TypeError, InvalidSignature):
         return False
     return True
-
-
-def shown_at(address: tuple[str, int], timeout_s: float) -> bytes:
-    """The certificate of the server there, in DER and not checked; empty if it speaks no TLS."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    try:
-        with socket.create_connection(address, timeout_s) as sock, context.wrap_socket(sock) as tls:
-            return tls.getpeercert(binary_form=True) or b""
-    except OSError:
-        return b""

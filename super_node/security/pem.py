@@ -11,13 +11,14 @@ import os
 import re
 from contextlib import suppress
 from pathlib import Path
-
-from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
+from typing import TYPE_CHECKING
 
 from super_node.settings import read_limited
+
+# The functions import cryptography themselves: it loads slowly, and a client with PEM files can do without.
+if TYPE_CHECKING:
+    from cryptography import x509
+    from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 
 MAX_FILE_BYTES = 4 * 1024 * 1024  # several times a system's bundle of CAs
 # PEM is ASCII. Without these bytes it reads the same in every encoding, even where a file mixes them.
@@ -29,6 +30,7 @@ _BLOCK = re.compile(
 )
 _LOCKED = re.compile(rb"BEGIN ENCRYPTED|Proc-Type: *4,ENCRYPTED")
 _PKCS12 = re.compile(rb"\x30(\x82..|\x80)\x02\x01\x03", re.DOTALL)
+_DER_SEQUENCE = b"\x30"
 _MFD_CLOEXEC = 1
 
 
@@ -38,6 +40,8 @@ class UnfitFileError(OSError):
 
 def read_certificates(path: Path) -> list[x509.Certificate]:
     """All certificates in the file, at least one. Raises OSError."""
+    from cryptography import x509
+
     pem = _as_pem(path, _read(path), "certificate")
     try:
         return x509.load_pem_x509_certificates(pem)
@@ -47,6 +51,9 @@ def read_certificates(path: Path) -> list[x509.Certificate]:
 
 def read_key(path: Path) -> PrivateKeyTypes:
     """The private key in the file. Raises OSError."""
+    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.hazmat.primitives import serialization
+
     pem = _as_pem(path, _read(path), "key")
     try:
         return serialization.load_pem_private_key(pem, password=None)
@@ -80,7 +87,7 @@ def _read(path: Path) -> bytes:
 
 @functools.cache
 def _in_memory(pem: bytes) -> str:
-    """A file that is on no disk. It stays open, since redis-py reads it whenever it connects."""
+    """A file that is on no disk. It stays open, since a client reads it whenever it connects."""
     descriptor = ctypes.CDLL(None, use_errno=True).memfd_create(b"pem", _MFD_CLOEXEC)  # conda's `os` lacks it
     if descriptor < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
@@ -113,6 +120,12 @@ def _block(label: str, body: str) -> str:
 
 def _from_der(data: bytes) -> bytes | None:
     """The PEM of a certificate or key in DER, which Windows exports by default."""
+    if not data.startswith(_DER_SEQUENCE):
+        return None
+    from cryptography import x509
+    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.hazmat.primitives import serialization
+
     with suppress(ValueError, x509.InvalidVersion):
         return x509.load_der_x509_certificate(data).public_bytes(serialization.Encoding.PEM)
     with suppress(ValueError, TypeError, UnsupportedAlgorithm):  # TypeError: it wants a password

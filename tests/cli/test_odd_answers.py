@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 import io
-from unittest.mock import patch
 
 import msgspec
 import pytest
 from rich.console import Console
 
+from super_node.cli.output import styled
 from super_node.cli.status import to_table, to_tree
 from super_node.database.client import DatabaseConfigError, new_client
 from super_node.follower.pool import ban_seconds
-from super_node.remote.link import LinkLost, whole_number
+from super_node.remote.link import Link, LinkLost, whole_number
 from super_node.remote.reports import NodeReport, ask_node, judge, parse_info
 from super_node.settings import redact_uri
 from tests.proof.fuzz.target import Feed, piece
-from tests.proof.fuzz.tool_targets import MEMBERS, ScriptedLink, scripted
+from tests.proof.fuzz.tool_targets import MEMBERS, scripted
 
 
 def reported(lines: str) -> NodeReport:
@@ -33,7 +33,7 @@ def reported(lines: str) -> NodeReport:
 def test_status_shows_whatever_a_node_says_of_itself(lines: str) -> None:
     cluster = judge((reported(lines),))
     out = io.StringIO()
-    Console(file=out, width=132).print(to_table(cluster))
+    Console(file=out, width=132).print(styled(to_table(cluster)))
     shown = msgspec.json.decode(msgspec.json.encode(to_tree(cluster)))
     name, _, value = lines.partition(":")
     assert shown["nodes"][0]["info"][name] == value
@@ -60,10 +60,7 @@ def script(*pieces: bytes) -> Feed:
 
 
 def test_text_that_is_no_utf8_is_read_nevertheless() -> None:
-    with (
-        scripted(script(b"$8\r\nrole:\xff\xfe\xfd\r\n")),
-        patch("super_node.remote.reports.Link", ScriptedLink),
-    ):
+    with scripted(script(b"$8\r\nrole:\xff\xfe\xfd\r\n")):
         report = ask_node(MEMBERS[0])
     assert report.problem is None and set(report.info["role"]) == {"\ufffd"}
 
@@ -75,13 +72,13 @@ CONFIRMED = b"*3\r\n$9\r\nsubscribe\r\n$5\r\nturns\r\n:1\r\n"
     "sent", [b"+\r\n", b":5\r\n", b"*0\r\n", b"*1\r\n$7\r\nmessage\r\n", b"*1\r\n*0\r\n"]
 )
 def test_what_confirms_no_subscription_ends_it(sent: bytes) -> None:
-    with scripted(script(sent)), ScriptedLink(("127.0.0.1", 1), 1.0) as link, pytest.raises(LinkLost):
+    with scripted(script(sent)), Link(("127.0.0.1", 1), 1.0) as link, pytest.raises(LinkLost):
         link.subscribe(["turns"])
 
 
 @pytest.mark.parametrize("sent", [b"+x\r\n", b":5\r\n", b"*1\r\n$7\r\nmessage\r\n", b"*1\r\n*0\r\n"])
 def test_what_is_no_message_ends_the_subscription(sent: bytes) -> None:
-    with scripted(script(CONFIRMED + sent)), ScriptedLink(("127.0.0.1", 1), 1.0) as link:
+    with scripted(script(CONFIRMED + sent)), Link(("127.0.0.1", 1), 1.0) as link:
         link.subscribe(["turns"])
         with pytest.raises(LinkLost):
             for _ in range(2):

@@ -64,6 +64,29 @@ def test_status_logs_in_as_the_settings_say(cluster: Cluster, capsys: pytest.Cap
     assert (code, told["healthy"], notes) == (0, True, [])
 
 
+def test_status_loads_no_slow_module(cluster: Cluster) -> None:
+    code = "import sys, super_node; assert super_node.main() == 0; print(*sys.modules, file=sys.stderr)"
+    command = [sys.executable, "-c", code, "status", "--config", str(cluster.config)]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
+    assert "leader: node" in done.stdout
+    slow = {"asyncio", "cryptography", "flask", "jinja2", "pymongo", "redis", "rich"}
+    slow |= {f"super_node.{name}" for name in ("clients", "ledger.money", "machine", "raft")}
+    assert slow & set(done.stderr.split()) == set()
+
+
+def test_a_client_also_trusts_the_cas_of_the_system(
+    cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert cluster.protection is not None
+    own = cluster.security
+    login = LoginSettings(user=MONITOR, secret=cluster.protection.secret)
+    make_ca(tmp_path, NAME)
+    other = replace(own, login=login, tls=replace(own.tls, ca=str(tmp_path / "ca.pem")))
+    assert "cannot be verified" in (problem(cluster, other) or "")
+    monkeypatch.setenv("SSL_CERT_FILE", str(own.tls.ca))
+    assert problem(cluster, other) == problem(cluster, replace(own, login=login))
+
+
 def test_cli_logs_in_by_certificate_or_secret(
     cluster: Cluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from rich.console import Console
 
 import super_node
+from super_node.cli.output import styled
 from super_node.cli.status import missing, to_table, to_tree
 from super_node.remote.link import Failure
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster, judge, parse_info
@@ -102,7 +103,7 @@ def test_judges_leader_and_quorum(texts: tuple[str | None, ...], leader: int | N
 
 def shown(cluster: ClusterReport, width: int = 140) -> str:
     console = Console(width=width, file=io.StringIO(), color_system=None)
-    console.print(to_table(cluster))
+    console.print(styled(to_table(cluster)))
     output = console.file
     assert isinstance(output, io.StringIO)
     return output.getvalue()

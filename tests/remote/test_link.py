@@ -11,6 +11,7 @@ import pytest
 from super_node.raft.worker.requests import UNKNOWN_COMMAND
 from super_node.remote.link import Failure, Link, LinkLost, error_text
 from super_node.runtime.asking import is_unknown_command
+from super_node.runtime.threads import DaemonThreads
 from tests.support.fake_nodes import FakeError, fake_cluster
 from tests.support.waiting import eventually
 
@@ -51,3 +52,14 @@ def test_a_stream_keeps_its_window_in_flight_and_drops_unread_replies() -> None:
         replies.close()
         assert link.ask("ECHO", "next") == "next"
         assert len(cluster.received) == 5
+
+
+def test_a_connection_that_was_closed_while_idle_is_replaced() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener, Link(listener.getsockname(), 30.0) as link:
+        listener.settimeout(30)
+        for _ in range(2):
+            reply = DaemonThreads().submit(link.ask, "ECHO", "\udcff")
+            with listener.accept()[0] as node:
+                assert node.recv(100).endswith(b"$1\r\n?\r\n")
+                node.sendall(b"+OK\r\n")
+            assert reply.result(30) == "OK"

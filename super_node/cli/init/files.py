@@ -24,7 +24,7 @@ import yaml
 from super_node.cli.certs import certify_client, certify_node, operator_user
 from super_node.cli.deployment import UNIT, machine_folder
 from super_node.cli.init.answers import ADMIN
-from super_node.remote.tls_problems import client_files
+from super_node.remote.connection import client_files
 from super_node.runtime.program import ROOT
 from super_node.security.authority import is_for_host, make_ca
 from super_node.security.users import hash_of

@@ -16,6 +16,7 @@ FORBIDDEN, UNDIALABLE, UNUSABLE, SECRETS = "forbidden", "undialable", "unusable"
 DARK, OVERLOADED, SPLIT = "dark", "overloaded", "split"
 TOKENS = "tokens"
 LASTING_TURNS = 3  # with a cause until it is announced, and without it until it is over
+EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator is notified
 EXAMPLES = 5
 # A large fleet always has a few turns that are undecided by chance, so these causes need a share of it.
 _BY_CHANCE, _MIN_PERCENT = (DARK, OVERLOADED, SPLIT), 5

@@ -16,9 +16,8 @@ from msgspec import Meta
 
 from super_node.ledger.field_types import MAX_LONG, Long
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
+from super_node.runtime.formatting import LAST_MS as LAST_MS
 from super_node.runtime.rules import Rules
-
-LAST_MS = 253_370_764_800_000  # 9999-01-01: Python has no dates after that year
 
 # A decimal string with all of the currency's decimals, such as "12.50". It is exact at any size.
 Money = Annotated[str, Meta(pattern=r"^[0-9]{1,60}(\.[0-9]{1,36})?\Z")]

@@ -60,7 +60,6 @@ from super_node.runtime.rules import Rules
 LONGEST_LEASE_MS = 600_000
 MOST_NOTICES = 50_000  # the oldest go
 MOST_WATCHED = 25_000  # followers that one command looks at; those with the latest outages
-EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator is notified
 PLACE_MARK, DOWN_AFTER_MARK = "place", "down after"  # see notify/marks.py
 LINKS_MARK = "mails links"  # likewise
 IN_OUTAGE = "outage"
@@ -265,10 +264,10 @@ class Notices:
         """mass: too many have missed it. An interval with another excuse tells nothing of the followers."""
         if mass and when.rules >= Rules.NOTICES:
             self.excused += 1
-            if self.excused == EXCUSED_IN_ROW:
-                self.add(when, EXCUSED, "", number, EXCUSED_IN_ROW, excuse or "")
+            if self.excused == unmeasured.EXCUSED_IN_ROW:
+                self.add(when, EXCUSED, "", number, unmeasured.EXCUSED_IN_ROW, excuse or "")
         elif excuse is None:
-            if self.excused >= EXCUSED_IN_ROW:
+            if self.excused >= unmeasured.EXCUSED_IN_ROW:
                 self.add(when, COUNTED, "", number)
             self.excused = 0
 

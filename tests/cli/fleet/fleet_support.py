@@ -13,7 +13,7 @@ from types import SimpleNamespace
 from typing import Any, NamedTuple
 from unittest import mock
 
-import redis
+import hiredis
 
 import super_node
 from super_node.commands import READ, Command, Error, lookup
@@ -81,7 +81,7 @@ class LocalCluster(ClusterClient):
         else:
             reply = self.do(*words)
         if isinstance(reply, Error):
-            return redis.ResponseError(reply.removeprefix("ERR "))
+            return hiredis.ReplyError(reply)
         return reply.decode() if isinstance(reply, bytes) else reply
 
     def roster(self) -> Roster:

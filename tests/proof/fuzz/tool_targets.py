@@ -6,19 +6,19 @@ import contextlib
 import functools
 import io
 import logging
-import socket
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import msgspec
-import redis
 from rich.console import Console
 
 from super_node.cli.backup.restore import RestoreError, _load
 from super_node.cli.backup.verify import DirectoryReport, verify, verify_backup
 from super_node.cli.backup.verify import to_table as to_verify_table
+from super_node.cli.output import styled
 from super_node.cli.status import to_table, to_tree
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import encode_configuration
@@ -43,60 +43,46 @@ MEMBERS = tuple(
 # --- a server's answers -----------------------------------------------------------------------------------
 
 
-class Scripted(redis.Connection):
-    """A connection to a server that sends the next piece of the script for whatever it is asked, and behind
-    the last one closes."""
+class ScriptedSocket:
+    """A server that sends the next piece of the script for each request, and closes after the last piece."""
 
-    script: list[bytes] = []  # noqa: RUF012 - of the input that runs
-    peers: list[socket.socket] = []  # noqa: RUF012 - closed behind it
+    def __init__(self, script: list[bytes]) -> None:
+        self._script = script
+        self._unread: list[bytes] = []
 
-    def _connect(self) -> socket.socket:
-        ours, self._peer = socket.socketpair()
-        ours.settimeout(WAIT_S)
-        self.peers.append(self._peer)
-        return ours
+    def send(self, data: bytes) -> int:
+        self._unread.append(self._script.pop(0) if self._script else b"")
+        return len(data)
 
-    def send_packed_command(self, command: Any, check_health: bool = True) -> None:
-        super().send_packed_command(command, check_health)
-        if b"SETINFO" in b"".join(command if isinstance(command, list | tuple) else [command]):
-            self._peer.sendall(b"+OK\r\n")  # redis-py introduces itself
-        elif self.script:
-            self._peer.sendall(self.script.pop(0))
-        else:
-            self._peer.close()
+    def recv(self, most: int) -> bytes:
+        if not self._unread:
+            raise TimeoutError
+        return self._unread.pop(0)
 
+    def close(self, *_: object) -> None:
+        pass
 
-WAIT_S = 0.002  # for an answer that does not come
-
-
-class ScriptedLink(Link):
-    """A Link to such a server."""
-
-    def __init__(self, address: tuple[str, int], timeout_s: float, *security: Any, text: bool = True) -> None:
-        super().__init__(address, min(timeout_s, WAIT_S), *security, text=text)
-        self._client.connection_pool.connection_class = Scripted
-        self._connection = self._client.connection_pool.make_connection()
+    settimeout = setsockopt = close
 
 
 @contextlib.contextmanager
 def scripted(feed: Feed) -> Iterator[None]:
     """What is left of an input, piece by piece, is what servers send from now on."""
-    Scripted.script = []
-    while feed.more and len(Scripted.script) < 20:
-        Scripted.script.append(feed.piece())
-    try:
+    script: list[bytes] = []
+    while feed.more and len(script) < 20:
+        script.append(feed.piece())
+    with (
+        patch("socket.create_connection", lambda *_: ScriptedSocket(script)),
+        patch("super_node.remote.link.shown_at", lambda *_: b""),
+    ):
         yield
-    finally:
-        for each in Scripted.peers:
-            each.close()
-        Scripted.peers.clear()
 
 
 def link(data: bytes) -> None:
     """Commands, a subscription and messages against any bytes: answers, or LinkLost."""
     feed = Feed(data)
     text = not feed.byte() & 1
-    with scripted(feed), ScriptedLink(("127.0.0.1", 1), 1.0, text=text) as each:
+    with scripted(feed), Link(("127.0.0.1", 1), 1.0, text=text) as each:
         with contextlib.suppress(LinkLost):
             each.ask_all([["RAFT", "INFO"], ["PING"]])
         each.subscribe(["turns"])
@@ -137,7 +123,7 @@ def status(data: bytes) -> None:
     cluster = judge(reports)
     check(cluster.leader in (None, 1, 2, 3), f"leader {cluster.leader}")
     msgspec.json.encode(to_tree(cluster))
-    table = to_table(cluster)
+    table = styled(to_table(cluster))
     if not flags & 0x30:
         Console(file=io.StringIO(), width=132).print(table)
 

@@ -54,7 +54,7 @@ def audit(
             reward,
             [d for d in record.intervals if d["node"] == node],
             [d for d in (*record.claims, *record.adjustments) if d["node"] == node],
-            [d for d in record.trail if (d["follower"], d["action"]) == (node, "weight")],
+            _weight_changes([d for d in record.trail if d["follower"] == node]),
         )
     if strangers := {d["node"] for d in record.intervals} - nodes.keys():
         wrong.append(f"outcomes of followers without a document: {strangers}")
@@ -106,6 +106,12 @@ def _check_excuses(documents: Iterable[Document], books: Sequence[Book]) -> list
         for d in documents
         if d["outcome"] == "missed" and opened.get(d["interval"], (0, d["term"]))[1] != d["term"]
     ][:3]
+
+
+def _weight_changes(trail: list[Document]) -> list[Document]:
+    """Return the audit entries that set a weight, each with that weight as `new`."""
+    added = [d | {"new": d["new"].get("weight", 1)} for d in trail if d["action"] == "add"]
+    return added + [d for d in trail if d["action"] == "weight"]
 
 
 def _weights(changes: list[Document], opened_at: datetime) -> set[int]:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator
+from pathlib import Path
 from typing import NamedTuple
 
 from super_node.remote.reports import ClusterReport
 from super_node.runtime.program import PROGRAM
+from super_node.security.expiry import expiring_files
+from super_node.settings import SecuritySettings
 from super_node.status import ENDS_SOON_DAYS, LOW_DISK_BYTES
 
 MAX_DATABASE_LAG = 50_000  # rows: more than one interval queues for MongoDB
@@ -67,6 +70,12 @@ def cluster_alerts(cluster: ClusterReport, active: Iterable[Alert], now_s: float
             detail = f"it is valid until {day}. `{PROGRAM} certs node {number}` issues a new one"
             found.append(Alert(certificate, detail, f"The certificate of node {number} expires soon"))
     return found + [each for each in active if each.name in unknown]
+
+
+def certificate_alerts(security: SecuritySettings, now_s: float) -> list[Alert]:
+    """Return alerts for the CA and the client certificates on this machine, such as the daemon's own."""
+    found = expiring_files(Path(security.tls.ca), now_s, ENDS_SOON_DAYS) if security.tls.ca else ()
+    return [Alert(f"The certificate {file.name} expires soon", detail) for file, detail in found]
 
 
 def _database_alerts(cluster: ClusterReport, lag: int) -> Iterator[Alert]:

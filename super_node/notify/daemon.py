@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from super_node.notify.addresses import OPERATOR, Addresses, read_addresses
-from super_node.notify.alerts import Alert, AlertTracker, cluster_alerts
+from super_node.notify.alerts import Alert, AlertTracker, certificate_alerts, cluster_alerts
 from super_node.notify.delivery import AddressError, send
 from super_node.notify.mail import Connections
 from super_node.notify.marks import Marks
@@ -102,6 +102,7 @@ def _poll(
     if file.changed():
         notifier.use(file.addresses)
     found = [*cluster_alerts(cluster, alerts.active.values(), time.time()), *notifier.failing()]
+    found += certificate_alerts(settings.security, time.time())
     if file.problem:
         found.append(Alert("The file of notify is wrong", file.problem, "The address file is invalid"))
     if notifier.problem and cluster.healthy:

@@ -349,7 +349,7 @@ class Certificates:
 
     def __init__(self, files: Files, *, migrating: bool = False, holder: Holder | None = None) -> None:
         """Raises OSError: a file cannot be used, and why."""
-        self._files = files
+        self.files = files
         self._holder = holder
         self._seen = files.stamp()
         self.migrating = migrating
@@ -362,12 +362,12 @@ class Certificates:
 
     def refresh(self) -> None:
         """Take the files anew if they have changed. Files that cannot be used leave everything as it is."""
-        stamp = self._files.stamp()
+        stamp = self.files.stamp()
         if stamp == self._seen:
             return
         self._seen = stamp
         try:
-            self.current = load(self._files, self._holder)
+            self.current = load(self.files, self._holder)
         except OSError as error:
             log.error("the changed certificate is rejected, and the previous one remains in use: %s", error)
         else:

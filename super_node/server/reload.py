@@ -7,6 +7,7 @@ import time
 
 from super_node.raft.worker.parts import Owner
 from super_node.runtime.program import PROGRAM
+from super_node.security.expiry import expiring_files
 from super_node.security.tls import Certificates
 from super_node.security.users import Users
 from super_node.settings import Settings
@@ -28,16 +29,23 @@ class CertificateWatch:
         self._next_alert_ms = 0.0
 
     def refresh(self) -> None:
-        """Load a renewed certificate. Raise an alert once a day while the certificate is about to expire."""
+        """Load a renewed certificate. Raise an alert once a day while a certificate is about to expire."""
         if self._certificates is None:
             return
         self._certificates.refresh()
         node, left_days = self._node, int((self._certificates.expires_s - time.time()) / DAY_S)
         now = node.clock.monotonic_ms()
-        if left_days < ENDS_SOON_DAYS and now >= self._next_alert_ms:
-            self._next_alert_ms = now + DAY_S * 1000
+        if now < self._next_alert_ms:
+            return
+        alerts = [
+            text for _, text in expiring_files(self._certificates.files.ca, time.time(), ENDS_SOON_DAYS)
+        ]
+        if left_days < ENDS_SOON_DAYS:
             fix = f"`{PROGRAM} certs node {node.node_id}` issues a new one"
-            node.meter.tell(CERTIFICATE, f"this node's certificate expires in {left_days} days: {fix}")
+            alerts.append(f"this node's certificate expires in {left_days} days: {fix}")
+        for alert in alerts:
+            self._next_alert_ms = now + DAY_S * 1000
+            node.meter.tell(CERTIFICATE, alert)
 
 
 def reload_users(settings: Settings, users: Users) -> None:

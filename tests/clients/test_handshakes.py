@@ -50,7 +50,7 @@ def connect(harness: Harness, context: ssl.SSLContext) -> Wire:
 
 
 def test_redis_py_with_and_without_a_certificate(harness: Harness, authority: Authority) -> None:
-    mine = authority.client("app")._files
+    mine = authority.client("app").files
     for shown in ({}, {"ssl_certfile": str(mine.cert), "ssl_keyfile": str(mine.key)}):
         client = harness.redis(ssl=True, ssl_ca_certs=str(mine.ca), **shown)
         assert client.set("a", b"x" * 500_000)

@@ -7,11 +7,13 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
+import time_machine
 
+from super_node.notify.alerts import certificate_alerts
 from super_node.raft import RaftNode
 from super_node.raft.worker.clock import SystemClock
-from super_node.security.authority import DAYS, make_certificate
-from super_node.security.tls import node_name
+from super_node.security.authority import CA_DAYS, DAYS, make_certificate
+from super_node.security.tls import client_name, node_name
 from super_node.settings import load_settings
 from tests.support.cluster import NAME, Cluster
 
@@ -42,6 +44,24 @@ def renew(directory: Path, made: datetime | None = None) -> None:
     for file in (directory / "certs").glob("node-1.*"):
         file.unlink()
     make_certificate(directory / "certs", "node-1", node_name(NAME, 1), ["127.0.0.1"], made)
+
+
+@pytest.mark.parametrize(
+    ("days", "expiring"),
+    [(DAYS - 31, []), (DAYS - 29, ["client-cashier.pem"]), (DAYS + 31, []), (CA_DAYS - 29, ["ca.pem"])],
+)
+def test_the_node_and_notify_warn_of_the_ca_and_of_client_certificates(
+    node: RaftNode, tmp_path: Path, days: int, expiring: list[str]
+) -> None:
+    for file in (tmp_path / "certs").glob("client-*.pem"):
+        file.write_text("damaged")
+    make_certificate(tmp_path / "certs", "client-cashier", client_name(NAME, "cashier"))
+    later = datetime.now(UTC) + timedelta(days=days)
+    with time_machine.travel(later):
+        node.refresh()
+    details = [each.detail for each in certificate_alerts(node.settings.security, later.timestamp())]
+    assert [Path(each.split()[0]).name for each in details] == expiring
+    assert [each.what for each in node.meter.troubles][:-1] == details  # the last is the node's own
 
 
 def test_a_certificate_that_ends_soon_is_told_of_once_a_day(node: RaftNode, tmp_path: Path) -> None:

@@ -12,6 +12,7 @@ windows and corrections are always kept.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from heapq import merge
@@ -35,6 +36,7 @@ from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import FiguresRow
 from super_node.ledger.points.claims import Adjustment, Claim, OwnClaim, PaidClaim, PayoutClaim, PayoutRecord
+from super_node.runtime.paged_list import PagedList
 from super_node.runtime.rules import Rules
 
 DEFAULT_BYTES = 256 * 2**20
@@ -212,7 +214,7 @@ class Outbox:
     def __init__(self, max_bytes: int = DEFAULT_BYTES) -> None:
         self.max_bytes = max_bytes
         self.records: deque[IntervalRecord] = deque()
-        self.rows: deque[Row] = deque()
+        self.rows = PagedList[Row](Row)  # without MongoDB, they wait for ever
         self.terms: dict[str, Terms] = {}  # by follower, in the order of their last changes
         # What changed() tells, by ordinal. Each dict has the changes of so many entries: a single one of a
         # million followers would be made anew now and then, while everything waits.
@@ -296,8 +298,7 @@ class Outbox:
         self.overflowing = False
         while self.records and self.records[0].applied_index <= index:
             self._forget_oldest()
-        while self.rows and self.rows[0].applied_index <= index:
-            self.rows.popleft()
+        self.rows.drop_first(bisect_right(self.rows, index, key=lambda row: row.applied_index))
         for terms in list(takewhile(lambda each: each.applied_index <= index, self.terms.values())):
             del self.terms[terms.node]
         for number in list(takewhile(lambda each: each <= index // ENTRIES_A_DICT, self.touched)):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from copy import copy
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import Annotated, Any
 
 import msgspec
@@ -85,6 +85,7 @@ from super_node.ledger.points.claims import (
     PayoutRecord,
 )
 from super_node.ledger.points.policy import Policy
+from super_node.runtime.paged_list import PagedDict
 from super_node.runtime.rules import Rules
 
 # Everything that is replicated, by its path from a Ledger, with its type: a snapshot keeps it and the digest
@@ -155,6 +156,7 @@ REPLICATED: dict[str, Any] = {
 
 MAX_DAYS_AT_ONCE = 31  # rows of one follower after a long gap; earlier time counts for the first of them
 _ROWS_A_TRANSACTION = 10  # what a transaction of the books counts for when MongoDB is written anew
+_ROWS_A_PAGE = 50  # likewise, a page of a payout's result
 MIN_GAP_MS = 1000  # a shorter delay between intervals is no gap; nor is a tenth of an interval
 
 OUTBOX_FULL = "outbox full: MongoDB was away too long, and will lack some outcomes, days or bans"
@@ -230,7 +232,7 @@ class Ledger:
         self.payouts: dict[str, Payout] = {}  # by name, for ever
         self.payout_records: dict[str, PayoutRecord] = {}  # likewise, since Rules.PAYOUT_RECORDS
         self.periods = Periods()
-        self.pay_pages: dict[str, PageRow] = {}  # by claims.key(page, payout), for ever
+        self.pay_pages = PagedDict[PageRow](PageRow)  # by claims.key(page, payout), for ever
         self.plans = Plans()
         self.books = Books()
         self.terms = AllTerms()
@@ -626,6 +628,8 @@ class Ledger:
                 -end : len(audit) - min(begin, len(audit))
             ]  # from the end: the oldest may be dropped
             most = max(len(in_order), len(claims), len(audit), _ROWS_A_TRANSACTION * len(self.books.journal))
+            most = max(most, _ROWS_A_PAGE * len(self.pay_pages))
+            pages = islice(self.pay_pages, begin // _ROWS_A_PAGE, end // _ROWS_A_PAGE)
             return ProjectionBatch(
                 outbox.projected_index,
                 some,
@@ -633,6 +637,7 @@ class Ledger:
                     *(() if begin else self._seldom_rows()),
                     *self.own_claims.with_marks(claims[begin:end]),
                     *latest,
+                    *(self.pay_pages[each] for each in pages),
                     *self.books.journal[begin // _ROWS_A_TRANSACTION : end // _ROWS_A_TRANSACTION],
                 ),
                 next_ordinal=end if end < most else None,
@@ -652,9 +657,9 @@ class Ledger:
 
     def _seldom_rows(self) -> Sequence[Row | Terms]:
         """Each follower's last refused claim, which must come before an accepted one with its id; payouts,
-        adjustments, terms, owners, windows, periods, plans and payments."""
+        adjustments, terms, owners, windows, periods and plans."""
         kept = self.refused_claims, self.payout_records, self.adjustments, self.terms.latest
-        tables = *kept, self.owners, self.terms.windows, self.pay_pages
+        tables = *kept, self.owners, self.terms.windows
         return [
             *self.periods.in_order,
             *self.plans.changes,
@@ -667,7 +672,7 @@ class Ledger:
         self.terms.restored()
         self.pushes.restored()
         self.requests.restored()
-        self.own_claims.restored(self.claims.in_order)
+        self.own_claims.restored(self.claims.own.values())
         self.periods.restored()
         self.books.restored()
         self.intervals.coming, self.intervals.silent_and_gone = self.intervals.derived(self.followers)

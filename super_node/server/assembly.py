@@ -28,6 +28,7 @@ from super_node.raft.worker.interfaces import Network, Storage
 from super_node.raft.worker.parts import Owner, Parts
 from super_node.raft.worker.prerelease import refuse_prerelease
 from super_node.raft.worker.startup import founding_configuration, servers_of
+from super_node.runtime.paged_list import PageFile
 from super_node.runtime.sockets import Stream
 from super_node.security.tls import certificates_of
 from super_node.server.advice import why_unreachable
@@ -84,6 +85,7 @@ class Assembly:
         with ExitStack() as opened:  # closes in reverse order
             storage = self._open_storage()
             opened.callback(storage.close)
+            PageFile.directory = self._directory
             confirmed = ConfirmedFile(self._directory)
             node.confirmations = Confirmations(
                 storage.identity.identity, confirmed.marks, syncs=settings.storage.fsync

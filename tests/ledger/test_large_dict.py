@@ -29,4 +29,4 @@ def test_claims_are_in_the_order_of_a_dict(made: list[tuple[str, int]]) -> None:
     for node, amount in made:
         claims[key(node, "own")] = plain[key(node, "own")] = claim(node, amount, 0, 1)
     assert list(claims.items()) == list(plain.items())
-    assert claims.in_order == list(plain.values())
+    assert list(claims.in_order) == list(plain.values())

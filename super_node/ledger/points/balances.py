@@ -59,7 +59,7 @@ def make_claim(
     else:
         made = Claim(**fields)
     if accepted:
-        ledger.claims[key(follower.id, claim_id)] = made
+        ledger.claims.add(made)
     else:
         ledger.refused_claims[follower.id] = made
     ledger.for_mongodb(made)

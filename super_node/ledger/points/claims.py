@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from array import array
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, MutableMapping
 from typing import Annotated, Any
 
 import msgspec
@@ -12,6 +13,7 @@ from super_node.commands import Error, Reply
 from super_node.ledger.field_types import Long, Time
 from super_node.ledger.large_dict import LargeDict
 from super_node.ledger.money.payments import Sums
+from super_node.runtime.paged_list import PagedList
 from super_node.runtime.rules import Rules
 
 WAITING, PAID = "waiting", "paid"  # what has become of an accepted claim
@@ -112,23 +114,70 @@ def payment_state(amount: int, paid_at: int | None, undone_at: int | None) -> st
     return WAITING if paid_at is None else PAID
 
 
-class Claims(LargeDict[Claim]):
-    """Accepted claims by key(), in the order in which they came. None is ever removed."""
+class Claims(MutableMapping[str, Claim]):
+    """Accepted claims by key(), in the order in which they came. None is ever removed.
+
+    own: those that no payout with a record has made. Of a payout's claim, only its number stays in memory."""
 
     def __init__(self) -> None:
-        super().__init__()
-        self.in_order: list[Claim] = []
+        self.clear()
+
+    def clear(self) -> None:
+        """Begin without claims."""
+        self.in_order = PagedList[Claim](Claim | PayoutClaim | OwnClaim)
+        self.own = LargeDict[Claim]()
+        self._columns = LargeDict[int]()  # by follower
+        self._width = 0
+        self._numbers: dict[str, array[int]] = {}  # by claim id and column, from 1; 0: no claim
+
+    def get(self, its_key: str) -> Claim | None:  # type: ignore[override]
+        """As Mapping.get, without the cost of an exception."""
+        node, _, claim_id = its_key.partition(" ")
+        numbers, column = self._numbers.get(claim_id, ()), self._columns.get(node)
+        if column is not None and column < len(numbers) and numbers[column]:
+            return self.in_order[numbers[column] - 1]
+        return self.own.get(its_key)
+
+    def __getitem__(self, its_key: str) -> Claim:
+        if (claim := self.get(its_key)) is None:
+            raise KeyError(its_key)
+        return claim
 
     def __setitem__(self, its_key: str, claim: Claim) -> None:
         known = self.get(its_key)
         if known is None:
-            self.in_order.append(claim)
-        else:
-            self.in_order[self.in_order.index(known)] = claim
-        super().__setitem__(its_key, claim)
+            self.add(claim)
+        elif known != claim:  # only a restore can replace a claim
+            claims = self.in_order
+            self.clear()
+            for each in claims:
+                self.add(claim if each == known else each)
+
+    def add(self, claim: Claim) -> None:
+        """Append a claim whose key is new."""
+        self.in_order.append(claim)
+        if not isinstance(claim, PayoutClaim):
+            self.own[key(claim.node, claim.id)] = claim
+            return
+        numbers, column = self._numbers.get(claim.id), self._columns.get(claim.node)
+        if numbers is None:
+            numbers = self._numbers[claim.id] = array("I", [0]) * self._width
+        if column is None:
+            column = self._columns[claim.node] = self._width
+            self._width += 1
+        if column >= len(numbers):
+            numbers.extend([0] * (self._width - len(numbers)))
+        numbers[column] = len(self.in_order)
+
+    def __delitem__(self, its_key: str) -> None:
+        raise TypeError("a claim is never removed")
+
+    def items(self) -> Iterator[tuple[str, Claim]]:  # type: ignore[override]
+        """As Mapping.items, without a lookup for each claim."""
+        return ((key(each.node, each.id), each) for each in self.in_order)
 
     def __iter__(self) -> Iterator[str]:
-        return (key(each.node, each.id) for each in self.in_order)
+        return (its_key for its_key, _ in self.items())
 
     def __len__(self) -> int:
         return len(self.in_order)

@@ -1,0 +1,73 @@
+"""A PagedList holds what a list holds, whether its pages are in memory or in a file."""
+
+from __future__ import annotations
+
+import errno
+import os
+from pathlib import Path
+from unittest import mock
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from super_node.runtime import paged_list
+from super_node.runtime.paged_list import PagedDict, PagedList, PageFile
+
+
+@pytest.fixture(autouse=True)
+def small_pages(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    monkeypatch.setattr(paged_list, "KEPT_PAGES", 1)
+    monkeypatch.setattr(paged_list, "WRITE_BYTES", 20)
+    monkeypatch.setattr(PageFile, "directory", tmp_path)
+
+
+def open_files(directory: Path) -> list[Path]:
+    return [each for each in Path("/proc/self/fd").iterdir() if each.resolve().parent == directory]
+
+
+@given(st.lists(st.lists(st.integers(0, 999), max_size=30) | st.integers(0, 30)), st.slices(40))
+def test_it_holds_what_a_list_holds(changes: list[list[int] | int], part: slice) -> None:
+    paged, plain = PagedList[int](int, 3), []
+    for change in changes:
+        if isinstance(change, int):
+            paged.drop_first(change)
+            del plain[:change]
+        else:
+            paged.extend(change)
+            plain += change
+        assert (list(paged), [*reversed(paged)], paged[part]) == (plain, plain[::-1], plain[part])
+
+
+@given(st.lists(st.tuples(st.text("abc", max_size=2), st.binary())))
+def test_a_paged_dict_has_the_order_of_a_dict(rows: list[tuple[str, bytes]]) -> None:
+    paged = PagedDict[bytes](bytes)
+    paged.update(rows)
+    assert list(paged.items()) == list(dict(rows).items())
+
+
+def test_the_file_has_no_name_and_is_released_with_its_last_row(tmp_path: Path) -> None:
+    paged = PagedList[int](int, 3)
+    paged.extend(range(100))
+    assert open_files(tmp_path) and not list(tmp_path.iterdir())
+    paged.drop_first(99)
+    assert list(paged) == [99] and not open_files(tmp_path)
+
+
+@pytest.mark.parametrize("full", [OSError(errno.ENOSPC, "no space"), lambda *_: 1])
+def test_a_full_disk_loses_no_row(full: object, tmp_path: Path) -> None:
+    paged = PagedList[int](int, 3)
+    paged.extend(range(50))
+    with mock.patch("os.pwrite", side_effect=full):
+        paged.extend(range(50, 100))
+    assert list(paged) == list(range(100))
+    paged.extend(range(100, 1000))
+    assert list(paged) == list(range(1000)) and open_files(tmp_path)[0].stat().st_size > 3000
+
+
+def test_a_damaged_page_is_not_read(tmp_path: Path) -> None:
+    paged = PagedList[int](int, 3)
+    paged.extend(range(100))
+    os.pwrite(int(open_files(tmp_path)[0].name), b"\x07", 5)
+    with pytest.raises(RuntimeError, match="damaged"):
+        paged[0]

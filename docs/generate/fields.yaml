@@ -808,6 +808,11 @@ commands:
     reply note: The array is empty if the named payout is unknown.
     fields: *payout
     errors: *invalid
+  REWARD BEFORE:
+    reply: "[map, ...]"
+    reply note: The array is empty if the named payout is the first, or is unknown.
+    fields: *payout
+    errors: *invalid
 
   PERIOD LIST:
     reply: periods
@@ -815,6 +820,12 @@ commands:
       periods: >-
         (string) JSON with `periods`. Each has `period`, `from`, `until`, `zone`, `length_ms` (of the whole month, week or
         day), `state` (`running`, `closing`, `closed` or `expired`), `corrected_at` and `payout` (its name, or null)
+  PERIOD BEFORE:
+    reply: periods
+    fields:
+      periods: (string) JSON, as from `PERIOD LIST`
+    errors:
+      ERR: No such period has begun.
   PERIOD SHARES:
     notes: The cluster's members are left out. The figures of a closed period change only through `FLEET EXCUSE`.
     arguments:
@@ -1091,6 +1102,7 @@ commands:
       | `unmeasured` | Services cannot be measured | the [cause](../guides/notifications.md#services-that-cannot-be-measured) | affected services | probed services | up to five ids |
       | `measured` | That cause is over | the cause | | | |
       | `outbox` | The queue for MongoDB overflowed | | | | |
+      | `expiring` | A period that has no payout expires soon. Since 0.10.0 | The period | After how many more periods | | |
       | `expired` | A period that has no payout has expired | The period | How many periods are kept | | |
       | `account`, `email` | An owner's account or e-mail address changed; `address` is the recipient | the owner's name | | | the change, abbreviated |
     arguments:
@@ -1102,7 +1114,7 @@ commands:
       at: (integer) When the event happened
       kind: >-
         (`down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `request`, `login`, `invited`, `payout`, `paid`,
-        `undone`, `sent`, `returned`, `excused`, `counted`, `unmeasured`, `measured`, `outbox`, `expired`, `account` or
+        `undone`, `sent`, `returned`, `excused`, `counted`, `unmeasured`, `measured`, `outbox`, `expiring`, `expired`, `account` or
         `email`) The kind of event
       about: (string) The follower, payout, owner or cause; otherwise empty
       number: (integer) Depends on the kind; otherwise 0
@@ -2211,6 +2223,7 @@ since:
     FOLLOWER PUSH,
     LOGIN ADD, LOGIN HELP, LOGIN INVITE, LOGIN LINK, LOGIN LIST, LOGIN RESTORE, LOGIN REVOKE, NOTICE LINK,
     MONEY ADJUST, MONEY APPROVE, MONEY BALANCES, MONEY BOOK, MONEY CONFIRM, MONEY EXPORT, MONEY FIND, MONEY HELP,
+    PERIOD BEFORE, REWARD BEFORE,
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]

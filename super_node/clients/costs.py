@@ -26,9 +26,10 @@ from super_node.commands import (
     lookup,
 )
 from super_node.ledger.money.payments import ROWS_A_PAGE
+from super_node.ledger.money.periods import MOST_LISTED
 from super_node.ledger.notification.notice_commands import FOLLOWERS_A_PAGE, MARKS_A_PAGE, NOTICES_A_PAGE
 from super_node.ledger.points.own_claims import CLAIMS_A_PAGE
-from super_node.ledger.points.payouts import MOST_LISTED, PIECE
+from super_node.ledger.points.payouts import PIECE
 from super_node.ledger.views.queries import MAX_EXAMINED, MAX_TOP_COUNT
 from super_node.machine.arguments import scan_options
 from super_node.machine.strings import KeyValue

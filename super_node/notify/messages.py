@@ -39,6 +39,7 @@ _ALARMING = (
     notices.EXCUSED,
     notices.UNMEASURED,
     notices.OUTBOX,
+    notices.EXPIRING,
     notices.EXPIRED,
     DROPPED,
 )
@@ -413,6 +414,11 @@ def _told_to_operator(event: Event, network: Network) -> tuple[str, list[str]]:
             return "MongoDB will lack some outcomes, days or bans", [
                 "It was unavailable or behind for too long. Balances, claims and payouts are complete.",
                 "Check that MongoDB is running and is not overloaded.",
+            ]
+        case notices.EXPIRING:
+            return f"period {event.about} has no payout, and expires soon", [
+                f"After {counted(event.number, 'more period')}, it can no longer be paid.",
+                f"`{PROGRAM} payouts` lists all unpaid periods.",
             ]
         case notices.EXPIRED:
             return f"period {event.about} has expired without a payout", [

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
 import msgspec
 
 from super_node.ledger.money.payments import Page, Share, Sums
-from super_node.ledger.money.periods import unit_of
+from super_node.ledger.money.periods import MOST_LISTED, unit_of
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
 from super_node.runtime.asking import Asker, ClusterError, OldRulesError, Paged, ask_json, ask_pages, fields
@@ -139,7 +140,12 @@ class _Fleet(Paged):
 
 def list_periods(cluster: Asker) -> list[Period]:
     """Return the periods that have begun, newest first."""
-    return ask_json(cluster, _Periods, "PERIOD", "LIST").periods
+    found = page = ask_json(cluster, _Periods, "PERIOD", "LIST").periods
+    with suppress(OldRulesError):  # a node of 0.9.0 has only the first page
+        while len(page) == MOST_LISTED:
+            page = ask_json(cluster, _Periods, "PERIOD", "BEFORE", page[-1].name).periods
+            found += page
+    return found
 
 
 def read_shares(
@@ -180,7 +186,12 @@ def read_page(cluster: Asker, payout: Payout, number: int) -> Page:
 
 def list_payouts(cluster: Asker, *name: str) -> list[Payout]:
     """Return all payouts, newest first, or only the payout with this name."""
-    return [as_payout(each) for each in cluster.ask("REWARD", "PAYOUTS", *name)]
+    found = page = [*map(as_payout, cluster.ask("REWARD", "PAYOUTS", *name))]
+    with suppress(OldRulesError):  # a node of 0.9.0 has only the first page
+        while len(page) == MOST_LISTED:
+            page = [*map(as_payout, cluster.ask("REWARD", "BEFORE", page[-1].name))]
+            found += page
+    return found
 
 
 def find_payout(cluster: Asker, name: str) -> Payout | None:

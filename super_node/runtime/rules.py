@@ -69,6 +69,7 @@ class Rules(IntEnum):
 
     FORGOTTEN_PLUS = 10  # FOLLOWER AWAY explains a start of 3600 that was meant as +3600
     REPEATED_BANS = 10  # a ban's notice says whether the follower was already banned in the same outage
+    OLD_PERIODS = 10  # the lists of periods and payouts have further pages; a notice precedes an expiry
     CHECKS_OF_8 = 10  # FOLLOWER CHECK accepts all that version 8 does: a repeated option, an empty TEXT
 
 

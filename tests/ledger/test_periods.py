@@ -361,6 +361,21 @@ def test_periods_beyond_the_bound_expire_on_record_unless_their_payout_is_in_pro
     assert fleet.do("REWARD PAYOUT", "rest", 0)[2] == [["a", 2 + 4 + 5 + 6]]
 
 
+@pytest.mark.parametrize(("kept", "warned"), [(2, [1]), (10, [7, 6, 5, 4, 3, 2, 1])])
+def test_notices_precede_the_expiry_of_an_unpaid_period(
+    fleet: Driver, monkeypatch: pytest.MonkeyPatch, kept: int, warned: list[int]
+) -> None:
+    monkeypatch.setattr(period_commands, "MAX_KEPT", kept)
+    for number in range(kept + 3):
+        earn(fleet, 1)
+        if number != 1:
+            pay(fleet, f"payout-{number}", number)
+    found = [
+        (it.kind, it.about, it.number) for it in fleet.ledger.notices.kept if it.kind.startswith("expir")
+    ]
+    assert found == [*(("expiring", "1", left) for left in warned), ("expired", "1", kept)]
+
+
 def test_a_period_does_not_expire_while_its_payout_is_half_undone(
     fleet: Driver, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -14,13 +14,13 @@ from super_node.ledger import arguments
 from super_node.ledger.arguments import integer
 from super_node.ledger.enrollment.followers import MAX_FOLLOWERS, OUTSIDE, Follower
 from super_node.ledger.money.payments import LAST_MS, Share, Unsigned
-from super_node.ledger.money.periods import ALL_KEPT, MAX_KEPT, MIN_KEPT, Period
+from super_node.ledger.money.periods import ALL_KEPT, MAX_KEPT, MIN_KEPT, MOST_LISTED, Period
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification import notices
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-MOST_LISTED = 1000
+WARNED_PERIODS = 7  # before an unpaid period expires
 # The work of one entry or page. A follower counts 1, and _HEAVY more if it is cut or read.
 _WORK, _HEAVY, _OUTAGE = 10_000, 25, 5
 
@@ -137,13 +137,30 @@ def _expire(ledger: Ledger, context: Context) -> None:
             ledger.audit(context, "period.expire", {"period": period.name, "kept": most}, None)
             ledger.notices.add(context, notices.EXPIRED, period.name, most)
             ledger.events.cluster(f"expired period {period.name}, which was never paid")
+    if context.rules >= Rules.OLD_PERIODS:
+        _warn_of_expiry(ledger, context, kept[-most:], most)
+
+
+def _warn_of_expiry(ledger: Ledger, context: Context, kept: list[Period], most: int) -> None:
+    """Name the oldest unpaid period if it expires soon. A cluster that only counts points gets no warning."""
+    payouts = payouts_by_period(ledger)
+    for left, period in enumerate(kept[:-1], most - len(kept) + 1):  # nobody could pay the newest yet
+        has_plan = (change := ledger.plans.at(period.begins_at)) is not None and change.plan
+        if left <= WARNED_PERIODS and period.name not in payouts and (has_plan or payouts):
+            ledger.notices.add(context, notices.EXPIRING, period.name, left)
+            return
+
+
+def _begun_period(ledger: Ledger, context: Context, raw: bytes) -> Period:
+    period = ledger.periods.named(raw.decode("latin-1"))
+    if period is None or period.number > ledger.periods.number_at(context.at_ms):
+        raise RefusedError(f"ERR no period '{arguments.shown(raw)}' has begun: see PERIOD LIST")
+    return period
 
 
 def readable_period(ledger: Ledger, context: Context, raw: bytes) -> Period:
     """Return the period with this name, if it has begun and its figures are kept. Raises RefusedError."""
-    period = ledger.periods.named(raw.decode("latin-1"))
-    if period is None or period.number > ledger.periods.number_at(context.at_ms):
-        raise RefusedError(f"ERR no period '{arguments.shown(raw)}' has begun: see PERIOD LIST")
+    period = _begun_period(ledger, context, raw)
     if period.expired_at:
         raise RefusedError(f"ERR period {period.name} has expired: only MongoDB still has its figures")
     return period
@@ -156,6 +173,23 @@ def readable_period(ledger: Ledger, context: Context, raw: bytes) -> Period:
     help="Returns the last 1000 pay periods as JSON, newest first",
 )
 def list_periods(ledger: Ledger, context: Context, _words: Words) -> Reply:
+    return _listed(ledger, context, ledger.periods.begun(context.at_ms))
+
+
+@_read(
+    "PERIOD BEFORE period",
+    words=3,
+    reach=Reach.FLEET,
+    rules=Rules.OLD_PERIODS,
+    granted_with="period|list",
+    help="Continues PERIOD LIST with the 1000 periods before this one",
+)
+def list_earlier_periods(ledger: Ledger, context: Context, words: Words) -> Reply:
+    period = _begun_period(ledger, context, words[2])
+    return _listed(ledger, context, ledger.periods.in_order[: period.number])
+
+
+def _listed(ledger: Ledger, context: Context, periods: list[Period]) -> bytes:
     payouts = payouts_by_period(ledger)
     listed = [
         {
@@ -168,7 +202,7 @@ def list_periods(ledger: Ledger, context: Context, _words: Words) -> Reply:
             "corrected_at": each.corrected_at,
             "payout": payouts[each.name].name if each.name in payouts else None,
         }
-        for each in reversed(ledger.periods.begun(context.at_ms)[-MOST_LISTED:])
+        for each in reversed(periods[-MOST_LISTED:])
     ]
     return msgspec.json.encode({"periods": listed})
 

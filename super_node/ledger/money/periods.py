@@ -15,6 +15,7 @@ from super_node.ledger.field_types import Long, Spans, Time
 
 Unit = Literal["month", "week", "day"]
 
+MOST_LISTED = 1000  # periods or payouts in one reply
 MAX_KEPT, MIN_KEPT = 100, 2  # closed periods whose figures the ledger keeps
 ALL_KEPT = 2_000_000  # periods × followers, within those two bounds
 

@@ -20,6 +20,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     unmeasured a cause   affected services       probed services  some of their ids
     measured   a cause
     outbox     -
+    expiring   a period  closings until it expires
     expired    a period  how many periods are kept
     request    an owner's name                                    JSON: the request, when made or closed
     login      a user                                             the person's name; also `invited`
@@ -71,7 +72,7 @@ PAYOUT, PAID, UNDONE = "payout", "paid", "undone"
 EXCUSED, COUNTED, OUTBOX = "excused", "counted", "outbox"
 NO_PERIOD = "none"  # of a payout that only pays what is owed
 SENT, RETURNED = "sent", "returned"
-EXPIRED = "expired"
+EXPIRING, EXPIRED = "expiring", "expired"
 LOGIN, INVITED = OF_LOGIN = "login", "invited"
 ACCOUNT, EMAIL = "account", "email"
 REQUEST = "request"

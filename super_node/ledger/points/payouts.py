@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from itertools import islice
+from itertools import dropwhile, islice
 from typing import Any
 
 import msgspec
@@ -22,6 +22,7 @@ from super_node.ledger import arguments, versioned
 from super_node.ledger.arguments import integer
 from super_node.ledger.enrollment.followers import MEMBER, Follower
 from super_node.ledger.money import booking
+from super_node.ledger.money.periods import MOST_LISTED
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification import notices
 from super_node.ledger.points.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, claim_of, free_id, make_claim
@@ -30,7 +31,6 @@ from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 PIECE, PERIOD_PIECE = 1000, 400  # followers
-MOST_LISTED = 1000
 _DATED = 100  # followers whose claims may tell when a payout without a record was made
 
 _payout = partial(command, on=Ledger, group="rewards")
@@ -193,6 +193,22 @@ def payouts(ledger: Ledger, context: Context, words: Words) -> Reply:
         name = _name(words[2])
         return [describe(ledger, context, name)] if name in ledger.payouts else []
     return [describe(ledger, context, name) for name in islice(reversed(ledger.payouts), MOST_LISTED)]
+
+
+@_payout(
+    "REWARD BEFORE name",
+    kind=READ,
+    words=3,
+    rules=Rules.OLD_PERIODS,
+    slow=True,
+    nested=False,
+    granted_with="reward|payouts",
+    help="Continues REWARD PAYOUTS with the 1000 payouts before this one",
+)
+def earlier_payouts(ledger: Ledger, context: Context, words: Words) -> Reply:
+    last = _name(words[2])
+    names = dropwhile(lambda name: name != last, reversed(ledger.payouts))
+    return [describe(ledger, context, name) for name in islice(names, 1, MOST_LISTED + 1)]
 
 
 def describe(ledger: Ledger, context: Context, name: str) -> Reply:

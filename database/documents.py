@@ -2,7 +2,8 @@
 
 Amounts, log indexes and terms are always int64, so a field never changes its BSON type as it grows; small
 counts and the interval number (part of an `_id`) are plain ints. Times are BSON dates: aware UTC datetimes of
-millisecond precision. The functions that make documents are pure.
+millisecond precision. The functions that make documents are pure. Those for each turn's documents are in
+turn_documents.py.
 """
 
 from __future__ import annotations
@@ -20,20 +21,19 @@ from pymongo.errors import OperationFailure
 
 from super_node.ledger import versioned
 from super_node.ledger.enrollment.audit import AuditEntry
-from super_node.ledger.enrollment.followers import Follower, FollowerRow
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, Window
 from super_node.ledger.field_types import MAX_LONG, Long, Spans, Time
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
-from super_node.ledger.measurement.uptime import HEALTH_NAMES, Outage, Timesheet, Totals, Untimed
+from super_node.ledger.measurement.uptime import Outage, Totals, Untimed
 from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.payments import Huge, Moment, Page, PageRow, Signed, Unsigned
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import Cut, FiguresRow, Part
-from super_node.ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow, OutageRow, Row
+from super_node.ledger.outbox import BanRow, DayRow, OutageRow, Row
 from super_node.ledger.points.claims import (
     Adjustment,
     AdjustmentRow,
@@ -104,7 +104,7 @@ _TO_BSON: dict[Any, Callable[[Any], Any]] = {
 
 
 @cache
-def _fields(row: type[msgspec.Struct]) -> tuple[tuple[str, str, Callable[[Any], Any] | None], ...]:
+def fields_of(row: type[msgspec.Struct]) -> tuple[tuple[str, str, Callable[[Any], Any] | None], ...]:
     """(field, name in MongoDB, conversion) of a kind of row."""
     return tuple((each.name, each.stored_name, _TO_BSON.get(each.kind)) for each in versioned.fields(row))
 
@@ -116,29 +116,10 @@ def _document(key: object, kind: type[msgspec.Struct], row: msgspec.Struct) -> D
 
 def _named(kind: type[msgspec.Struct], row: msgspec.Struct) -> Document:
     document: Document = {}
-    for field, name, convert in _fields(kind):
+    for field, name, convert in fields_of(kind):
         value = getattr(row, field)
         document[name] = value if convert is None else convert(value)
     return document
-
-
-def reward_document(row: FollowerRow) -> Document:
-    """A document of `rewards`: one follower as it stands."""
-    document = _document(row.id, FollowerRow, row)
-    if not isinstance(row, Follower) or not row.timesheet:
-        return document
-    timesheet = Timesheet.decode(row.timesheet)
-    return document | {
-        **_time_fields(timesheet.totals),
-        "counted_until": to_date(timesheet.until),
-        "health": HEALTH_NAMES[timesheet.health],
-        "health_since": to_date(timesheet.since),
-        "outage": timesheet.outage and _reason_fields(timesheet.outage),
-        "passed": timesheet.passed,
-        "retired": timesheet.retired,
-        "removed": timesheet.removed,
-        "departed": row.departed,
-    }
 
 
 def _time_fields(time: Totals) -> Document:
@@ -160,21 +141,10 @@ def spans_of(document: Document) -> Spans:
     return tuple((plain(each["from"]), plain(each["until"])) for each in document["spans"])
 
 
-def _reason_fields(outage: Outage) -> Document:
+def reason_fields(outage: Outage) -> Document:
+    """Return the fields that say why an outage happened."""
     shown = outage.shown()
     return {"code": shown["code"], "reason": shown["reason"], "reason_id": outage.reason}
-
-
-def interval_document(row: IntervalRow) -> Document:
-    """A document of `intervals`: one follower's outcome in one interval, for ever the same."""
-    # The order of the two keys is part of the identity in MongoDB.
-    document = _document({"interval": row.interval, "node": row.node}, IntervalRow, row)
-    if isinstance(row, ExplainedRow):
-        seen = row.why.seen()
-        document |= {"excuse": row.why.excuse, "why": row.why.sentence(seen), "seen": seen}
-        for each in seen:
-            each["at"] = to_date(each["at"])
-    return document
 
 
 def summary_document(closed: ClosedInterval) -> Document:
@@ -218,7 +188,7 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
         return "bans", _document({"node": row.node, "from": to_date(row.begun_at)}, BanRow, row)
     if isinstance(row, OutageRow):
         outage = _document({"node": row.node, "from": to_date(row.begins_at)}, OutageRow, row)
-        return "outages", outage | _reason_fields(Outage(row.begins_at, row.until, row.reason))
+        return "outages", outage | reason_fields(Outage(row.begins_at, row.until, row.reason))
     day = _document({"node": row.node, "day": to_date(row.day)}, DayRow, row)
     del day["time"]
     return "days", day if row.time is None else day | _time_fields(row.time)

@@ -19,6 +19,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime
+from functools import cached_property
 from itertools import groupby
 from operator import itemgetter
 from typing import Any, TypeVar
@@ -27,7 +28,7 @@ import msgspec
 from bson.errors import BSONError
 from pymongo import MongoClient, ReadPreference, UpdateOne
 from pymongo.collection import Collection
-from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteError
+from pymongo.errors import BulkWriteError, DuplicateKeyError, PyMongoError, WriteError
 from pymongo.read_concern import ReadConcern
 from pymongo.write_concern import WriteConcern
 
@@ -36,17 +37,16 @@ from super_node.database.documents import (
     Document,
     checkpoint_document,
     ensure_indexes,
-    interval_document,
-    reward_document,
     row_document,
     summary_document,
 )
 from super_node.database.faults import DUPLICATE_KEY
+from super_node.database.turn_documents import SimilarDocuments, follower_documents, interval_documents
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.money.tally import FiguresRow
-from super_node.ledger.outbox import DayRow, IntervalRow, OutageRow, Row
+from super_node.ledger.outbox import IntervalRow, OutageRow, Row
 
 _Row = TypeVar("_Row")
 # After the other collections, so a restore finds all shares of a closed period, all pages of a payout, and
@@ -159,7 +159,7 @@ class LedgerWriter:
         new = 0
         for some_intervals in self._chunks(intervals):
             with _encoding(self._intervals.name):
-                documents = [interval_document(row) for row in some_intervals]
+                documents = interval_documents(some_intervals)
                 known = self._insert(self._intervals, documents)
             new += len(documents) - len(known)
             for document in _sample(known):
@@ -193,22 +193,22 @@ class LedgerWriter:
     def write_rewards(self, followers: Sequence[Follower]) -> int:
         """Bring followers and their days up to date, behind the fence. Returns how many followers changed."""
         changed = 0
-        for some in self._chunks(followers):
+        for some in self._similar_chunks(followers):
             with _encoding(self._rewards.name):
-                documents = [reward_document(each) for each in some]
-            changed += self._replace(self._rewards, documents)[0]
-            days = [row_document(DayRow.of(each, each.applied_index))[1] for each in some]
-            self._replace(self._database["days"], days)
+                rewards, days = follower_documents(some)
+                oldest = min([each.applied_index for each in some])
+                changed += self._replace_together(self._rewards, rewards, oldest)
+                self._replace_together(self._database["days"], days, oldest)
         return changed
 
     def write_anew(self, followers: Sequence[Follower], rows: Sequence[Row | Terms]) -> int:
         """Have MongoDB hold these, of which it may have any, all or none. Returns how many it lacked."""
         lacked = 0
-        for some in self._chunks(followers):
+        for some in self._similar_chunks(followers):
             with _encoding(self._rewards.name):
-                lacked += self._complete(self._rewards, [reward_document(each) for each in some])
-            days = [row_document(DayRow.of(each, each.applied_index))[1] for each in some]
-            lacked += self._complete(self._database["days"], days)
+                rewards, days = follower_documents(some)
+                lacked += self._complete(self._rewards, rewards.whole())
+            lacked += self._complete(self._database["days"], days.whole())
         outages = [row for each in followers for row in OutageRow.kept(each)]
         shares = [row for each in followers for row in FiguresRow.kept(each)]
         for some_rows in self._chunks([*rows, *outages, *shares]):
@@ -256,11 +256,21 @@ class LedgerWriter:
     def _journaled_projection(self) -> Collection[Document]:
         """A mongod that stands alone answers w=majority before the write is in its journal, w=1 afterwards.
         The journal is in order: a checkpoint that is in it comes after all that it vouches for."""
-        servers = self._client.topology_description.server_descriptions().values()
-        concern = self._projection.write_concern.document if servers else {}
-        if concern.get("w") == "majority" and any(each.server_type_name == "Standalone" for each in servers):
+        concern = self._projection.write_concern.document if self._has_server("Standalone") else {}
+        if concern.get("w") == "majority":
             return self._projection.with_options(write_concern=WriteConcern(**{**concern, "w": 1}))
         return self._projection
+
+    @cached_property
+    def _is_mongod(self) -> bool:
+        """Whether one statement may update many documents. A sharded cluster may skip some of them
+        (SERVER-20361), and a compatible server, such as the demo's, may take quadratic time."""
+        engines = self._client.server_info().get("storageEngines", ())
+        return "wiredTiger" in engines and not self._has_server("Mongos")
+
+    def _has_server(self, kind: str) -> bool:
+        servers = self._client.topology_description.server_descriptions().values()
+        return any(each.server_type_name == kind for each in servers)
 
     # --- one chunk ---
 
@@ -269,6 +279,32 @@ class LedgerWriter:
             if not self._keep_going():
                 raise InterruptedWriteError
             yield rows[start : start + self._chunk_rows]
+
+    def _similar_chunks(self, followers: Sequence[Follower]) -> Iterator[Sequence[Follower]]:
+        yield from self._chunks([each for each in followers if each.timesheet])
+        yield from self._chunks([each for each in followers if not each.timesheet])
+
+    def _replace_together(
+        self, collection: Collection[Document], documents: SimilarDocuments, oldest: int
+    ) -> int:
+        """Do what _replace does, with one statement if all documents exist: MongoDB takes longer to plan a
+        statement than to change a document. oldest: their lowest applied_index. Returns how many changed."""
+        if not self._is_mongod:
+            return self._replace(collection, documents.whole())[0]
+        ids, node = documents.ids, "$_id" if collection is self._rewards else "$_id.node"
+        place = {"$indexOfArray": [{"$literal": documents.nodes}, node]}
+        own = {"$arrayElemAt": [{"$literal": documents.own}, place]}
+        try:
+            changed = collection.update_many(
+                _fence({"_id": {"$in": ids}, "applied_index": oldest}),
+                [{"$replaceWith": {"$mergeObjects": ["$$ROOT", {"$literal": documents.shared}, own]}}],
+            ).matched_count
+        except PyMongoError as problem:
+            if problem.timeout:
+                raise
+            # pymongo retries only updates of single documents, and only their errors name the document.
+            return self._replace(collection, documents.whole())[0]
+        return changed if changed == len(ids) else changed + self._complete(collection, documents.whole())
 
     def _complete(self, collection: Collection[Document], documents: list[Document]) -> int:
         """Write those of the documents that are missing or older; returns how many. Looking first is faster

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 from super_node.demo.fleet import AWAY, BAD_LINK, DOWN, PROBED, Service, is_unreachable
 from super_node.demo.plan import services_address
-from super_node.ledger.enrollment.services import NO_MAJORITY
+from super_node.ledger.measurement.explainer import NO_MAJORITY
 from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
 from super_node.remote.link import Link, LinkLost, client_address, fields
 from super_node.settings import Settings

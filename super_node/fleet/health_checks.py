@@ -37,6 +37,7 @@ class _Interval:
     pinged_ms: float = 0.0
     ping_deadline_ms: float = NEVER
     silent: list[int] = field(default_factory=list)
+    services: list[str] | None = None  # those to probe, if this node votes
     found: dict[str, bytes] = field(default_factory=dict)
     unsent: dict[str, bytes] = field(default_factory=dict)
 
@@ -100,6 +101,7 @@ class HealthChecks:
         if state.node_id not in state.configuration.voters:
             return
         checks = to_test(self._machine.ledger, interval)
+        own.services = list(checks)
         following = upcoming(self._machine.ledger, interval) if interval.seed else {}
         if (checks or following) and self._tester is not None:
             seed, every = interval.seed, interval.policy.turn_every
@@ -174,7 +176,7 @@ class HealthChecks:
         found, voters = self._found_in(interval), self._state.configuration.voters
         progress = interval.number, sum(map(len, found.values()))
         if progress != self._awaits_for:
-            names = list(to_test(self._machine.ledger, interval))
+            names = self._services(interval)
             findings = Findings.of(names, {node: found.get(node, {}) for node in voters})
             undecided = [name for name, it in findings.outcomes(findings.cut_off()).items() if it == EXCUSED]
             self._awaits = any(
@@ -183,6 +185,11 @@ class HealthChecks:
             self._awaits_for = progress
         return self._awaits
 
+    def _services(self, interval: OpenInterval) -> list[str]:
+        """Return the services to probe. They do not change once the interval's turns are assigned."""
+        known = self._own.services if self._own.number == interval.number else None
+        return list(to_test(self._machine.ledger, interval)) if known is None else known
+
     def _found_in(self, interval: OpenInterval) -> dict[int, dict[str, bytes]]:
         """Return the findings for an interval by node, including this node's own."""
         latest = self._received | {self._state.node_id: (self._own.number, self._own.found)}
@@ -190,7 +197,7 @@ class HealthChecks:
 
     def findings(self, interval: OpenInterval, pinged_ms: float) -> Findings:
         """Return all nodes' findings for ~CLOSE. This leader's pings count from `pinged_ms` on."""
-        state, ledger = self._state, self._machine.ledger
+        state = self._state
         self._take_found()
         # A member that was removed meanwhile has had its turn all the same.
         nodes = sorted({*self._pings.peers, *state.configuration.peers(state.node_id), state.node_id})
@@ -198,7 +205,7 @@ class HealthChecks:
         pongs = {name: self._pong(node, pinged_ms) for name, node in members.items() if node != state.node_id}
         found = self._found_in(interval)
         found[state.node_id] = found.get(state.node_id, {}) | pongs
-        names = [*members, *to_test(ledger, interval)]
+        names = [*members, *self._services(interval)]
         return Findings.of(names, {node: found.get(node, {}) for node in state.configuration.voters})
 
 

@@ -10,7 +10,7 @@ from super_node.ledger.notification.notices import Lease
 from super_node.ledger.outbox import ProjectionBatch
 from super_node.ledger.state import Ledger
 
-ROWS_PER_BATCH = 1200  # what the worker copies per iteration; one batch of an interval fits
+ROWS_PER_BATCH = 2400  # what the worker copies per iteration: the rows of about 1,000 turns
 IMPORT_GAP_MS, MAX_IMPORT_WAIT_MS = 500, 20_000
 
 

@@ -16,8 +16,9 @@ from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from heapq import merge
-from itertools import chain, takewhile
-from typing import Annotated
+from itertools import chain, groupby, takewhile
+from operator import attrgetter
+from typing import Annotated, Final
 
 import msgspec
 
@@ -45,7 +46,8 @@ MOST_RECORDS = (
     100_000  # likewise, of intervals, which may have no outcomes that MongoDB gets; pieces count once
 )
 ENTRIES_A_DICT = 16  # in Outbox.touched
-DAY_MS = 86_400_000
+DAY_MS: Final = 86_400_000
+_applied_index = attrgetter("applied_index")
 
 PackedOutcome = tuple[str, int, int, int, bytes | None]  # follower id, outcome, delta, balance after, data
 ExplainedOutcome = tuple[str, int, int, int, bytes | None, bytes]  # the same, and a packed Why
@@ -159,24 +161,30 @@ class IntervalRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def rows(self) -> Iterator[IntervalRow]:
         """The outcomes as documents of `intervals`."""
         closed = self.interval
+        number, opened_at, due_at, closed_at = (
+            closed.number,
+            closed.opened_at,
+            closed.due_at,
+            closed.closed_at,
+        )
+        leader, term, index = closed.leader, closed.term, self.applied_index
         for node, outcome, delta, amount, data, *why in msgspec.msgpack.decode(self.outcomes):
-            row = IntervalRow(
-                interval=closed.number,
-                node=node,
-                opened_at=closed.opened_at,
-                due_at=closed.due_at,
-                closed_at=closed.closed_at,
-                outcome=OUTCOME_NAMES[outcome],
-                delta=delta,
-                amount=amount,
-                data=data,
-                leader=closed.leader,
-                term=closed.term,
-                applied_index=self.applied_index,
+            name = OUTCOME_NAMES[outcome]
+            fields = (
+                number,
+                node,
+                opened_at,
+                due_at,
+                closed_at,
+                name,
+                delta,
+                amount,
+                data,
+                leader,
+                term,
+                index,
             )
-            if why:
-                row = ExplainedRow(*msgspec.structs.astuple(row), Why.decode(why[0]))  # type: ignore[call-arg]
-            yield row
+            yield ExplainedRow(*fields, Why.decode(why[0])) if why else IntervalRow(*fields)
 
     @property
     def size(self) -> int:
@@ -230,7 +238,7 @@ class Outbox:
         """Make index, the highest so far, the applied_index of these followers: their rows have changed."""
         newest = self.touched.setdefault(index // ENTRIES_A_DICT, {})
         for follower in followers:
-            if self.lacks(follower):
+            if follower.applied_index > self.projected_index:
                 before = follower.applied_index // ENTRIES_A_DICT
                 others = self.touched[before]
                 del others[follower.ordinal]
@@ -303,10 +311,10 @@ class Outbox:
             del self.terms[terms.node]
         for number in list(takewhile(lambda each: each <= index // ENTRIES_A_DICT, self.touched)):
             followers = self.touched[number]
-            for follower in list(takewhile(lambda each: each.applied_index <= index, followers.values())):
-                del followers[follower.ordinal]
-                self.touched_rows -= 1
-            if not followers:
+            left = {ordinal: each for ordinal, each in followers.items() if each.applied_index > index}
+            self.touched[number] = left
+            self.touched_rows -= len(followers) - len(left)
+            if not left:
                 del self.touched[number]
 
     def lacks(self, follower: Follower) -> bool:
@@ -330,7 +338,7 @@ class Outbox:
             ((record.applied_index, record.size) for record in self.records),
             ((row.applied_index, 1) for row in self.rows),
             ((each.applied_index, 1) for each in self.terms.values()),
-            ((each.applied_index, 1) for each in self.changed()),
+            ((index, len(list(its))) for index, its in groupby(map(_applied_index, self.changed()))),
         )
         complete = current = rows = 0
         for index, size in sizes:

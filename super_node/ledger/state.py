@@ -647,7 +647,12 @@ class Ledger:
         upto = outbox.end_of_batch(max_rows)
         return ProjectionBatch(
             upto_index=upto,
-            rewards=tuple(map(copy, takewhile(lambda each: each.applied_index <= upto, outbox.changed()))),
+            rewards=tuple(
+                map(
+                    msgspec.structs.replace,
+                    takewhile(lambda each: each.applied_index <= upto, outbox.changed()),
+                )
+            ),
             records=tuple(takewhile(lambda record: record.applied_index <= upto, outbox.records)),
             rows=(
                 *takewhile(lambda row: row.applied_index <= upto, outbox.rows),

@@ -10,12 +10,13 @@ from uuid import uuid4
 import msgspec
 
 from super_node.database.client import new_client
-from super_node.database.documents import interval_document, reward_document, row_document, summary_document
+from super_node.database.documents import row_document, summary_document
 from super_node.database.projector import Projector
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.outbox import DayRow, IntervalRecord, PackedOutcome, ProjectionBatch
 from super_node.ledger.points.claims import Claim
+from tests.support.documents import interval_document, reward_document
 
 
 class Model:

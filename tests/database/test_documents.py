@@ -14,14 +14,12 @@ from hypothesis import strategies as st
 from super_node.database.documents import (
     COLLECTIONS,
     checkpoint_document,
-    interval_document,
-    reward_document,
     row_document,
     summary_document,
     to_data,
     to_date,
 )
-from super_node.ledger.enrollment.followers import FollowerRow
+from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.terms import Away, Terms
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.intervals import ClosedInterval
@@ -29,6 +27,7 @@ from super_node.ledger.measurement.why import Why
 from super_node.ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow
 from super_node.ledger.points.claims import Adjustment, Claim
 from tests.ledger.findings_support import findings
+from tests.support.documents import interval_document, reward_document
 
 AWARE: CodecOptions = CodecOptions(tz_aware=True)
 NOON = datetime(2026, 1, 2, 12, 0, 0, 7000, tzinfo=UTC)
@@ -39,13 +38,13 @@ def through_bson(document: dict) -> dict:
     return bson.decode(bson.encode(document), codec_options=AWARE)
 
 
-def reward(**changes: object) -> FollowerRow:
+def reward(**changes: object) -> Follower:
     fields: dict = {
         "id": "w1", "kind": "outside", "address": "10.0.0.1:9", "state": "banned", "balance": -5,
         "earned": 10, "penalties": 15, "claimed": 0, "misses_in_row": 3, "spam": 1, "banned_until": NOON_MS,
         "joined_at": NOON_MS, "updated_at": NOON_MS, "applied_index": 9,
     }  # fmt: skip
-    return FollowerRow(**(fields | changes))
+    return Follower(ordinal=0, **(fields | changes))
 
 
 def test_a_rewards_document_has_the_contracts_fields() -> None:
@@ -75,7 +74,7 @@ def test_an_intervals_document_has_the_contracts_fields_and_key_order() -> None:
 
 
 def test_a_tested_turn_says_which_node_saw_what_and_when() -> None:
-    why = Why(7, NOON_MS - 100, None, findings({"w1": "+r?"}).at(0), [])
+    why = Why(7, NOON_MS - 100, None, findings({"w1": "+r?"}).by_node, [])
     row = ExplainedRow(7, "w1", NOON_MS, NOON_MS, NOON_MS, "excused", 0, 20, None, 2, 3, 11, why)
     document = through_bson(interval_document(row))
     assert document["why"] == "node 1: 200 in 84 ms; 2: connection refused; 3: no word"

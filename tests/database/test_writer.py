@@ -11,7 +11,6 @@ from pymongo import UpdateOne, monitoring
 from pymongo.errors import BulkWriteError
 
 from super_node.database.client import new_client
-from super_node.database.documents import reward_document
 from super_node.database.writer import (
     Checkpoint,
     ForeignDataError,
@@ -22,6 +21,7 @@ from super_node.database.writer import (
 from super_node.demo.mongodb import MONGOD
 from super_node.ledger.outbox import BanRow, ProjectionBatch
 from tests.database.database_support import Model, stored
+from tests.support.documents import reward_document
 
 
 def writer_of(client: Any, name: str, node_id: int = 1, **options: Any) -> LedgerWriter:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.database.documents import plain, reward_document, row_document
+from super_node.database.documents import plain, row_document
 from super_node.ledger.measurement.uptime import Totals
 from super_node.ledger.outbox import BanRow, DayRow, IntervalRow, ProjectionBatch
 from super_node.ledger.points.claims import Claim, OwnClaim
 from tests.ledger.ledger_driver import Driver
+from tests.support.documents import reward_document
 
 
 def pull(book: Driver, max_rows: int = 10**6, begin: int | None = None) -> ProjectionBatch:

@@ -6,8 +6,11 @@ import re
 
 import pytest
 
+from super_node.ledger.measurement.descriptions import describe
 from super_node.ledger.measurement.findings import FAILED, Fault, Saw, pack
-from super_node.ledger.measurement.why import KEPT_TURNS, Trail, Why, describe
+from super_node.ledger.measurement.observations import median_ms
+from super_node.ledger.measurement.response_times import last_day, with_turn
+from super_node.ledger.measurement.why import KEPT_TURNS, Trail, Why
 from tests.ledger.findings_support import check, judge
 from tests.ledger.ledger_driver import Driver
 
@@ -81,9 +84,9 @@ def test_a_probe_in_the_previous_tail_has_its_own_time() -> None:
 def test_a_turn_s_time_is_the_median_of_the_right_answers() -> None:
     trail = Trail()
     found = (Saw.STATUS, 200, 10), (Saw.SLOW, 200, 900), (Saw.STATUS, 200, 30), (Saw.TIMEOUT, 0, 5000)
-    trail.add(why(*found), missed=False)
-    trail.add(why((Saw.REFUSED, 0, 1), at_ms=60_000), missed=True)
-    assert trail.last_day(60_000) == [
+    trail.points = with_turn(trail.points, 0, False, median_ms(why(*found).found))
+    trail.points = with_turn(trail.points, 60_000, True, median_ms(why((Saw.REFUSED, 0, 1)).found))
+    assert last_day(trail.points, 60_000) == [
         {"at": 0, "turns": 1, "missed": 0, "mean_ms": 30, "longest_ms": 30},
         {"at": 60_000, "turns": 1, "missed": 1, "mean_ms": None, "longest_ms": None},
     ]
@@ -93,10 +96,10 @@ def test_a_turn_s_time_is_the_median_of_the_right_answers() -> None:
 def test_a_day_is_kept_in_few_points(interval_ms: int) -> None:
     trail, most = Trail(), 0
     for at_ms in range(0, 2 * DAY_MS, interval_ms):
-        trail.add(why((Saw.STATUS, 200, 50), at_ms=at_ms), missed=False)
+        trail.points = with_turn(trail.points, at_ms, False, 50)
         most = max(most, len(trail.points))
-    points = trail.last_day(2 * DAY_MS)
+    points = last_day(trail.points, 2 * DAY_MS)
     assert most <= 200 * 20 and len(points) <= 96
     assert 0 <= DAY_MS - sum(each["turns"] for each in points) * interval_ms <= 1_000_000
     assert {each["mean_ms"] for each in points} == {50}
-    assert trail.last_day(3 * DAY_MS) == []
+    assert last_day(trail.points, 3 * DAY_MS) == []

@@ -19,9 +19,10 @@ from typing import Any
 from zlib import crc32
 
 from super_node.commands import Error, Reply, Simple, lookup
-from super_node.database.documents import interval_document, reward_document, row_document
+from super_node.database.documents import row_document
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import encode_commands, encode_transaction
+from tests.support.documents import interval_document, reward_document
 
 RECORD = Path(__file__).with_name("golden.txt")
 Words = list[bytes]

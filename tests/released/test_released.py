@@ -15,7 +15,7 @@ import pytest
 import super_node
 from super_node.cli.backup.restore import restore
 from super_node.cli.backup.verify import load_file
-from super_node.database.documents import interval_document, row_document
+from super_node.database.documents import row_document
 from super_node.raft import RaftNode
 from super_node.raft.storage.snapshot_format import SnapshotEncoder
 from super_node.raft.worker.clock import SystemClock
@@ -25,6 +25,7 @@ from super_node.status import NodeStatus
 from tests.released.kept import CLUSTER, HERE, PRERELEASE, archive_of
 from tests.released.write import HOUR_MS, SERVICES, answer, with_users
 from tests.support.cluster import Cluster
+from tests.support.documents import interval_document
 from tests.support.nodes import through
 from tests.support.waiting import eventually
 

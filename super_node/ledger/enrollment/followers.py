@@ -6,7 +6,7 @@ from array import array
 from collections import OrderedDict
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import Annotated, NamedTuple
+from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
@@ -17,7 +17,9 @@ from super_node.runtime.rules import Rules
 
 MEMBER, OUTSIDE = "member", "outside"
 ACTIVE, BANNED, LEFT = "active", "banned", "left"
-MISSED, HIT, EXCUSED = 0, 1, 2
+MISSED: Final = 0
+HIT: Final = 1
+EXCUSED: Final = 2
 OUTCOME_NAMES = ("missed", "hit", "excused")
 _FORGOTTEN = 3  # stands for an outcome that recall() was not told
 MAX_FOLLOWERS = 1 << 20  # a million, and the members

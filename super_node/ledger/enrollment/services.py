@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import partial
+from itertools import chain, compress
+from operator import attrgetter
 
 from super_node.commands import ANY, OK, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
@@ -16,16 +18,12 @@ from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import MOST_WORDS_8, USE_8, parse_check, parse_check_8
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Findings
-from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval
-from super_node.ledger.measurement.why import Trail, Why
+from super_node.ledger.measurement.intervals import Decided, OpenInterval
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 MAX_WEIGHT = 10**18
 MAX_WEIGHT_9 = 1_000_000  # before Rules.LARGE_WEIGHTS
-IN_BAN = "banned, so the turn brings no points"
-SECRETS_LOST = "a restore lost the secrets of its check; repeat FOLLOWER CHECK"
-NO_MAJORITY = "too few nodes could test it, or they were split"
 
 _admin = partial(
     command,
@@ -134,34 +132,42 @@ def upcoming(ledger: Ledger, interval: OpenInterval) -> dict[str, Check]:
         return {}
     active = map(followers.in_order.__getitem__, ledger.intervals.coming.get(number, ()))
     banned = admission.banned_to_probe(ledger, number, interval.policy.turn_every)
-    latest = [terms.latest[each.id] for each in (*active, *banned) if each.id in terms.checked]
-    return _checks(latest, interval)
+    return _checks(
+        filter(None, map(terms.latest.get, map(attrgetter("id"), chain(active, banned)))), interval
+    )
 
 
 def _checks(all_terms: Iterable[Terms], interval: OpenInterval) -> dict[str, Check]:
     return {
         terms.node: terms.check
         for terms in all_terms
-        if terms.check is not None and not terms.check.secrets_lost and not terms.excuse_in(interval)
+        if terms.check is not None and not terms.check.secrets_lost
+        if not ((terms.away or interval.windows) and terms.excuse_in(interval))
     }
 
 
 def decide(
-    ledger: Ledger, context: Context, interval: OpenInterval, findings: Findings, answered: Collection[str]
+    ledger: Ledger,
+    context: Context,
+    interval: OpenInterval,
+    all_terms: list[Terms],
+    findings: Findings,
+    answered: Collection[str],
 ) -> Decided:
-    """The turns of members that the nodes have pinged, and of followers with terms. answered: members that
-    need no findings."""
+    """The turns of members that the nodes have pinged, and of followers with terms.
+
+    all_terms: those in force for the interval's turns. answered: members that need no findings."""
     cut_off, turns = findings.cut_off(), interval.turns
     tested = findings.outcomes(cut_off)
     outcomes = {
-        name: HIT if name in answered else outcome
-        for name, outcome in tested.items()
-        if name.startswith(arguments.MEMBER_PREFIX) and name in turns
+        name: HIT if name in answered else tested[name]
+        for name in compress(findings.names, findings.is_member)
+        if name in turns
     }
     if "" in interval.windows:
         outcomes |= {name: EXCUSED for name in turns if not name.startswith(arguments.MEMBER_PREFIX)}
     probed, secrets_lost, in_maintenance = 0, [], set()
-    for terms in ledger.terms.in_force_for(turns):
+    for terms in all_terms:
         name = terms.node
         if (terms.away or interval.windows) and terms.excuse_in(interval):
             outcomes[name] = EXCUSED
@@ -182,7 +188,8 @@ def decide(
         probed += len(undecided[unmeasured.TOKENS])
         ledger.notices.services_probed(context, interval, undecided, probed, in_maintenance)
     banned = {name: outcomes.get(name, HIT if name in answered else EXCUSED) for name in interval.banned}
-    return Decided(outcomes | dict.fromkeys(banned, EXCUSED), findings, cut_off, banned)
+    outcomes |= dict.fromkeys(banned, EXCUSED)
+    return Decided(outcomes, findings, cut_off, banned)
 
 
 def _push_states(
@@ -195,50 +202,3 @@ def _push_states(
         for name in (interval.turns if ledger.pushes.jobs else ())
         if ledger.is_pushing(name) and interval.turns[name] is None and outcomes.get(name) != EXCUSED
     }
-
-
-class Explainer:
-    """Keeps why the decided turns of one piece ended as they did."""
-
-    def __init__(self, ledger: Ledger, interval: OpenInterval, closed: ClosedInterval) -> None:
-        self._ledger, self._interval, self._excuse = ledger, interval, closed.excuse
-        self._closed_at = closed.closed_at
-        self._decided = ledger.intervals.decided or Decided({}, Findings([], {}), [])
-        self._places = {name: place for place, name in enumerate(self._decided.findings.names)}
-
-    def findings_of(self, name: str) -> dict[int, bytes] | None:
-        """Return each node's finding for a follower; None if a report decides its turn."""
-        place, terms = self._places.get(name), self._ledger.terms.in_force(name)
-        if terms.excuse_in(self._interval) or (place is None and terms.check is not None):
-            return {}
-        if self._ledger.is_pushing(name) and self._decided.outcomes[name] == EXCUSED:
-            return {}
-        return None if place is None else self._decided.findings.at(place)
-
-    def _push_excuse(self, name: str) -> str | None:
-        terms = self._ledger.terms
-        away = terms.in_force(name).excuse_in(self._interval) or self._interval.windows.get("")
-        return away or pushes.EXCUSES.get(self._ledger.pushes.state(name, self._closed_at, terms))
-
-    def explain(self, name: str, found: int, outcome: int, seen: dict[int, bytes]) -> bytes:
-        """found: the outcome before any excuse. seen: from findings_of(). Returns the packed Why."""
-        interval = self._interval
-        excuse = self._excuse if outcome == EXCUSED else None
-        if found == EXCUSED and self._ledger.is_pushing(name):
-            excuse = self._push_excuse(name)
-        elif found == EXCUSED:
-            terms = self._ledger.terms.in_force(name)
-            away, check = terms.excuse_in(interval), terms.check
-            excuse = away or (SECRETS_LOST if check and check.secrets_lost else NO_MAJORITY)
-            self._ledger.events.undecided += away is None
-        elif name in self._decided.banned:
-            excuse = IN_BAN
-        cut_off = self._decided.cut_off
-        if name.startswith(arguments.MEMBER_PREFIX):  # it does not ping itself
-            seen = {node: each for node, each in seen.items() if arguments.member_name(node) != name}
-            cut_off = []
-        if name not in self._ledger.trails:
-            self._ledger.trails[name] = Trail()
-        why = Why(interval.number, interval.opened_at, excuse, seen, cut_off)
-        why = why.naming_parts_of(self._ledger.terms.in_force(name).check)
-        return self._ledger.trails[name].add(why, missed=outcome == MISSED)

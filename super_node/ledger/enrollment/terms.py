@@ -8,6 +8,7 @@ transfer to another owner takes effect at once.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from itertools import chain
 from operator import attrgetter
 from typing import Annotated, Any, Literal
 
@@ -165,8 +166,8 @@ class AllTerms:
     def in_force_for(self, names: Iterable[str]) -> list[Terms]:
         """The same of those among these followers that have any."""
         at_open, latest = self.at_open, self.latest
-        found = [at_open.get(name) or latest[name] for name in names if name in latest] if latest else []
-        return [each for each in found if each.node]
+        found = list(filter(None, map(latest.get, names))) if latest else []
+        return [its for each in found if (its := at_open.get(each.node, each)).node] if at_open else found
 
     def put(self, terms: Terms) -> None:
         """These count from the next interval on."""
@@ -202,6 +203,11 @@ class AllTerms:
             for each in announced
             if each.begins_at < end_ms and begin_ms < each.until
         }
+
+    def last_window_end(self, at_ms: int) -> int:
+        """Return when the last of the admins' windows ends that have begun before a moment, or 0."""
+        occurrences = chain.from_iterable(self._announced.values())
+        return max((each.until for each in occurrences if each.begins_at < at_ms), default=0)
 
     def put_window(self, window: Window) -> None:
         """Add a window, or replace the one with its id."""

@@ -9,7 +9,8 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator, Mapping, Sequence
 from enum import IntEnum
-from itertools import repeat
+from functools import cache, cached_property
+from itertools import count, repeat
 
 import msgspec
 
@@ -145,7 +146,7 @@ _NO_SERVICE_TESTED = bytes(set(range(256)) - _OF_SERVICES)
 _NOTHING = pack(Saw.NOTHING, 0, 0, 0)
 
 
-class Findings(msgspec.Struct, frozen=True, array_like=True):
+class Findings(msgspec.Struct, frozen=True, array_like=True, dict=True):
     """Those of one interval, as ~CLOSE has them. by_node: of every voting node a finding for each name."""
 
     names: list[str]
@@ -165,10 +166,15 @@ class Findings(msgspec.Struct, frozen=True, array_like=True):
             raise ValueError("each node needs one finding for each name")
         return findings
 
-    def at(self, place: int) -> dict[int, bytes]:
-        """Those of the follower at this place in names, by node."""
-        begin = place * FINDING.size
-        return {node: each[begin : begin + FINDING.size] for node, each in self.by_node.items()}
+    @cached_property
+    def places(self) -> dict[str, int]:
+        """The index of each name."""
+        return dict(zip(self.names, count()))
+
+    @cached_property
+    def is_member(self) -> bytes:
+        """For each name, whether it is a member's."""
+        return bytes(map(str.startswith, self.names, repeat(MEMBER_PREFIX)))
 
     def codes(self) -> Iterator[tuple[int, ...]]:
         """Yield for each name what the nodes saw, in the order of by_node."""
@@ -198,11 +204,10 @@ class Findings(msgspec.Struct, frozen=True, array_like=True):
 
     def outcomes(self, cut_off: Sequence[int]) -> dict[str, int]:
         """What the nodes make of each turn."""
-        is_member = map(str.startswith, self.names, repeat(MEMBER_PREFIX))
-        rows = list(zip(is_member, *(each[:: FINDING.size] for each in self.by_node.values()), strict=True))
         counts = [node not in cut_off for node in self.by_node]
-        decided = {row: _majority(row[1:], counts, of_member=row[0]) for row in set(rows)}
-        return dict(zip(self.names, map(decided.__getitem__, rows), strict=True))
+        decide = cache(lambda of_member, *codes: _majority(codes, counts, of_member=of_member))
+        by_node = (each[:: FINDING.size] for each in self.by_node.values())
+        return dict(zip(self.names, map(decide, self.is_member, *by_node), strict=True))
 
 
 def _majority(codes: Sequence[int], counts: Sequence[bool], *, of_member: bool) -> int:

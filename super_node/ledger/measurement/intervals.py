@@ -203,13 +203,14 @@ class Intervals:
             full_shares, begun = divmod(len(interval.turns), share)
             next_turn = self.last + max(1, turn_every - full_shares)
             coming = self.coming.setdefault(next_turn, array("q"))
-            for ordinal in ordinals[: share - begun]:
-                follower = followers.in_order[ordinal]
+            some, ordinals = ordinals[: share - begun], ordinals[share - begun :]
+            among = slice(bisect_left(coming, some[0]), bisect_left(coming, some[-1]))
+            coming[among] = array("q", sorted([*coming[among], *some]))
+            for follower in map(followers.in_order.__getitem__, some):
                 follower.next_turn = next_turn
-                insort(coming, ordinal)
                 interval.turns[follower.id] = None
-                self.silent_and_gone += interval.is_gone(follower)
-            ordinals = ordinals[share - begun :]
+                if follower.excused_in_row:
+                    self.silent_and_gone += interval.is_gone(follower)
 
     def derived(self, followers: Followers) -> tuple[dict[int, array[int]], int]:
         """coming and silent_and_gone, as they follow from what a snapshot has."""

@@ -8,7 +8,6 @@ from functools import cache
 
 import msgspec
 
-from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.enrollment.followers import EXCUSED
 from super_node.ledger.measurement.findings import SILENT, Findings, Saw
 
@@ -77,7 +76,7 @@ def by_cause(findings: Findings, cut_off: Sequence[int], outcomes: Mapping[str, 
         return next((cause for cause, _ in causes.most_common() if cause), SPLIT)
 
     found: dict[str, list[str]] = {}
-    for name, codes in zip(findings.names, findings.codes(), strict=False):
-        if outcomes[name] == EXCUSED and not name.startswith(MEMBER_PREFIX):
+    for name, is_member, codes in zip(findings.names, findings.is_member, findings.codes(), strict=False):
+        if outcomes[name] == EXCUSED and not is_member:
             found.setdefault(cause_of(codes), []).append(name)
     return found

@@ -12,7 +12,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from fractions import Fraction
 from operator import itemgetter
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -22,7 +22,10 @@ from super_node.ledger.measurement.descriptions import describe
 from super_node.ledger.measurement.why import Trail
 from super_node.runtime.rules import NEWEST, Rules
 
-UNKNOWN, UP, DOWN, MAINTENANCE = range(4)
+UNKNOWN: Final = 0
+UP: Final = 1
+DOWN: Final = 2
+MAINTENANCE: Final = 3
 HEALTH_NAMES = ("unknown", "up", "down", "maintenance")
 
 # Why a follower is down: a finding's code and number (see reason_of), or one of these.
@@ -64,7 +67,7 @@ def percent(up: float, down: float, rules: int = NEWEST, steps: Sequence[Fractio
 
     A command's reply is replicated, so a command must pass the rules in force."""
     nearest = _nearest_percent(up, down)
-    if nearest is None or rules < Rules.UPTIME_THRESHOLDS:
+    if nearest is None or not down or rules < Rules.UPTIME_THRESHOLDS:
         return nearest
     hundredths, whole = round(100 * nearest), up + down
     if hundredths * whole <= 10_000 * up:
@@ -73,6 +76,13 @@ def percent(up: float, down: float, rules: int = NEWEST, steps: Sequence[Fractio
     if is_general or any(100 * up < step * whole and 100 * step <= hundredths for step in steps):
         return (hundredths - 1) / 100
     return nearest
+
+
+def unmeasured_percent(others: int, unmeasured: int) -> float | None:
+    """Return the unmeasured share of the enrolled time. It is 0 only if all of that time was measured."""
+    if not unmeasured:
+        return 0.0 if others else None
+    return round(100 - (_nearest_percent(others, unmeasured) or 0.0), 2)
 
 
 def _nearest_percent(part: float, rest: float) -> float | None:
@@ -146,10 +156,10 @@ class Totals(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def percentages(self, rules: int = NEWEST, steps: Sequence[Fraction] = ()) -> dict[str, float | None]:
         """Return the uptime, and the unmeasured share of the enrolled time, under their public names."""
-        others = _nearest_percent(self.up_ms + self.down_ms + self.maintenance_ms, self.unmeasured_ms)
+        others = self.up_ms + self.down_ms + self.maintenance_ms
         return {
             "uptime_percent": percent(self.up_ms, self.down_ms, rules, steps),
-            "unmeasured_percent": None if others is None else round(100 - others, 2),
+            "unmeasured_percent": unmeasured_percent(others, self.unmeasured_ms),
         }
 
 
@@ -177,7 +187,7 @@ class Timesheet(msgspec.Struct, array_like=True, gc=False):
 
     def encode(self) -> bytes:
         """Return the timesheet packed. The copy has no spare room, unlike the encoder's result."""
-        return bytes(memoryview(_encode(self)))
+        return b"".join((_encode(self), b""))
 
     @property
     def since(self) -> int:

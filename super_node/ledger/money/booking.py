@@ -35,7 +35,7 @@ from super_node.ledger.points.claims import OfPeriod, PayoutRecord, key
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-_WORK = 1000  # entries that one command makes, about
+_WORK = 500  # entries after which a command begins no further page
 _CATCHING_UP = "(ledger)"  # the user of work whose command is not known
 
 

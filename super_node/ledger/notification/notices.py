@@ -53,7 +53,6 @@ from super_node.ledger.notification.watch import (
     STABLE,
     UP,
     Watch,
-    certificate_days,
 )
 from super_node.ledger.outbox import DAY_MS
 from super_node.runtime.rules import Rules
@@ -171,10 +170,13 @@ class Notices:
         follower: Follower,
         terms: AllTerms,
         measured: uptime.Measured,
-        findings: Mapping[int, bytes] | None,
+        days: list[int],
+        nodes: int,
     ) -> None:
-        """Note what a turn changes for the follower's owner. Its time is counted already."""
-        watch, days = self.watched.get(follower.id), certificate_days(findings) if findings else []
+        """Note what a turn changes for the follower's owner. Its time is counted already.
+
+        days: from certificate_days(). nodes: how many have a finding."""
+        watch = self.watched.get(follower.id)
         if measured.health == uptime.DOWN:
             watch = watch or Watch()
             if not watch.misses:
@@ -198,7 +200,7 @@ class Notices:
                 ended = timesheet.since
                 numbers = (watch.since, max(ended - watch.since, 0)) if kind == UP else (ended, 0)
                 self.add(when, kind, follower.id, *numbers, terms.of(follower.id).name)
-            if watch.certificate_is_due(days, len(findings or ())):
+            if watch.certificate_is_due(days, nodes):
                 self.add(when, CERTIFICATE, follower.id, max(days), text=terms.of(follower.id).name)
             if watch.is_over:
                 del self.watched[follower.id]

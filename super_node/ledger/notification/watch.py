@@ -5,12 +5,10 @@ Only a follower with a recent miss or an expiring certificate has a Watch. Unmea
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Annotated
 
 import msgspec
 
-from super_node.ledger.measurement.findings import FINDING, Saw, split_status
 from super_node.runtime.rules import Rules
 
 # Kinds of notices.
@@ -79,9 +77,3 @@ class Watch(msgspec.Struct, array_like=True, gc=False):
     def is_over(self) -> bool:
         """Whether nothing is left to remember."""
         return not (self.misses or self.outages or self.announced or self.certificate_notices or self.in_ban)
-
-
-def certificate_days(findings: Mapping[int, bytes]) -> list[int]:
-    """Return the days until the certificate fails the check, from each node that saw it expire soon."""
-    numbers = [FINDING.unpack(each)[1] for each in findings.values() if each[0] in (Saw.STATUS, Saw.PASSED)]
-    return [days for _, days in map(split_status, numbers) if days is not None]

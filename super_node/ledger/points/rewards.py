@@ -5,6 +5,7 @@ Amounts are integers. Balance = earned − penalties − claimed + adjusted, for
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping
 from functools import partial
 from itertools import islice
@@ -14,23 +15,19 @@ from super_node.ledger import arguments
 from super_node.ledger.arguments import integer
 from super_node.ledger.enrollment import admission, services
 from super_node.ledger.enrollment.followers import (
-    ACTIVE,
     BANNED,
     EXCUSED,
     HIT,
     LEFT,
     MEMBER,
     MISSED,
-    OUTCOME_NAMES,
-    OUTSIDE,
-    Follower,
 )
+from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.measurement import health, push_commands
 from super_node.ledger.measurement.findings import Findings
 from super_node.ledger.measurement.intervals import PIECE, ClosedInterval, OpenInterval, Verdict
-from super_node.ledger.measurement.uptime import DOWN
-from super_node.ledger.outbox import ExplainedOutcome, PackedOutcome, day_of
 from super_node.ledger.points.policy import Policy
+from super_node.ledger.points.scoring import Scorer, is_excused
 from super_node.ledger.state import OUTBOX_FULL, Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -220,9 +217,12 @@ def close_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     if excused:
         ledger.pushes.interrupt(context.at_ms)
     intervals.deal(ledger.followers, intervals.undealt)  # none, if a leader has waited for its pieces
+    all_terms = []
     if context.rules >= Rules.HEALTH_CHECKS:
-        intervals.decided = services.decide(ledger, context, interval, findings, answered)
-    verdict = _decide(ledger, context, interval, leader, NO_QUORUM if excused else interval.excuse, answered)
+        all_terms = ledger.terms.in_force_for(interval.turns)
+        intervals.decided = services.decide(ledger, context, interval, all_terms, findings, answered)
+    excuse = NO_QUORUM if excused else interval.excuse
+    verdict = _decide(ledger, context, interval, all_terms, leader, excuse, answered)
     intervals.verdict, intervals.silent_and_gone = verdict, 0
     # Deciding many turns is work enough for one entry. The first turn gives MongoDB the interval's summary.
     _judge(ledger, context, interval, verdict, 1 if _is_heavy(ledger, context) else _piece(ledger, context))
@@ -268,6 +268,7 @@ def _decide(
     ledger: Ledger,
     context: Context,
     interval: OpenInterval,
+    all_terms: list[Terms],
     leader: int,
     excuse: str | None,
     answered_members: Collection[str],
@@ -280,7 +281,7 @@ def _decide(
         for name in answered_members
         if turns.get(name, b"") is None and by_id[name].kind == MEMBER and name not in decided
     )
-    hit, silent, gone = _count(ledger, interval, decided | dict.fromkeys(pinged, HIT))
+    hit, silent, gone = _count(ledger, interval, decided | dict.fromkeys(pinged, HIT) if pinged else decided)
     blamed = silent if excuse is None else 0
     mass = False
     if excuse is None:
@@ -290,13 +291,13 @@ def _decide(
             excuse, blamed = f"{missed} of {counted} missed it", gone
             ledger.events.cluster(f"excused interval {interval.number}: {excuse}")
     earned, penalties = hit * policy.reward, blamed * policy.penalty
-    for terms in ledger.terms.in_force_for(decided):
+    for terms in all_terms:
         if terms.weight == 1:
             continue
         name, outcome = terms.node, decided[terms.node]
         if outcome == HIT:
             earned += terms.points(policy.reward) - policy.reward
-        elif outcome == MISSED and not _is_excused(interval, by_id[name], excuse, mass=mass):
+        elif outcome == MISSED and not is_excused(interval, by_id[name], excuse, mass=mass):
             penalties += terms.points(policy.penalty) - policy.penalty
     ledger.notices.interval_decided(context, interval.number, excuse, mass=mass)
     closed = ClosedInterval(
@@ -322,6 +323,9 @@ def _count(ledger: Ledger, interval: OpenInterval, decided: Mapping[str, int]) -
     decided: those that no report decides; the excused ones among them are not counted."""
     by_id, turns = ledger.followers.by_id, interval.turns
     hit, counted, gone = interval.answered, len(turns), ledger.intervals.silent_and_gone
+    if not hit and not gone:  # as in a fleet that is only probed
+        counts = Counter(decided.values())
+        return counts[HIT], counted - counts[EXCUSED] - counts[HIT], 0
     for name, outcome in decided.items():
         reported = turns[name] is not None
         hit += (outcome == HIT) - reported
@@ -333,92 +337,21 @@ def _count(ledger: Ledger, interval: OpenInterval, decided: Mapping[str, int]) -
     return hit, counted - hit, gone
 
 
-def _is_excused(interval: OpenInterval, follower: Follower, excuse: str | None, *, mass: bool) -> bool:
-    """Whether the interval's excuse covers this follower's miss. That many missed it covers none that is
-    gone."""
-    return excuse is not None and not (mass and interval.is_gone(follower))
-
-
 def _judge(ledger: Ledger, context: Context, interval: OpenInterval, verdict: Verdict, most: int) -> None:
-    """Measure the next turns and give them their points; with the last of them the interval is closed.
-
-    A follower that left or was banned meanwhile is judged like the others: it had its turn.
-    """
-    by_id, policy, closed = ledger.followers.by_id, interval.policy, verdict.closed
-    deltas = (-policy.penalty, policy.reward, 0)  # by outcome
-    news = [f"{interval.number} {OUTCOME_NAMES[each]} {deltas[each]} " for each in range(3)]
-    decided = ledger.intervals.decided.outcomes if ledger.intervals.decided else {}
-    banned = ledger.intervals.decided.banned if ledger.intervals.decided else {}
-    explainer = services.Explainer(ledger, interval, closed)
-    outcomes: list[PackedOutcome | ExplainedOutcome] = []
-    boundary, counts_time, keeps_all = (
-        max(day_of(context.at_ms), ledger.periods.last_boundary(context.at_ms)),
-        context.rules >= Rules.UPTIME,
-        policy.outcomes == "all",
-    )
+    """Score the next turns. With the last of them the interval is closed."""
+    by_id, closed = ledger.followers.by_id, verdict.closed
     first = len(interval.turns) == closed.expected > 0
     judged = [by_id[name] for name in islice(interval.turns, most)]
+    scorer = Scorer(ledger, context, interval, verdict)
     for follower in judged:
-        name = follower.id
-        data = interval.turns.pop(name)
-        outcome = found = decided.get(name, HIT if data is not None or name in verdict.pinged else MISSED)
-        if found == MISSED and _is_excused(interval, follower, closed.excuse, mass=verdict.mass):
-            outcome = EXCUSED
-        delta, told, why, findings = deltas[outcome], news[outcome], None, None
-        follower.excused_in_row += outcome == EXCUSED and verdict.mass and found == MISSED
-        if name in decided:
-            delta, found = ledger.terms.in_force(name).points(delta), banned.get(name, found)
-            told = f"{interval.number} {OUTCOME_NAMES[outcome]} {delta} "
-            findings = explainer.findings_of(name)
-            why = None if findings is None else explainer.explain(name, found, outcome, findings)
-        measured = None
-        if name in decided and ledger.is_pushing(name):
-            measured = health.of_push(ledger, follower, found, outcome)
-        elif counts_time and findings is None:
-            measured = health.of_report(interval, verdict, found, outcome)
-        elif counts_time and findings is not None:
-            measured = health.of_probes(ledger, follower, found, findings)
-        if follower.updated_at < boundary:
-            ledger.begin_day(follower, context, measured)
-        if measured is not None:
-            ledger.count_until(follower, context, closed.closed_at, measured)
-            ledger.notices.turn_measured(context, follower, ledger.terms, measured, findings)
-            if findings and measured.health == DOWN and context.rules >= Rules.REQUESTS:
-                ledger.trails[name].keep_failure(ledger.timesheet_of(follower).since)
-        balance = ledger.followers.balances[follower.ordinal] = follower.balance = follower.balance + delta
-        follower.remember(interval.number, closed.closed_at, outcome, delta)
-        follower.updated_at = context.at_ms
-        ledger.events.follower(name, f"{told}{balance}")
-        _count_turn(ledger, context, follower, policy, outcome, delta)
-        if found == HIT and name in banned:
-            admission.probe_passed(ledger, context, follower)
-        if outcome != HIT or keeps_all:
-            packed = name, outcome, delta, balance, data
-            outcomes.append(packed if why is None else (*packed, why))
+        scorer.score(follower)
+    outcomes = scorer.outcomes
     ledger.events.worked_on += len(judged)
     ledger.outbox.touch(context.index, judged)
     # MongoDB gets the summary before any balance of this interval: by it a restore knows not to pay again.
     if (first or outcomes) and ledger.outbox.add_outcomes(context.index, closed, outcomes):
         ledger.events.cluster(OUTBOX_FULL)
     _end_piece(ledger, context, interval, closed)
-
-
-def _count_turn(
-    ledger: Ledger, context: Context, follower: Follower, policy: Policy, outcome: int, delta: int
-) -> None:
-    if outcome == HIT:
-        if not follower.answered:
-            ledger.followers.idle.pop(follower.ordinal, None)
-        follower.answered += 1
-        follower.earned += delta
-        follower.misses_in_row = follower.excused_in_row = 0
-    elif outcome == MISSED:
-        follower.missed += 1
-        follower.penalties -= delta
-        follower.misses_in_row += 1
-        _warn_or_ban(ledger, context, follower, policy)
-    else:
-        follower.excused += 1
 
 
 def _end_piece(ledger: Ledger, context: Context, interval: OpenInterval, closed: ClosedInterval) -> None:
@@ -433,19 +366,3 @@ def _end_piece(ledger: Ledger, context: Context, interval: OpenInterval, closed:
         ledger.events.amounts.update(earned=closed.earned, penalty=closed.penalties)
         ledger.intervals.open = ledger.intervals.verdict = ledger.intervals.decided = None
         ledger.intervals.keep_closed(closed)
-
-
-def _warn_or_ban(ledger: Ledger, context: Context, follower: Follower, policy: Policy) -> None:
-    """After a missed turn: ban who has missed too many in a row; warn at half of them and at one before.
-
-    Who left during its turn is banned as well (it may not JOIN around the ban); a removed member is not.
-    """
-    misses, threshold = follower.misses_in_row, policy.ban_threshold
-    if follower.state == ACTIVE or (follower.state == LEFT and follower.kind == OUTSIDE):
-        if ledger.timesheet_of(follower).retired:
-            return
-        if misses >= threshold:
-            admission.ban(ledger, context, follower, "misses", policy.ban_cooldown_s)
-        elif misses in ((threshold + 1) // 2, threshold - 1):
-            ledger.events.follower(follower.id, f"warning misses {misses} of {threshold}")
-            ledger.notices.warned(context, follower, threshold)

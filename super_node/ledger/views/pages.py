@@ -14,6 +14,7 @@ from super_node.commands import READ, RefusedError, Reply, Words, command
 from super_node.ledger.arguments import follower_id, integer
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.tenure import ALWAYS, readable
+from super_node.ledger.measurement import response_times
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.measurement.why import Trail
@@ -92,7 +93,12 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     if follower.kind == OUTSIDE and (period := ledger.periods.running(context.at_ms)):
         times = period_times(follower, ledger.timesheet_of(follower), period)
         info["period"] = {"name": period.name, **times.percentages(context.rules)}
-    return _json(id=follower.id, **info, history=history, response_times=trail.last_day(context.at_ms))
+    return _json(
+        id=follower.id,
+        **info,
+        history=history,
+        response_times=response_times.last_day(trail.points, context.at_ms),
+    )
 
 
 @_page(

@@ -11,7 +11,7 @@ import msgspec
 
 from super_node.clients.resp import encode_reply
 from super_node.commands import INTERNAL, Reply
-from super_node.database.documents import interval_document, row_document
+from super_node.database.documents import row_document
 from super_node.ledger.points.policy import Policy
 from super_node.machine import prerelease
 from super_node.machine.machine import Machine
@@ -32,6 +32,7 @@ from tests.proof.fuzz import samples
 from tests.proof.fuzz.mutation import WORDS
 from tests.proof.fuzz.target import Feed, FuzzFailure, Target, check
 from tests.released.kept import CLUSTER, state_of_74e8c6b
+from tests.support.documents import interval_document
 
 
 def batch(data: bytes) -> None:

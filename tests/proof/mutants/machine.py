@@ -154,7 +154,7 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "ledger/points/rewards.py",
+        "ledger/points/scoring.py",
         "of_probes(ledger, follower, found, findings)",
         "of_probes(ledger, follower, outcome, findings)",
         "a waived penalty erases the downtime",
@@ -190,8 +190,8 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/enrollment/services.py",
-        "outcomes | dict.fromkeys(banned, EXCUSED)",
-        "outcomes | banned",
+        "outcomes |= dict.fromkeys(banned, EXCUSED)",
+        "outcomes |= banned",
         "a banned service loses points",
     ),
     Mutant(

@@ -14,9 +14,10 @@ import pytest
 import redis
 
 from super_node.database.client import new_client
-from super_node.database.documents import interval_document, reward_document, row_document
+from super_node.database.documents import row_document
 from super_node.demo.mongodb import EmbeddedServer
 from tests.support.cluster import Cluster, running
+from tests.support.documents import interval_document, reward_document
 from tests.support.ledger import check_balances, interval, replay
 from tests.support.load import Load
 from tests.support.ports import free_port

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any, cast
 
+import bson
 from pymongo import UpdateOne
 from pymongo.errors import AutoReconnect, BulkWriteError, DuplicateKeyError, PyMongoError
 
@@ -28,6 +29,7 @@ from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import SimulatedNode
 from tests.proof.simulation.stored import CLUSTER
 
+_AWARE: bson.CodecOptions = bson.CodecOptions(tz_aware=True)
 FAILS = 0.03  # share of writes at which MongoDB goes away: half of them before, half after they are done
 
 
@@ -53,7 +55,7 @@ class Table:
         key = _key(document["_id"])
         if key in self.documents:
             raise DuplicateKeyError("there already")
-        self.documents[key] = document
+        self.documents[key] = bson.decode(bson.encode(document), _AWARE) if "seen" in document else document
         done()
 
     def insert_many(self, documents: list[Document], ordered: bool) -> None:
@@ -64,6 +66,18 @@ class Table:
         """The same."""
         updates = [(each._filter, each._doc, each._upsert) for each in requests]
         return Updated(sum(each.matched_count for each in self._each(self.update_one, updates)), None)
+
+    def update_many(self, query: Document, pipeline: list[Document]) -> Updated:
+        """The same. pipeline: that of LedgerWriter, which tests/database runs on a real MongoDB."""
+        _, shared, chosen = pipeline[0]["$replaceWith"]["$mergeObjects"]
+        pairs = zip(query["_id"]["$in"], chosen["$arrayElemAt"][0]["$literal"], strict=True)
+        updates = [(query | {"_id": key}, {"$set": shared["$literal"] | own}) for key, own in pairs]
+        return Updated(sum(each.matched_count for each in self._each(self.update_one, updates)), None)
+
+    def find(self, query: Document, _fields: Document) -> list[Document]:
+        """See pymongo; query: a list of _id."""
+        self.mongo.lose()()
+        return [*filter(None, (self.documents.get(_key(each)) for each in query["_id"]["$in"]))]
 
     def _each(self, operation: Callable[..., Any], arguments: list[tuple[Any, ...]]) -> list[Any]:
         results, errors = [], []
@@ -177,6 +191,7 @@ class Projector:
         self.node, self.feed, self.mongo = node, node.process.fleet.feed, mongo
         nobody = SimpleNamespace(server_descriptions=dict)
         client: Any = SimpleNamespace(get_database=lambda *_, **__: mongo.tables, topology_description=nobody)
+        client.server_info = lambda: {"storageEngines": ["wiredTiger"]}
         self.writer = LedgerWriter(client, "sim", CLUSTER, node.node_id)
         self.in_contact = False
         self.checkpoint: Checkpoint | None = None

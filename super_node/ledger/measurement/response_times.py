@@ -1,0 +1,60 @@
+"""A follower's response times of the last day, packed as points, the oldest first."""
+
+from __future__ import annotations
+
+import struct
+from typing import Final
+
+_DAY_MS: Final = 86_400_000
+_QUARTER_MS: Final = 900_000
+_MOST_TURNS: Final = 0xFFFF  # in a point
+# Some turns: when the first opened; how many they are, were missed, and have a time; its sum; the longest.
+_POINT: Final = struct.Struct("<qHHHIH")
+_SIZE: Final = _POINT.size
+_unpack_begin: Final = struct.Struct("<q").unpack_from
+_unpack: Final = _POINT.unpack_from
+_pack: Final = _POINT.pack
+
+
+def with_turn(points: bytes, at_ms: int, missed: bool, took_ms: int | None) -> bytes:
+    """Return the points with one more turn.
+
+    A point covers a quarter of an hour. The first points cover less, so that a new service has a chart."""
+    begun, turns, misses, timed, sum_ms, longest_ms = at_ms, 0, 0, 0, 0, 0
+    while points:
+        age_ms: int = at_ms - _unpack_begin(points)[0]
+        if age_ms < _DAY_MS:
+            last: tuple[int, int, int, int, int, int] = _unpack(points, -_SIZE)
+            if at_ms - last[0] <= min(_QUARTER_MS, age_ms // 16) and last[1] < _MOST_TURNS:
+                points = points[:-_SIZE]
+                begun, turns, misses, timed, sum_ms, longest_ms = last
+            break
+        points = points[_SIZE:]
+    if took_ms is not None:
+        timed, sum_ms, longest_ms = timed + 1, sum_ms + took_ms, max(longest_ms, took_ms)
+    return points + _pack(begun, turns + 1, misses + missed, timed, sum_ms, longest_ms)
+
+
+def recent_ms(points: bytes) -> int | None:
+    """Return the mean response time of the newest point."""
+    timed, sum_ms = _unpack(points, -_SIZE)[3:5] if points else (0, 0)
+    return _mean(sum_ms, timed)
+
+
+def last_day(points: bytes, now_ms: int) -> list[dict[str, int | None]]:
+    """Return the points as replies have them."""
+    return [
+        {
+            "at": at_ms,
+            "turns": turns,
+            "missed": missed,
+            "mean_ms": _mean(sum_ms, timed),
+            "longest_ms": longest_ms if timed else None,
+        }
+        for at_ms, turns, missed, timed, sum_ms, longest_ms in _POINT.iter_unpack(points)
+        if at_ms > now_ms - _DAY_MS
+    ]
+
+
+def _mean(sum_ms: int, timed: int) -> int | None:
+    return (sum_ms + timed // 2) // timed if timed else None

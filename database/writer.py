@@ -318,11 +318,12 @@ class LedgerWriter:
             for key, index in stored.items()
             if not isinstance(index, int) or index < wanted[key]["applied_index"]
         ]
+        count = len(missing) + len(older)
         if missing:
             older += self._insert(collection, missing)  # those that somebody else has made just now
         if older:
             self._replace(collection, older)
-        return len(missing) + len(older)
+        return count
 
     def _insert(self, collection: Collection[Document], documents: list[Document]) -> list[Document]:
         """Insert each document; returns those whose _id was there already."""

@@ -120,11 +120,15 @@ def test_of_two_versions_from_one_entry_the_later_counts(client: Any, name: str)
     assert document["ended_by"] == "pardon: sorry"
 
 
-def test_a_refusal_that_was_a_race_with_an_older_writer_is_tried_again(client: Any, name: str) -> None:
+@pytest.mark.parametrize("together", [True, False])
+def test_a_refusal_that_was_a_race_with_an_older_writer_is_tried_again(
+    client: Any, name: str, together: bool
+) -> None:
     """Two upserts of a missing document: the newer can be refused because the older made it just now."""
     model = Model()
     old, new = batches(model, 2)
     writer = writer_of(client, name)
+    writer._is_mongod &= together
 
     class Racing:
         """`rewards`, where the older leader makes the documents just before the first upsert arrives."""
@@ -141,6 +145,10 @@ def test_a_refusal_that_was_a_race_with_an_older_writer_is_tried_again(client: A
             self.raced = True
             self.collection.insert_many([reward_document(row) for row in old.rewards])
             return True
+
+        def insert_many(self, documents: list[Any], ordered: bool) -> Any:
+            self._race()
+            return self.collection.insert_many(documents, ordered=ordered)
 
         def bulk_write(self, requests: list[UpdateOne], ordered: bool) -> Any:
             if self._race():

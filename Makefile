@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 
 .DEFAULT_GOAL := help
-.PHONY: help setup installed release lock run test test-released smoke test-python released proof proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps fuzz mutants model
+.PHONY: help setup installed release lock run test test-released smoke test-python released proof proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps year fuzz mutants model
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -133,6 +133,10 @@ chaos-mixes: setup  ## every mix of faults, one after the other: MINUTES=30 MIXE
 COUNT ?= 100
 mishaps: setup  ## mishaps in random order, after each of which the cluster has to come back: COUNT=100 SEED= (root)
 	$(BIN)/python -m tests.proof.mishaps --count $(COUNT) $(if $(SEED),--seed $(SEED))
+
+YEAR ?=
+year: setup  ## a node and mongod through twelve months under an injected clock; shorter: YEAR="--months 3 --services 30"
+	@$(BIN)/python -m tests.proof.year $(YEAR)
 
 RUNS ?= 1000000
 TARGET ?= all

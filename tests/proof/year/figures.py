@@ -1,0 +1,146 @@
+"""Measures a node once a month, and finds what grows although it is neither the books nor the history."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from pymongo.database import Database
+
+from super_node.raft.worker.snapshots import REPLAY_MS, RESTING_FACTOR
+from super_node.settings import DatabaseSettings, StorageSettings
+from tests.proof.year.node import Node
+from tests.support.ports import free_port
+from tests.support.usage import usage_of
+
+# The parts of the state that may grow. docs/reference/limits.md has the bounds of the history.
+BOOKS = {"books.journal", "claims", "pay_pages", "payouts", "payout_records", "plans.changes"}
+HISTORY = {
+    *("shares", "outages", "evidence", "periods.in_order", "intervals.closed", "audit_trail.entries"),
+    *("notices.kept", "requests.by_id", "corrections"),
+}
+PAGES = {
+    "fleet": "/api/v1/fleet",
+    "public": "/api/v1/public",
+    "service": "/api/v1/records/service-00000",
+    "owner": "/api/v1/owners/owner-0000",
+    "statement": "/o/owner-0000/{month}",
+    "payouts": "/payouts",
+    "metrics": "/metrics",
+}
+WARM_UP = 3  # months in which a process fills its caches, such as the statements of three payouts
+
+
+@dataclass
+class Month:
+    """The figures after a month's payout. Sizes are in bytes, and times in seconds of the node's CPU.
+
+    run: the node's process. surplus_objects, surplus_memory: what it has more than a copy that has just been
+    started. parts: the packed state. collections: the documents and bytes in MongoDB; empty while it is down.
+    """
+
+    name: str
+    run: int
+    followers: int
+    memory: int
+    surplus_memory: int
+    surplus_objects: int
+    descriptors: int
+    threads: int
+    disk: int
+    backup: int
+    restart_s: float
+    pages_s: dict[str, float]
+    parts: dict[str, int]
+    collections: dict[str, tuple[int, int]]
+
+    @property
+    def mongodb(self) -> int:
+        return sum(size for _, size in self.collections.values())
+
+    def size(self, parts: set[str]) -> int:
+        return sum(self.parts[each] for each in parts)
+
+
+def measure(name: str, node: Node, backup: Path, database: Database[Any] | None) -> Month:
+    """The restart is that of a copy of the data directory, because a real restart would hide a leak."""
+    node.log_in()
+    pages_s = {}
+    for page, path in PAGES.items():
+        before_s = node.cpu_s
+        node.page(path.format(month=name))
+        pages_s[page] = node.cpu_s - before_s
+    sizes, usage = node.order(sizes=True, mongodb=database is not None), usage_of(node.pid)
+    copy = Node(node.data.parent / "copy", f"mongodb://127.0.0.1:{free_port()}", node.hour)
+    shutil.copytree(node.data, copy.data)
+    try:
+        copy.start()
+        restart_s, fresh_objects, fresh_memory = copy.cpu_s, copy.order(sizes=True)["objects"], copy.memory
+    finally:
+        copy.stop()
+    shutil.rmtree(copy.data.parent)
+    return Month(
+        name=name,
+        run=node.pid,
+        followers=sizes["followers"],
+        memory=node.memory,
+        surplus_memory=node.memory - fresh_memory,
+        surplus_objects=sizes["objects"] - fresh_objects,
+        descriptors=usage.descriptors,
+        threads=usage.threads,
+        disk=node.disk,
+        backup=backup.stat().st_size,
+        restart_s=restart_s,
+        pages_s=pages_s,
+        parts=sizes["parts"],
+        collections={} if database is None else _collections(database),
+    )
+
+
+def _collections(database: Database[Any]) -> dict[str, tuple[int, int]]:
+    found = {name: database.command("collStats", name) for name in sorted(database.list_collection_names())}
+    return {name: (each["count"], each["size"]) for name, each in found.items()}
+
+
+def growth(months: Sequence[Month]) -> Iterator[str]:
+    """Yield each figure that has grown more than the books, the history and the new followers explain."""
+    months = [each for each in months if each.collections]  # the others have the queue for MongoDB
+    for at, month in enumerate(months):
+        same_run = [each for each in months[:at] if each.run == month.run]
+        limits = [*_limits(month, months[0])]
+        if len(same_run) >= WARM_UP:
+            limits += _limits_of_process(month, same_run[WARM_UP - 1])
+        for what, found, most in limits:
+            if found > most:
+                yield f"{month.name}: {what} has grown to {round(found, 3):,}, above {round(most, 3):,}"
+
+
+def _limits(month: Month, first: Month) -> Iterator[tuple[str, float, float]]:
+    scale = 1.1 * month.followers / first.followers  # larger numbers take more bytes
+    kept, kept_first = month.size(BOOKS | HISTORY), first.size(BOOKS | HISTORY)
+    for part in sorted(month.parts.keys() - BOOKS - HISTORY):
+        yield (
+            f"the state's {part}",
+            month.parts[part],
+            scale * first.parts[part] + 1000 + 20 * month.followers,
+        )
+    yield "the backup", month.backup, kept + scale * (first.backup - kept_first) + 10_000
+    yield "the disk", month.disk, 4 * month.backup + 3 * StorageSettings().segment_bytes
+    yield "the restart time", month.restart_s, 1.5 * first.restart_s + RESTING_FACTOR * REPLAY_MS / 1000
+    fresh, fresh_first = month.memory - month.surplus_memory, first.memory - first.surplus_memory
+    yield "the memory after a restart", fresh, 1.1 * fresh_first + 4 * (kept - kept_first)
+    for page, took_s in month.pages_s.items():
+        yield f"the time of the page {page}", took_s, 3 * first.pages_s[page] + 0.05
+    intervals = 24 * DatabaseSettings().intervals_ttl_days + 1
+    yield "MongoDB's intervals", month.collections["intervals"][0], intervals * month.followers
+    yield "MongoDB's summary", month.collections["summary"][0], intervals
+
+
+def _limits_of_process(month: Month, warm: Month) -> Iterator[tuple[str, float, float]]:
+    yield "the number of objects", month.surplus_objects, warm.surplus_objects + 5000 + 50 * month.followers
+    yield "the memory", month.surplus_memory, warm.surplus_memory + 0.1 * warm.memory
+    yield "the number of descriptors", month.descriptors, warm.descriptors + 6
+    yield "the number of threads", month.threads, warm.threads + 3

@@ -1,0 +1,130 @@
+"""super_node.py with an injected clock, and with scripted results in place of probes.
+
+Log time and the time of day stand still at a full hour, YEAR_HOUR since the epoch at first. The monotonic
+clock runs, and also jumps with them. Each line on standard input is an order in JSON, and gets a reply:
+
+    "down": [[service, …], …]    live through one hour for each list of failing services
+    "mongodb": true              then wait until MongoDB has everything
+    "sizes": true                then measure the replicated state and the Python heap
+"""
+
+from __future__ import annotations
+
+import gc
+import json
+import os
+import sys
+import threading
+from collections import Counter, deque
+from collections.abc import Mapping
+from operator import attrgetter
+from typing import Any, get_origin
+
+import msgspec
+import time_machine
+
+from super_node.checks.process import ChildTester
+from super_node.checks.rounds import Round
+from super_node.cli.main import main
+from super_node.ledger.measurement.findings import Saw, pack
+from super_node.machine.machine import Machine
+from super_node.machine.snapshot import REPLICATED
+from super_node.raft.node import RaftNode
+from super_node.raft.worker.clock import LogClock, SystemClock
+
+HOUR_MS = 3_600_000
+
+
+class FastForward:
+    """Moves the clocks between two iterations of the worker, whenever the node has nothing left to do."""
+
+    def __init__(self, hour: int) -> None:
+        self._at_ms, self._skipped_ms = hour * HOUR_MS, 0
+        self._time_of_day = time_machine.travel(self._at_ms // 1000, tick=False).start()
+        self._orders: deque[dict[str, Any]] = deque()
+        self._round: tuple[ChildTester, Round] | None = None
+
+    def install(self) -> None:
+        monotonic_ms, start, turn = SystemClock.monotonic_ms, RaftNode.start, RaftNode.turn
+
+        def started(node: RaftNode) -> None:
+            start(node)
+            threading.Thread(target=self._read_orders, args=(node,), daemon=True).start()
+
+        def turned(node: RaftNode, *arrived: Any) -> None:
+            applied = node.machine.applied_index
+            turn(node, *arrived)
+            if self._orders:
+                node.housekeeping_ms = 0.0  # the pauses of 10 ms would add up to minutes
+                if self._step(node, self._orders[0]) or node.machine.applied_index != applied:
+                    node.parts.network.poller.wake()
+
+        SystemClock.monotonic_ms = lambda clock: monotonic_ms(clock) + self._skipped_ms
+        LogClock.stamp = lambda *_, **__: self._at_ms
+        ChildTester.begin = lambda tester, tests: setattr(self, "_round", (tester, tests))
+        RaftNode.start, RaftNode.turn = started, turned
+
+    def _read_orders(self, node: RaftNode) -> None:
+        for line in open(sys.stdin.fileno()):  # noqa: SIM115, PTH123 - sys.stdin's lock would block the exit
+            self._orders.append(json.loads(line))
+            node.parts.network.poller.wake()
+
+    def _step(self, node: RaftNode, order: dict[str, Any]) -> bool:
+        """Return whether an hour has passed."""
+        ledger = node.machine.ledger
+        interval = ledger.intervals.open
+        if (
+            not node.is_raft_leader(node.node_id)
+            or node.machine.applied_index < node.core.state.log.last_index
+            or interval is None
+            or interval.opened_at < self._at_ms
+            or ledger.intervals.unfinished
+            or ledger.periods.closing(self._at_ms)
+        ):
+            return False
+        if order.get("down"):
+            self._report_probes(set(order["down"].pop(0)))
+            self._at_ms += HOUR_MS
+            self._skipped_ms += HOUR_MS
+            node.now += HOUR_MS  # or the node takes the hour for a pause of its process
+            self._time_of_day.move_to(self._at_ms // 1000)
+            return True
+        if not (
+            (order.get("mongodb") and ledger.outbox.lag())
+            or (order.get("sizes") and node.parts.snapshots.busy)
+        ):
+            self._orders.popleft()
+            print(json.dumps(_sizes(node.machine) if order.get("sizes") else {}), flush=True)
+        return False
+
+    def _report_probes(self, down: set[str]) -> None:
+        if self._round is not None:
+            (tester, tests), self._round = self._round, None
+            passed, failed = pack(Saw.STATUS, 200, 0, 20 + tests.interval % 30), pack(Saw.REFUSED, 0, 0, 5)
+            tester.found.append(
+                (tests.interval, {it: failed if it in down else passed for it in tests.checks})
+            )
+
+
+def _sizes(machine: Machine) -> dict[str, Any]:
+    """Return the packed bytes of each part of the state. The history inside a part has a line of its own."""
+    parts: Counter[str] = Counter()
+    for path, kind in REPLICATED.items():
+        value = attrgetter(path)(machine)
+        rows = value.items() if isinstance(value, Mapping) else value if get_origin(kind) is list else [value]
+        parts[path.removeprefix("ledger.")] = sum(len(msgspec.msgpack.encode(row)) for row in rows)
+    ledger, followers = machine.ledger, machine.ledger.followers.in_order
+    for name, part, packed in (
+        ("shares", "followers.in_order", (each.tally for each in followers)),
+        ("outages", "followers.in_order", (ledger.timesheet_of(each).outages for each in followers)),
+        ("evidence", "trails", (it for each in ledger.trails.values() for it in each.first_failures)),
+    ):
+        parts[name] = sum(map(len, packed))
+        parts[part] -= parts[name]
+    gc.collect()
+    return {"parts": parts, "followers": len(followers), "objects": sys.getallocatedblocks()}
+
+
+if __name__ == "__main__":
+    FastForward(int(os.environ["YEAR_HOUR"])).install()
+    sys.exit(main())

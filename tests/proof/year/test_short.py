@@ -1,0 +1,80 @@
+"""A short `make year` finds nothing, and each of its checks finds a fault that is put in."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from fractions import Fraction
+from pathlib import Path
+
+import pytest
+
+from super_node.pay import compute
+from tests.proof.year import figures, model, node
+from tests.proof.year.figures import WARM_UP, growth
+from tests.proof.year.run import Report, Run, cost_ratios, days_of
+from tests.support.mongodb import need_mongod
+
+pytestmark = pytest.mark.process
+
+# This node ignores weekly windows after the first weeks, and leaks in its state and on its heap.
+FAULTY_NODE = """
+import runpy
+from super_node.fleet import intervals
+from super_node.fleet.intervals import next_system_command
+
+def leaking(ledger, now_ms, *others, leaked=[]):
+    ledger.notices.marks[str(now_ms)] = "leak"
+    leaked += [bytes([1]) * 300 for _ in range(40)]
+    return next_system_command(ledger, now_ms, *others)
+
+intervals.next_system_command, intervals.MAX_REPEATS = leaking, 0
+runpy.run_module("tests.proof.year.node_program", run_name="__main__")
+"""
+
+
+@pytest.fixture(scope="module")
+def report(tmp_path_factory: pytest.TempPathFactory) -> Report:
+    need_mongod()
+    return Run(tmp_path_factory.mktemp("year"), 12, days_of(2), seed=1, incidents=True).live()
+
+
+def test_two_months_with_every_incident_agree_with_the_model(report: Report) -> None:
+    assert not report.violations and [each.name for each in report.months] == ["2038-01", "2038-02"]
+    assert (report.done["restarts"], report.done["restores"], report.done["returns"]) == (3, 1, 2)
+
+
+def test_the_model_uses_nothing_of_the_product() -> None:
+    assert not re.findall(r"^\s*(?:from|import) (?:super_node|tests)", Path(model.__file__).read_text(), re.M)
+
+
+def test_wrong_uptime_wrong_pay_and_leaks_are_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    need_mongod()
+    price = compute._price
+    monkeypatch.setattr(compute, "_price", lambda *given: price(*given) * Fraction(9999, 10000))
+    monkeypatch.setattr(node, "PROGRAM", ("-c", FAULTY_NODE))
+    monkeypatch.setattr(figures, "WARM_UP", 1)
+    found = "\n".join(Run(tmp_path, 12, days_of(2, first_day=29), seed=1, incidents=False).live().violations)
+    for check in (
+        *("bank file 2038-01", "credited in 2038", "paid in 2038", "uptime of 2038-02", "uptime in MongoDB"),
+        *("the state's notices.marks", "the number of objects", "the memory has grown"),
+    ):
+        assert check in found
+    assert "uptime of 2038-01" not in found
+
+
+@pytest.mark.parametrize(
+    "figure", ["memory", "disk", "backup", "restart_s", "descriptors", "threads", "pages_s", "collections"]
+)
+def test_each_figure_has_a_limit(report: Report, figure: str) -> None:
+    steady = [report.months[-1]] * WARM_UP
+    tables = {"pages_s": {"owner": 60.0}, "collections": {"intervals": (10**5, 0), "summary": (0, 0)}}
+    grown = replace(steady[0], **{figure: tables.get(figure) or 20 * getattr(steady[0], figure)})
+    assert not [*growth([*steady, steady[0]])] and len([*growth([*steady, grown])]) == 1
+
+
+def test_the_costs_of_two_fleets_are_divided(report: Report) -> None:
+    costly = replace(report, cpu_s={**report.cpu_s, "node": 16 * report.cpu_s["node"]})
+    assert {what: ratio for what, ratio in cost_ratios(report, costly).items() if ratio != 1} == {
+        "CPU of node": 16
+    }

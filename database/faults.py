@@ -19,7 +19,7 @@ from pymongo.errors import (
 from super_node.database.client import DatabaseConfigError
 
 DUPLICATE_KEY = 11000
-WAITING = "outcomes wait in the replicated ledger, none is lost"
+WAITING = "outcomes wait in the replicated ledger until its queue is full"
 
 _LABELS = ("RetryableWriteError", "TransientTransactionError", "RetryableError", "SystemOverloadedError")
 _NO_MAJORITY = 64

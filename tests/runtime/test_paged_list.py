@@ -22,8 +22,8 @@ def small_pages(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(PageFile, "directory", tmp_path)
 
 
-def open_files(directory: Path) -> list[Path]:
-    return [each for each in Path("/proc/self/fd").iterdir() if each.resolve().parent == directory]
+def open_files(directory: Path, pid: int | str = "self") -> list[Path]:
+    return [each for each in Path(f"/proc/{pid}/fd").iterdir() if each.resolve().parent == directory]
 
 
 @given(st.lists(st.lists(st.integers(0, 999), max_size=30) | st.integers(0, 30)), st.slices(40))

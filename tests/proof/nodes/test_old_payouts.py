@@ -1,0 +1,39 @@
+"""Old claims are in a temporary file. Digests, snapshots and restarts still have them, without MongoDB."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from super_node.operations.payouts.runs import all_claims
+from super_node.remote.cluster import connect
+from super_node.runtime.progress import quiet
+from super_node.runtime.rules import NEWEST
+from super_node.settings import load_settings
+from tests.runtime.test_paged_list import open_files
+from tests.support.cluster import running
+from tests.support.waiting import eventually
+
+NAMES = [f"service-{n}" for n in range(3000)]
+
+
+@pytest.mark.process
+def test_the_first_payout_is_listed_after_its_claims_have_left_the_memory(tmp_path: Path) -> None:
+    with running(tmp_path, rewards={"interval_ms": "1h"}, raft={"digest_interval_s": 1}) as cluster:
+        eventually(lambda: int(cluster.info(cluster.leader())["rules"]) == NEWEST, "the newest rules")
+        with connect(load_settings(cluster.config, {}), 30) as client:
+            client.ask_all([("FOLLOWER", "SET", name, "ENROLL") for name in NAMES])
+            for payout in "123":
+                client.ask_all([("REWARD", "ADJUST", name, payout, "work", payout) for name in NAMES])
+                all_claims(client, "PAYOUT", payout, progress=quiet)
+            cluster.agree()
+            for node in cluster.ids:
+                cluster.execute(node, "RAFT", "SNAPSHOT")
+            cluster.kill(*cluster.ids)
+            cluster.start()
+            cluster.ready()
+            assert all_claims(client, "UNDO", "1", progress=quiet) == [(name, 1) for name in NAMES]
+        cluster.agree()
+        for node, process in cluster.processes.items():
+            assert any(each.stat().st_nlink == 0 for each in open_files(cluster.data(node), process.pid))

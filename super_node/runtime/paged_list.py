@@ -131,6 +131,8 @@ class PagedList(Sequence[_Row]):
     def __getitem__(self, at: slice) -> list[_Row]: ...
 
     def __getitem__(self, at: int | slice) -> _Row | list[_Row]:
+        if isinstance(at, int) and at >= self._end - self._begin:  # as a payout reads its own claims
+            return self._newest[at + self._begin - self._end]
         places = range(self._begin, self._end + len(self._newest))
         return [*map(self._row, places[at])] if isinstance(at, slice) else self._row(places[at])
 

@@ -117,14 +117,14 @@ def claim_of(ledger: Ledger, follower: Follower, name: str) -> Claim | None:
     """What a payout has claimed for a follower. Older rules do not tell it from the follower's own claim."""
     if name not in ledger.payouts:
         return None
-    found = ledger.claims.get(key(follower.id, name))
+    found = ledger.claims.find(follower.id, name)
     if type(found) in (Claim, OwnClaim) and name in ledger.payout_records:  # the follower's own has that id
-        return ledger.claims.get(key(follower.id, free_id(ledger, follower, name)))
+        return ledger.claims.find(follower.id, free_id(ledger, follower, name))
     return found
 
 
 def free_id(ledger: Ledger, follower: Follower, wanted: str, ending: str = OF_PAYOUT) -> str:
     """An id for a payout's claim that no claim of the follower's own has."""
-    while type(ledger.claims.get(key(follower.id, wanted))) in (Claim, OwnClaim):
+    while ledger.claims.is_own(follower.id, wanted):
         wanted += ending
     return wanted

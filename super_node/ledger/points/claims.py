@@ -126,6 +126,7 @@ class Claims(MutableMapping[str, Claim]):
         """Begin without claims."""
         self.in_order = PagedList[Claim](Claim | PayoutClaim | OwnClaim)
         self.own = LargeDict[Claim]()
+        self._has_own = False  # most fleets have none, which spares each payout its lookups
         self._columns = LargeDict[int]()  # by follower
         self._width = 0
         self._numbers: dict[str, array[int]] = {}  # by claim id and column, from 1; 0: no claim
@@ -133,10 +134,18 @@ class Claims(MutableMapping[str, Claim]):
     def get(self, its_key: str) -> Claim | None:  # type: ignore[override]
         """As Mapping.get, without the cost of an exception."""
         node, _, claim_id = its_key.partition(" ")
+        return self.find(node, claim_id)
+
+    def find(self, node: str, claim_id: str) -> Claim | None:
+        """Return a follower's claim with this id."""
         numbers, column = self._numbers.get(claim_id, ()), self._columns.get(node)
         if column is not None and column < len(numbers) and numbers[column]:
             return self.in_order[numbers[column] - 1]
-        return self.own.get(its_key)
+        return self.own.get(key(node, claim_id)) if self._has_own else None
+
+    def is_own(self, node: str, claim_id: str) -> bool:
+        """Whether `own` has a follower's claim with this id."""
+        return self._has_own and self.own.get(key(node, claim_id)) is not None
 
     def __getitem__(self, its_key: str) -> Claim:
         if (claim := self.get(its_key)) is None:
@@ -157,7 +166,7 @@ class Claims(MutableMapping[str, Claim]):
         """Append a claim whose key is new."""
         self.in_order.append(claim)
         if not isinstance(claim, PayoutClaim):
-            self.own[key(claim.node, claim.id)] = claim
+            self.own[key(claim.node, claim.id)], self._has_own = claim, True
             return
         numbers, column = self._numbers.get(claim.id), self._columns.get(claim.node)
         if numbers is None:

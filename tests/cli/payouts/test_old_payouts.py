@@ -70,5 +70,5 @@ def test_the_memory_does_not_grow_with_the_lines_of_payouts(
             tracemalloc.stop()
             assert loaded.digest() == machine.digest()
     per_line = (sizes[2] - sizes[1]) / (2 * services)
-    assert per_line < 100  # bytes, mostly of the books; a claim as an object takes 400
+    assert per_line < 100  # bytes, mostly of the books; a claim as an object takes 260
     assert office.cluster.ask("REWARD", "DUE", periods[0], "0")[2][-1][1] == 90

@@ -229,6 +229,11 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "The ledger drops the oldest, which `fleet excuse` then cannot correct",
         ),
         (
+            "Ended outages of a follower with an open dispute",
+            uptime.DISPUTED_OUTAGES,
+            "The ledger drops the oldest",
+        ),
+        (
             "Closed pay periods",
             _shared(periods.MAX_KEPT, periods.ALL_KEPT, periods.MIN_KEPT),
             "The oldest period [expires](../guides/payouts.md#periods), and can no longer be paid",
@@ -252,7 +257,11 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             f"{_size(outbox.DEFAULT_BYTES)}, or {outbox.MOST_RECORDS:,} intervals",
             "The oldest rows for `intervals` and `summary` are dropped",
         ),
-        ("Other rows", outbox.MOST_ROWS, "New rows for days, bans, outages and rejected claims are dropped"),
+        (
+            "Other rows",
+            outbox.MOST_ROWS,
+            "New rows for days, bans, outages, shares, audit entries and rejected claims are dropped",
+        ),
     ],
     "Pay": [
         ("Pay plan, as JSON", _size(plans.MAX_PLAN_BYTES), _REJECTED),

@@ -481,8 +481,12 @@ class Ledger:
         self, follower: Follower, context: Context, timesheet: Timesheet, until: int, health: int, reason: int
     ) -> None:
         if ended := timesheet.extend(until, health, reason):
-            timesheet.keep(ended, len(self.followers.in_order))
+            self.keep_outage(follower, timesheet, ended)
             self.note_outage(follower, context, ended)
+
+    def keep_outage(self, follower: Follower, timesheet: Timesheet, ended: Outage) -> None:
+        """Add an ended outage to the follower's timesheet. Only kept outages can be excused."""
+        timesheet.keep(ended, len(self.followers.in_order), disputed=self.requests.is_disputed(follower.id))
 
     def note_outage(self, follower: Follower, context: Context, ended: Outage) -> None:
         """Have MongoDB get an outage that has ended."""

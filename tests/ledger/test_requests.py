@@ -58,6 +58,19 @@ def test_an_ongoing_outage_is_excused_once_and_only_as_far_as_it_was_disputed(bo
     assert refused(book, "owner:ann", words[0], "future", "a", "-2s", "+1h", "x")
 
 
+def test_later_outages_do_not_displace_a_disputed_one(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
+    def flap() -> list[int]:
+        for seen in ("+++", "555") * 3 + ("+++",):
+            judge(book, a=seen, b=seen)
+        return [len(book.json("FOLLOWER OUTAGES", name)) for name in "ab"]
+
+    monkeypatch.setattr("super_node.ledger.measurement.uptime.MAX_OUTAGES", 2)
+    by(book, "ann", "REQUEST DISPUTE", "d", "a", *outage(book), "your DNS")
+    assert flap() == [4, 2]
+    book.ok("REQUEST ACCEPT", "d")
+    assert times(book, "a")[2] == 4 and flap() == [2, 2]
+
+
 def test_the_evidence_of_an_old_outage_is_kept(book: Driver) -> None:
     span = outage(book)
     for seen in ["+++"] * 11 + ["rrr"]:

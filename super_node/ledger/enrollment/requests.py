@@ -64,15 +64,23 @@ class Requests:
         """Derive what a snapshot leaves out."""
         self.open: dict[str, Request] = {}
         self._by_owner: dict[str, dict[str, Request]] = {}
+        self._disputed: set[str] | None = None  # followers; derived when it is needed
         for request in self.by_id.values():
             self._index(request)
 
     def _index(self, request: Request) -> None:
         self._by_owner.setdefault(request.owner, {})[request.id] = request
+        self._disputed = None
         if request.state == OPEN:
             self.open[request.id] = request
         else:
             self.open.pop(request.id, None)
+
+    def is_disputed(self, follower: str) -> bool:
+        """Whether a dispute about the follower is open."""
+        if self._disputed is None:
+            self._disputed = {each.follower for each in self.open.values() if each.kind == DISPUTE}
+        return follower in self._disputed
 
     def of(self, owner: str) -> list[Request]:
         """Return an owner's requests, oldest first."""

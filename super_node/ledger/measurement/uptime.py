@@ -39,6 +39,7 @@ _REASONS = {
 
 MAX_OUTAGES, MIN_OUTAGES = 100, 2  # kept for each follower
 ALL_OUTAGES = 2_000_000  # shared by all followers, within those two bounds
+DISPUTED_OUTAGES = 1000  # instead, while a dispute about the follower waits for its decision
 MAX_GAPS = 1000
 _OUTAGE, _SPAN = struct.Struct("<qqI"), struct.Struct("<qq4x")
 _gap_end = itemgetter(1)
@@ -217,9 +218,11 @@ class Timesheet(msgspec.Struct, array_like=True, gc=False):
         """Return the current outage and the kept ones as replies have them, newest first."""
         return [each.shown(trail) for each in (self.outage, *reversed(self.past_outages())) if each]
 
-    def keep(self, outage: Outage, followers: int) -> None:
+    def keep(self, outage: Outage, followers: int, *, disputed: bool = False) -> None:
         """Keep an outage that has ended. followers: how many the ledger holds."""
         most = min(max(ALL_OUTAGES // followers, MIN_OUTAGES), MAX_OUTAGES)
+        if disputed:
+            most = DISPUTED_OUTAGES
         self.outages = (self.outages + _OUTAGE.pack(*outage))[-most * _OUTAGE.size :]
 
     def past_spans(self) -> list[tuple[int, int]]:

@@ -260,7 +260,7 @@ def _take_timesheets(ledger: Ledger, later: Later, context: Context) -> None:
         kept_until = before.since if follower.timesheet else 0
         for row in outages.get(follower.id, ()):
             if kept_until <= row.begins_at and row.until <= timesheet.since:
-                timesheet.keep(Outage(row.begins_at, row.until, row.reason), len(ledger.followers.in_order))
+                ledger.keep_outage(follower, timesheet, Outage(row.begins_at, row.until, row.reason))
                 kept_until = row.until  # a rewritten database also has what a correction left of an outage
         timesheet.removed &= follower.state == LEFT or follower.departed
         if timesheet.retired and follower.state != LEFT:  # FOLLOWER CHECK has enrolled it again

@@ -67,6 +67,8 @@ class Rules(IntEnum):
     LARGE_WEIGHTS = 10  # a weight may be as large as a stake
     OWN_POINTS = 10  # a new owner gets neither the points nor the history of a former owner
 
+    LARGE_REGISTERS = 10  # among very many followers, an interval closes in smaller batches
+
     FORGOTTEN_PLUS = 10  # FOLLOWER AWAY explains a start of 3600 that was meant as +3600
     REPEATED_BANS = 10  # a ban's notice says whether the follower was already banned in the same outage
     OLD_PERIODS = 10  # the lists of periods and payouts have further pages; a notice precedes an expiry

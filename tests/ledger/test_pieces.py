@@ -225,11 +225,12 @@ def test_followers_are_told_to_come_when_the_close_is_through(monkeypatch: pytes
     assert waits == [f"OK 2 {left * PIECE_MS}" for left in (3, 2, 1, 0)]
 
 
-def test_many_decided_turns_are_judged_in_smaller_pieces_with_the_same_result(
-    monkeypatch: pytest.MonkeyPatch,
+@pytest.mark.parametrize("bound", ["MANY_DECIDED", "MANY_FOLLOWERS"])
+def test_many_turns_are_judged_in_smaller_pieces_with_the_same_result(
+    monkeypatch: pytest.MonkeyPatch, bound: str
 ) -> None:
     def close(many: int) -> tuple[list[int], list[int]]:
-        monkeypatch.setattr("super_node.ledger.points.rewards.MANY_DECIDED", many)
+        monkeypatch.setattr(f"super_node.ledger.points.rewards.{bound}", many)
         book = Driver()
         book.take_office()
         book.join(*FLEET)

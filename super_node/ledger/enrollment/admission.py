@@ -91,7 +91,7 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError(
             f"RETIRED {follower_id} was retired; an admin can reverse that with FOLLOWER PARDON"
         )
-    if version not in [each.encode() for each in policy.versions]:
+    if version.decode("latin-1") not in policy.versions:
         wanted = " or ".join(f"'{each}'" for each in policy.versions)
         raise RefusedError(
             f"VERSION {follower_id} has version '{arguments.shown(version)}' but {wanted} is wanted"
@@ -378,7 +378,7 @@ def _admit_new(
 ) -> Follower:
     follower = ledger.followers.add(place, follower_id, kind, address, context.at_ms)
     ledger.enroll(follower, context)
-    ledger.changed(follower, context)
+    ledger.outbox.touch(context.index, (follower,))
     ledger.events.cluster(f"joined {follower_id}")
     return follower
 

@@ -170,8 +170,11 @@ class Followers:
             ordinal=ordinal,
         )
         self.by_id[follower_id] = follower
-        self.in_order[ordinal : ordinal + 1] = [follower]
-        self.balances[ordinal : ordinal + 1] = array("q", [0])
+        if ordinal == len(self.in_order):
+            self.in_order.append(follower)
+            self.balances.append(0)
+        else:
+            self.in_order[ordinal], self.balances[ordinal] = follower, 0
         self.counts[LEFT] += 1
         return follower
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from typing import Final
 
 from super_node.ledger.enrollment.followers import (
     ACTIVE,
@@ -21,7 +22,8 @@ from super_node.ledger.measurement.uptime import DOWN, NO_PUSH, NO_REPORT, UNKNO
 from super_node.ledger.state import Ledger
 
 MAX_SWEPT = 10_000  # followers that one log entry looks at
-_REPORTED, _PASSED = Measured(UP), Measured(UP, probed=True)
+_REPORTED: Final = Measured(UP)
+_PASSED: Final = Measured(UP, probed=True)
 _SILENT, _UNKNOWN = Measured(DOWN, NO_REPORT), Measured(UNKNOWN)
 
 
@@ -66,7 +68,7 @@ def of_probes(ledger: Ledger, follower: Follower, found: int, findings: Mapping[
         not_dialed = [each for each in seen if each[0] in NOT_DIALED]
         against += not_dialed
         is_hidden = (
-            not_dialed and 2 * len(against) > len(findings) and PASSED.isdisjoint(each[0] for each in seen)
+            not_dialed and 2 * len(against) > len(findings) and all(each[0] not in PASSED for each in seen)
         )
         if not is_hidden or not ledger.timesheet_of(follower).passed:
             return _UNKNOWN

@@ -140,9 +140,10 @@ class Intervals:
     def give_turns(self, follower: Follower, turn_every: int) -> None:
         """A follower became active: its next turn is the one it was told of, if that is still to come, else
         in the emptiest of the next turn_every intervals."""
-        if follower.next_turn <= self.last:
+        if follower.next_turn <= self.last and turn_every > 1:
             follower.next_turn = self._emptiest(turn_every)
         else:
+            follower.next_turn = max(follower.next_turn, self.last + 1)
             self._emptiest_ones.clear()
         insort(self.coming.setdefault(follower.next_turn, array("q")), follower.ordinal)
 

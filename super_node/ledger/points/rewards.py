@@ -34,6 +34,7 @@ from super_node.runtime.rules import Rules
 LEADER_CHANGED, NO_QUORUM = "the leader changed", "there was no quorum"
 FOUND = b"FOUND"
 MANY_DECIDED = 2000  # turns; part of the rules
+MANY_FOLLOWERS = 100_000  # likewise
 FEWEST_TURNS = 10  # in an interval of fewer, nobody is excused because others missed it
 
 _internal = partial(command, kind=WRITE, on=Ledger, group="internal")  # the leader writes them into the log
@@ -251,9 +252,13 @@ def _piece(ledger: Ledger, context: Context) -> int:
 
 
 def _is_heavy(ledger: Ledger, context: Context) -> bool:
-    """Whether the interval that is closing has many turns with findings or terms, which take more work."""
+    """Whether the turns of the interval that is closing take more work: many have findings or terms, or they
+    are scattered over a large register, whose memory pages are copied one by one during a snapshot."""
     decided = ledger.intervals.decided
-    return context.rules >= Rules.PERIODS and decided is not None and len(decided.outcomes) > MANY_DECIDED
+    if context.rules < Rules.PERIODS or decided is None:
+        return False
+    is_scattered = context.rules >= Rules.LARGE_REGISTERS and len(ledger.followers.in_order) > MANY_FOLLOWERS
+    return is_scattered or len(decided.outcomes) > MANY_DECIDED
 
 
 def _deal(ledger: Ledger, context: Context) -> None:

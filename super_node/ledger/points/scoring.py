@@ -5,6 +5,10 @@ Every node does this for every turn, so the module is compiled, and the usual tu
 
 from __future__ import annotations
 
+from typing import Final
+
+import msgspec
+
 from super_node.ledger.enrollment import admission
 from super_node.ledger.enrollment.followers import (
     ACTIVE,
@@ -25,6 +29,8 @@ from super_node.ledger.measurement.uptime import DOWN, UP, Measured, Timesheet
 from super_node.ledger.outbox import ExplainedOutcome, PackedOutcome, day_of
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
+
+_decode: Final = msgspec.msgpack.Decoder(Timesheet).decode
 
 
 def is_excused(interval: OpenInterval, follower: Follower, excuse: str | None, *, mass: bool) -> bool:
@@ -54,6 +60,9 @@ class Scorer:
             )
         )
         self._counts_time, self._keeps_all = context.rules >= Rules.UPTIME, policy.outcomes == "all"
+        # Compiled code looks up another module's attributes slowly.
+        self._terms_of, self._publish = ledger.terms.in_force, ledger.events.follower
+        self._balances, self._watched = ledger.followers.balances, ledger.notices.watched
         self.outcomes: list[PackedOutcome | ExplainedOutcome] = []
 
     def _news_of(self, outcome: int, delta: int) -> str:
@@ -62,7 +71,7 @@ class Scorer:
     def score(self, follower: Follower) -> None:
         """Score one turn. A follower that left or was banned meanwhile has had its turn like the others."""
         ledger, verdict, name = self._ledger, self._verdict, follower.id
-        data, terms = self._turns.pop(name), self._terms.in_force(name)
+        data, terms = self._turns.pop(name), self._terms_of(name)
         is_decided = name in self._decided
         if is_decided:
             outcome = found = self._decided[name]
@@ -93,10 +102,10 @@ class Scorer:
         if measured is not None:
             self._count_time(follower, terms, measured)
             self._watch(follower, measured, findings)
-        balance = ledger.followers.balances[follower.ordinal] = follower.balance = follower.balance + delta
+        balance = self._balances[follower.ordinal] = follower.balance = follower.balance + delta
         follower.remember(self._number, self._closed_at, outcome, delta)
         follower.updated_at = self._at_ms
-        ledger.events.follower(name, news + str(balance))
+        self._publish(name, news + str(balance))
         self._count_turn(follower, outcome, delta)
         if name in self._banned and found == HIT:
             admission.probe_passed(ledger, self._context, follower)
@@ -109,7 +118,7 @@ class Scorer:
     def _count_time(self, follower: Follower, terms: Terms, measured: Measured) -> None:
         """Do what Ledger.count_until does, with a shortcut for a follower that has been up throughout."""
         if measured.health == UP and follower.timesheet and follower.state == ACTIVE:
-            timesheet = Timesheet.decode(follower.timesheet)
+            timesheet = _decode(follower.timesheet)
             if (
                 timesheet.health == UP
                 and self._undivided_from <= timesheet.until < self._closed_at
@@ -128,7 +137,7 @@ class Scorer:
         """Make the notices that the turn causes, and keep the evidence of an outage."""
         ledger, is_down = self._ledger, measured.health == DOWN
         days = certificate_days(findings) if findings else []
-        if is_down or days or follower.id in ledger.notices.watched:
+        if is_down or days or follower.id in self._watched:
             nodes = len(findings) if findings else 0
             ledger.notices.turn_measured(self._context, follower, self._terms, measured, days, nodes)
         if is_down and findings and self._context.rules >= Rules.REQUESTS:

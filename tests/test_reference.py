@@ -53,6 +53,7 @@ from super_node.web import pages
 from super_node.web.metric_table import METRICS, PREFIX
 from super_node.web.reader import WorkerAsker
 from tests.ledger.ledger_driver import Driver
+from tests.support.documents import reward_document
 from tests.support.mongodb import need_mongod
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
@@ -376,7 +377,7 @@ def add_upgraded_follower(comparison: Comparison) -> None:
     book.rules = Rules.UPTIME
     book.round("a")
     follower = book.ledger.known("a")
-    comparison.add("rewards", "", documents.reward_document(follower), BSON_TYPES)
+    comparison.add("rewards", "", reward_document(follower), BSON_TYPES)
     comparison.add("days", "", documents.row_document(DayRow.of(follower, 1))[1], BSON_TYPES)
 
 

@@ -23,14 +23,15 @@ from super_node.runtime.rules import OtherReleaseError
 from super_node.settings import Settings, load_settings
 from super_node.status import NodeStatus
 from tests.released.kept import CLUSTER, HERE, PRERELEASE, archive_of
-from tests.released.write import HOUR_MS, SERVICES, answer, with_users
+from tests.released.write import HOUR_MS, PLAN, SERVICES, answer, with_users
 from tests.support.cluster import Cluster
 from tests.support.documents import interval_document
 from tests.support.nodes import through
 from tests.support.waiting import eventually
 
-RELEASES = sorted(path.name.removesuffix(".tar.gz") for path in HERE.glob("*.tar.gz"))
+RELEASES = [path.name.removesuffix(".tar.gz") for path in HERE.glob("*.tar.gz")]
 RELEASES.remove(PRERELEASE)
+RELEASES.sort(key=lambda name: [*map(int, name.split("."))])
 
 
 class Then(SystemClock):
@@ -49,7 +50,11 @@ class Kept:
     def __init__(self, release: str, directory: Path) -> None:
         rewards = {"interval_ms": HOUR_MS, "ban_threshold": 5}
         security = with_users(directory) if release in RELEASES[RELEASES.index("0.6.0") :] else {}
-        self.cluster = Cluster(directory, 1, cluster={"name": CLUSTER}, rewards=rewards, security=security)
+        # Another plan in config.yaml would be a change, with an audit entry.
+        payouts = PLAN | {"timezone": "UTC"} if release in RELEASES[RELEASES.index("0.9.0") + 1 :] else {}
+        self.cluster = Cluster(
+            directory, 1, cluster={"name": CLUSTER}, rewards=rewards, security=security, payouts=payouts
+        )
         self.data = self.cluster.data(1)
         with tarfile.open(archive_of(release)) as archive:
             archive.extraction_filter = getattr(tarfile, "data_filter", None)  # not before Python 3.11.4

@@ -37,11 +37,13 @@ TURNS = 36  # a follower's latest 32 are kept
 FOLLOWERS = ("always", "seldom", "silent", "noisy", "pardoned", "gone")
 CROWD = [f"crowd-{number}" for number in range(520)]  # more turns than one piece of an interval has
 INFO = ("state", "earned", "penalties", "claimed", "adjusted", "joined_at", "banned_until", "pardon_reason")
-TERMS = ("check", "weight", "away", "away_left_s", "last_miss")  # of FOLLOWER INFO too
+TERMS = ("check", "weight", "away", "away_left_s", "last_miss", "push")  # of FOLLOWER INFO too
 ROSTER = ("name", "group", "owner", "up_s", "down_s", "maintenance_s")  # likewise, from 0.9.0 on
 SERVICES = ("up", "down", "resting")
 PAGE = "/health/live"
 PLAN = {"period": "day", "timezone": ZONE, "currency": "EUR", "pool": 100, "min_measured_percent": 0}
+PLAN |= {"payer_name": "Payer", "payer_iban": "AT611904300234573201"}
+IN_JSON = ("OWNER", "FLEET", "PERIOD", "MONEY", "REQUEST", "LOGIN")  # commands with such replies
 MIDNIGHT_S = 6  # after the start
 SECRET = "the-secret-of-a-released-user"
 
@@ -76,7 +78,8 @@ def set_owners(ask: Any, url: str) -> None:
     replies = ask([
         ["OWNER", "SET", "ann", "NAME", "Ann M\u00fcller", "ACCOUNT", "DE89370400440532013000"],
         ["OWNER", "SET", "bob", "EMAIL", "bob@example.org"],
-        *(["FOLLOWER", "SET", name, "OWNER", "ann", "GROUP", "web"] for name in ("always", *SERVICES)),
+        *(["FOLLOWER", "SET", name, "OWNER", "ann", "GROUP", "web"] for name in ("always", "up", "down")),
+        *(["FOLLOWER", "SET", "noisy", "OWNER", owner] for owner in ("ann", "bob")),
         ["FOLLOWER", "SET", "resting", "NAME", "Caf\u00e9", "OWNER", "bob"],
         ["FOLLOWER", "CHECK", "up", url, "WITHIN", 5000, "HEADER", "X-Key", SECRET, "REDIRECTS", 1],
         ["FLEET", "ANNOUNCE", "sundays", "+2d", "1h", "updates", "GROUP", "web", "WEEKLY", "UTC"],
@@ -95,11 +98,41 @@ def pay_period(ask: Any, checkout: Path, directory: Path) -> list[Words]:
     period = closed_period(ask) or ""
     ask([["FLEET", "EXCUSE", "ticket-2", "-10s", "-3s", "our switch", "FOLLOWER", "down"]])
     payout = ["payout", "money", "--period", period, "--config", str(directory / "config.yaml")]
+    payout += ["--sepa", str(directory / "money.xml")]
     subprocess.run([sys.executable, "super_node.py", *payout], cwd=checkout, check=True, capture_output=True)
     return [
+        *(keep_books(ask, period) if has_books(checkout) else ()),
         *(["OWNER", "LIST"], ["FLEET", "AUDIT"], ["FLEET", "WINDOWS"], ["REWARD", "UNPAID"]),
         *(["PERIOD", "SHARES", period, 0, "OUTAGES"], ["PERIOD", "PAGE", "money", 0]),
         ["FOLLOWER", "JOIN", CROWD[0], "1.0"],
+    ]
+
+
+def keep_books(ask: Any, period: str) -> list[Words]:
+    """Store what 0.10.0 has added, and return the questions about it."""
+    (payment,) = json.loads(ask([["MONEY", "PAYMENTS", 0]])[0])["payments"]
+    replies = ask([
+        ["REWARD", "PAID", "money"],
+        ["MONEY", "RETURN", payment["id"], "account closed"],
+        ["MONEY", "ADJUST", "bob", "2.50", "EUR", "a spare disk", "ticket-3"],
+        ["MONEY", "MOVE", "bob", "ann", "1.00", "EUR", "a sale", "ticket-4"],
+        ["FOLLOWER", "SET", "seldom", "OWNER", "ann"],
+        ["REQUEST", "DISPUTE", "dispute-1", "seldom", "-1h", "now", "it was up"],
+        ["REQUEST", "ACCOUNT", "account-1", "bob", "NL91ABNA0417164300", "Bob B.V."],
+        ["REQUEST", "ACCEPT", "account-1"],
+        ["LOGIN", "ADD", "carol", "other", "carol@example.org", "on", "+@read"],
+        ["LOGIN", "LINK", "carol", "ab" * 32, 600],
+        ["FLEET", "POST", "news", "A move", "We move on Sunday."],
+        ["FOLLOWER", "PUSH", CROWD[1], "TOKEN", "cd" * 32, "EVERY", "1h"],
+        ["FOLLOWER", "CHECK", CROWD[2], "tls://127.0.0.1:1", "INSECURE", "AND", "grpc://127.0.0.1:1"],
+        ["FOLLOWER", "WEIGHT", CROWD[2], 10**15],
+    ])  # fmt: skip
+    assert not any(isinstance(reply, hiredis.ReplyError) for reply in replies), replies
+    return [
+        *(["MONEY", each, 0] for each in ("BALANCES", "PAYMENTS", "JOURNAL")),
+        *(["MONEY", "PAYOUT", "money"], ["PLAN", "SHOW", period], ["FLEET", "POSTS"]),
+        *(["REQUEST", "LIST", 0], ["LOGIN", "LIST", 0]),
+        *(["FOLLOWER", "INFO", name] for name in CROWD[1:3]),
     ]
 
 
@@ -186,8 +219,10 @@ def answer(words: Words, reply: Any) -> Any:
     a history the turns that changed the balance, of notices and addresses what no later turn changes."""
     if isinstance(reply, hiredis.ReplyError):
         return f"error {str(reply).split()[0]}"
+    if words[:2] == ["PLAN", "SHOW"]:
+        return json.loads(reply)["change"]  # the rest depends on the node's config.yaml
     if isinstance(reply, bytes):
-        return json.loads(reply) if words[:1] in (["OWNER"], ["FLEET"], ["PERIOD"]) else reply.decode()
+        return json.loads(reply) if words and words[0] in IN_JSON else reply.decode()
     if isinstance(reply, list):
         reply = [answer([], each) for each in reply]
     if words[:2] == ["FOLLOWER", "INFO"]:
@@ -206,12 +241,17 @@ def answer(words: Words, reply: Any) -> Any:
 
 def has_checks(checkout: Path) -> bool:
     """From 0.8.0 on."""
-    return (checkout / "checks").is_dir()
+    return (checkout / "checks").is_dir() or has_books(checkout)
 
 
 def has_periods(checkout: Path) -> bool:
     """From 0.9.0 on."""
-    return (checkout / "pay").is_dir()
+    return (checkout / "pay").is_dir() or has_books(checkout)
+
+
+def has_books(checkout: Path) -> bool:
+    """From 0.10.0 on."""
+    return (checkout / "super_node" / "ledger").is_dir()
 
 
 @contextmanager
@@ -225,7 +265,7 @@ def running(checkout: Path, directory: Path, interval_ms: int) -> Iterator[Any]:
         "database": {"uri": f"mongodb://127.0.0.1:{ports[3]}"},  # nobody is there
         "rewards": {"interval_ms": interval_ms, "ban_threshold": 5, "ban_cooldown_s": 10**8, "max_spam": 3},
     }
-    if (checkout / "machine" / "users.py").exists():  # from 0.6.0 on
+    if (checkout / "machine" / "users.py").exists() or has_books(checkout):  # from 0.6.0 on
         settings["security"] = with_users(directory)
     if has_checks(checkout):
         settings["checks"] = {"networks": ["127.0.0.1"]}

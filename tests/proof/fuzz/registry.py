@@ -7,6 +7,7 @@ from tests.proof.fuzz import (
     client_targets,
     config_targets,
     machine_targets,
+    money_targets,
     port_targets,
     storage_targets,
     table_targets,
@@ -29,6 +30,7 @@ TARGETS: dict[str, Target] = {
         tool_targets,
         web_targets,
         check_targets,
+        money_targets,
     )
     for target in module.TARGETS
 }

@@ -1,0 +1,210 @@
+"""Targets: a bank's replies, pay plans, a payout's record, and commands for money, logins and requests."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from functools import cache
+
+import msgspec
+
+from super_node.commands import READ, Command, Error, lookup
+from super_node.ledger.money import journal
+from super_node.ledger.money.book_commands import Recipient
+from super_node.ledger.money.payments import Page, Share
+from super_node.ledger.money.plans import Plan, PlanFile
+from super_node.machine.machine import Machine
+from super_node.pay import bank_replies, record
+from super_node.pay.compute import Payee, compute
+from super_node.pay.plan import file_of, in_words, plan_of
+from super_node.raft.worker.forwarding import may_be_logged
+from super_node.runtime.rules import NEWEST
+from super_node.settings import ConfigError, settings_from
+from tests.ledger.findings_support import judge
+from tests.ledger.ledger_driver import START_MS, Driver
+from tests.ledger.periods_support import finish, plan
+from tests.pay import test_bank_replies as bank
+from tests.proof.fuzz.machine_targets import _answerable, _project
+from tests.proof.fuzz.target import Feed, Target, check
+
+IBAN, HASH = "DE89370400440532013000", "ab" * 32
+NOW_MS = START_MS + 10_000
+PLAN = Plan(currency="EUR", decimals=2, pool="90.00", min_measured_percent=0)
+SHARE = Share(
+    follower="web",
+    owner="ann",
+    weight_ms=5000,
+    up_ms=3000,
+    down_ms=2000,
+    maintenance_ms=0,
+    unmeasured_ms=0,
+    points=5,
+    payable_points=5,
+)
+PAYEES = {"ann": Payee("ann", "Ann", IBAN, 0)}
+RESULT = compute(PLAN, 5000, [SHARE], PAYEES, [])
+
+
+def bank_reply(data: bytes) -> None:
+    """A bank's file is refused, or gives short printable texts and plain amounts."""
+    for report in bank_replies.parse(data).reports:
+        texts = [each for each in msgspec.structs.astuple(report) if isinstance(each, str)]
+        check(all(each.isprintable() and len(each.encode()) <= 200 for each in texts), f"{report}")
+        check(re.fullmatch(r"([0-9]+(\.[0-9]+)?)?", report.amount), f"the amount {report.amount!r}")
+
+
+def _bank_seeds() -> Iterator[bytes]:
+    yield bank.DEBIT
+    details = bank.at("NtryDtls", bank.at("Btch/NbOfTxs", "2"), bank.transfer("a", bank.CLOSED))
+    yield bank.statement(bank.entry("CRDT", bank.code("RRTN"), details))
+    rejected = bank.listed("a", "RJCT", bank.why("AC04", "x"))
+    yield bank.status_report(bank.FILE_REJECTED + bank.why("DU01"), bank.counted("RJCT", 1), rejected)
+
+
+def pay_plan(data: bytes) -> None:
+    """A `payouts` section is refused, or gives a plan that the ledger stores and that has no negative sum."""
+    payouts = settings_from({"payouts": msgspec.json.decode(data)}).payouts
+    its_plan = plan_of(payouts)
+    in_words(its_plan, payouts.period)
+    words = [b"PLAN", b"SET", b"1", msgspec.json.encode(file_of(payouts))]
+    check(not isinstance(reply := _run(_machine(), words), Error), f"{its_plan} is refused: {reply}")
+    check("-" not in _json(compute(its_plan, 5000, [SHARE], PAYEES, []).totals).partition(",")[2], "negative")
+
+
+_PLANS = (
+    {"currency": "EUR", "pool": "1,000.50", "minimum": 5, "cap": 700, "steps": {"99": 1, "50.5": 0.5}},
+    {"currency": "DAI", "decimals": 18, "rate": 0.25, "basis": "points", "approval": True},
+    {"currency": "JPY", "pool": 9, "budgets": {"a": {"pool": 100}, "b": {"rate": 7, "steps": {"90": 1}}}},
+)
+
+
+def _json(value: object) -> str:
+    return msgspec.json.encode(value).decode()
+
+
+_PAYMENT = journal.identifier(journal.ID_LENGTH, "p", "ann")
+_PAYOUT = f"""
+PLAN SET 0 {_json(PlanFile(plan=_json(PLAN)))}
+PERIOD START p 0 {_json(PLAN)} run
+REWARD PAYOUT p 0
+PERIOD RECORD p {HASH} 0 {_json(Page(tuple(RESULT.lines), (), tuple(RESULT.payments)))}
+PERIOD COMMIT p {HASH} 1 {_json(RESULT.totals)}"""
+_SCRIPTS = (
+    f"""{_PAYOUT}
+MONEY PREPARE p run 0 {_json([Recipient("ann", IBAN, "Ann", None)])}
+MONEY EXPORT p run 1 0 {_json(journal.PaymentFile("sepa", "p.xml", "2026-02-01", "{}"))}
+MONEY RECONCILE DEBIT booked {_PAYMENT}
+MONEY RETURN {_PAYMENT} closed
+MONEY CONFIRM {_PAYMENT} mistake
+MONEY PAYMENTS 0 PAYOUT p OWNER ann
+MONEY FIND {_PAYMENT}
+MONEY PAGE p 0
+MONEY JOURNAL 0""",
+    f"""{_PAYOUT}
+MONEY ADJUST ann 2.50 EUR disk a1
+MONEY MOVE ann bob 1 EUR sale m1
+REWARD UNDO p 0
+MONEY OWED o {_json(PLAN)} run
+MONEY BALANCES 0 OWNER ann
+MONEY ENTRIES 0 ann
+PLAN SHOW 0""",
+    """
+REQUEST DISPUTE d web -1h now note
+REQUEST ACCEPT d ours
+REQUEST URL u web https://b.example/ note
+REQUEST ACCEPT u
+REQUEST ACCOUNT a bob b@example.org Bob
+REQUEST REJECT a unknown
+REQUEST LIST 0 OWNER ann CLOSED
+FOLLOWER OUTAGES web""",
+    f"""
+LOGIN ADD u other u@example.org on +@read
+LOGIN LINK u {HASH} 60
+LOGIN REVOKE u
+LOGIN LIST 0
+FOLLOWER PUSH job TOKEN {HASH} EVERY 1h GRACE 5m
+~PUSH {HASH}
+FLEET POST a title text
+FLEET POSTS""",
+)
+SCRIPTS = [each.strip().encode().split(b"\n") for each in _SCRIPTS]
+
+
+@cache
+def _snapshot() -> list[bytes]:
+    """Return a state with a closed period, in which Ann's service had an outage."""
+    book = Driver()
+    book.take_office()
+    plan(book, count=4)
+    book.do("OWNER SET", "ann", "NAME", "Ann", "ACCOUNT", IBAN)
+    book.do("OWNER SET", "bob")
+    book.ok("FOLLOWER SET", "web", "ENROLL", "OWNER", "ann", "CHECK", "https://a.example/")
+    for seen in ("+++", "rrr", "+++"):
+        judge(book, web=seen)
+    book.join("job")
+    finish(book)
+    machine = book.machine()
+    machine.applied_index = book.index
+    return list(machine.dump())
+
+
+def _machine() -> Machine:
+    return Machine.load("test", _snapshot())
+
+
+def _run(machine: Machine, words: list[bytes]) -> object:
+    found = lookup(words)
+    if isinstance(found, Command) and found.kind is READ:
+        reply = machine.read(words, NOW_MS)
+    elif may_be_logged(words, NEWEST):
+        (reply,) = machine.apply_commands(machine.applied_index + 1, 1, NOW_MS, [words])
+    else:
+        return Error("ERR the node does not pass it to the state machine")
+    _answerable(reply)
+    return reply
+
+
+def money_commands(data: bytes) -> None:
+    """One line of a script is replaced. No command raises, the books balance, and the state can be stored."""
+    feed, machine = Feed(data), _machine()
+    lines = list(script := SCRIPTS[feed.byte() % len(SCRIPTS)])
+    place = feed.byte() % len(lines)
+    lines[place] = feed.rest()
+    for line in lines:
+        reply = _run(machine, line.split(b" "))
+        check(lines != script or not isinstance(reply, Error), f"the script is outdated: {line!r}: {reply}")
+    _project(machine)
+    check(
+        Machine.load("test", machine.dump()).digest() == machine.digest(), "another digest after a snapshot"
+    )
+
+
+def _command_seeds() -> Iterator[bytes]:
+    for number, lines in enumerate(SCRIPTS):
+        yield from (bytes([number, place]) + line for place, line in enumerate(lines))
+
+
+TARGETS = (
+    Target("bank-reply", bank_reply, (bank_replies.BankReplyError,), _bank_seeds),
+    Target(
+        "pay-plan",
+        pay_plan,
+        (ConfigError, msgspec.DecodeError, UnicodeDecodeError),
+        lambda: map(msgspec.json.encode, _PLANS),
+        max_bytes=512,
+    ),
+    Target(
+        "payout-record",
+        record.verify,
+        (record.NotARecordError,),
+        lambda: [
+            record.encode(
+                "p",
+                record.PeriodInfo(name="0", begins_at=0, until=5000, zone="UTC", length_ms=5000),
+                PLAN,
+                RESULT,
+            )
+        ],
+    ),
+    Target("money-commands", money_commands, (), _command_seeds, max_bytes=1024, suite_inputs=120),
+)

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from tests.proof.chaos.accounts import Accounts, cents, transfers_in
 from tests.proof.chaos.clients import Client, LostError, NotSentError, code_of
 from tests.proof.chaos.payroll import ACCOUNTS, Change, Terms
 from tests.proof.chaos.services import FLAPPING
@@ -126,11 +127,14 @@ class Admin(Clerk):
 
 
 class Cashier(Clerk):
-    """paid: the JSON of each payout, by period, oldest first. A payout has its period's name."""
+    """paid: the JSON of each payout, by period, oldest first. A payout has its period's name.
+    added: the cents of the return or bonus that has followed each payout, by owner."""
 
     def __init__(self, client: Client, config: Callable[[], Path], stopped: threading.Event) -> None:
         super().__init__(client, config, stopped)
         self.paid: dict[str, Any] = {}
+        self.added: dict[str, dict[str, int]] = {}
+        self.accounts = Accounts()
 
     def task(self) -> None:
         """Pay the oldest closed period that is not paid yet."""
@@ -143,8 +147,26 @@ class Cashier(Clerk):
             return
         for period in reversed(json.loads(reply)["periods"]):
             if period["state"] == "closed" and period["period"] not in self.paid:
-                self.paid[period["period"]] = self.pay(period["period"])
+                self.paid[period["period"]] = self._settle(period["period"])
                 return
+
+    def _settle(self, name: str) -> Any:
+        """Pay a period by SEPA. Then Bob's transfer comes back, or Ann gets a bonus."""
+        file, accounts = self._config().with_name(f"{name}.xml"), self.accounts
+        paid = self.program("payout", name, "--period", name, "--sepa", str(file))
+        transfers = transfers_in(file)
+        accounts.credited.update({each["owner"]: cents(each["earned"]) for each in paid["owners"]})
+        accounts.received.update({owner: amount for owner, (_, amount) in transfers.items()})
+        self.send("REWARD", "PAID", name)
+        if "bob" in transfers and len(self.paid) % 3 != 2:
+            self.send("MONEY", "RETURN", transfers["bob"][0], "account closed")
+            self.added[name] = {"bob": transfers["bob"][1]}
+            accounts.received.subtract(self.added[name])
+        else:
+            self.send("MONEY", "ADJUST", "ann", "1.25", "EUR", "a bonus", name)
+            self.added[name] = {"ann": 125}
+            accounts.credited.update(self.added[name])
+        return paid
 
     def pay(self, period: str) -> Any:
         """Return the JSON of a period's payout, which is made unless it is complete."""

@@ -116,11 +116,16 @@ class Office:
             "the payouts", {name: name for name in self.cashier.paid}, {"the log": payouts}
         )
         for name, paid in self.cashier.paid.items():
-            yield from payroll.check_payout(paid, self.figures[name], previous)
+            added = self.cashier.added[previous["payout"]] if previous else {}
+            yield from payroll.check_payout(paid, self.figures[name], previous, added)
             pages = self._everywhere("PERIOD", "PAGE", name, 1)  # page 0 has the lines
             copies = {where: [*map(_AMOUNTS, page["payments"])] for where, page in pages.items()}
             yield from check_copies(f"payout {name}", [*map(_AMOUNTS, paid["owners"])], copies)
             previous = paid
+        balances = {
+            where: page["balances"] for where, page in self._everywhere("MONEY", "BALANCES", 0).items()
+        }
+        yield from self.cashier.accounts.check_balances(balances)
 
     # --- at the end -----------------------------------------------------------------------------------------
 
@@ -155,6 +160,7 @@ class Office:
             found = {it["sha256"] for it in pages}, [_AMOUNTS(row) for it in pages for row in it["payments"]]
             wanted = {paid["sha256"]}, [*map(_AMOUNTS, paid["owners"])]
             wrong += check_copies(f"payout {name}", wanted, {"MongoDB": found})
+        wrong += self.cashier.accounts.check_journal(database["journal"].find())
         trail = list(database["audit"].find().sort("serial"))
         return wrong + [f"MongoDB: {text}" for text in payroll.check_trail(self.admin.changes, trail)]
 
@@ -163,6 +169,7 @@ class Office:
         return {
             "periods closed": len(self.figures),
             "payouts": len(self.cashier.paid),
+            "returned payments": sum("bob" in each for each in self.cashier.added.values()),
             "fleet changes": sum(map(len, self.admin.changes.values())),
             "fleet files applied": self.admin.applied,
             "commands run again": self.admin.reruns + self.cashier.reruns,

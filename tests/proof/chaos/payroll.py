@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 ACCOUNTS = {"ann": "DE89370400440532013000", "bob": "NL91ABNA0417164300", "cy": ""}  # Cy's money is carried
 POOL = Decimal("1000.00")
 PLAN = {"period": "day", "currency": "EUR", "pool": str(POOL), "min_measured_percent": 0}
+PLAN |= {"payer_name": "Payer", "payer_iban": "AT611904300234573201"}
 TIMES = ("up_ms", "down_ms", "maintenance_ms", "unmeasured_ms")
 FIGURES = ("weight_ms", *TIMES, "points")
 STATES = ("running", "closing", "closed", "expired")
@@ -119,14 +120,19 @@ def check_figures(period: Json, figures: Figures, trail: Sequence[Json]) -> list
     return wrong
 
 
-def check_payout(paid: Json, figures: Figures, previous: Json | None) -> list[str]:
-    """A payout shares the pool by its period's figures, and takes over what the previous payout carried."""
+def check_payout(
+    paid: Json, figures: Figures, previous: Json | None, added: Mapping[str, int] = {}
+) -> list[str]:
+    """A payout shares the pool by its period's figures, and takes over what the previous payout carried.
+
+    added: the cents of the returns and bonuses between the two, by owner."""
     wrong, owners = [], {each["owner"]: each for each in paid["owners"]}
 
     def amounts(field: str, rows: Sequence[Json] = paid["owners"]) -> Counter[str]:
         return Counter({each["owner"]: int(100 * Decimal(each[field])) for each in rows})
 
     earned, carried_in = amounts("earned"), amounts("carried", previous["owners"] if previous else [])
+    carried_in.update(added)
     if earned.total() + 100 * Decimal(paid["remainder"]) != 100 * POOL:
         wrong.append("the amounts and the remainder are not the pool")
     if amounts("amount") + amounts("carried") != earned + carried_in:

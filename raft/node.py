@@ -82,6 +82,7 @@ from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
 from super_node.raft.worker.interfaces import Network, Storage
 from super_node.raft.worker.parts import Parts
 from super_node.raft.worker.requests import STOPPING
+from super_node.runtime.alarm import Alarm
 from super_node.runtime.rules import OtherReleaseError
 from super_node.runtime.sockets import Stream
 from super_node.security.quiet_log import QuietLog
@@ -100,7 +101,6 @@ MAX_POSTED = 1024
 JOIN_S = 5.0
 CLIENTS_S = 2.0  # how long a stopping node continues to answer the requests that it has accepted
 HURRY_S = 0.2  # the same when its disk hangs
-ELECTION_POLL_MS = 100.0  # the longest sleep of the election thread
 DIGEST_EVERY_PINGS = 5  # a digest is repeated because it may have been lost
 
 Event = Callable[[float], None]
@@ -148,9 +148,11 @@ class RaftNode:
         self._idle = False  # the last iteration did its housekeeping
         self._unfinished = False  # the last iteration left work for the next one
         self.housekeeping_ms = 0.0  # when housekeeping is due
-        # Read by the election thread and the heartbeat thread.
-        self._election_due_ms = self._heartbeat_due_ms = NEVER
-        self._election_is_near = threading.Event()
+        self._resting = False  # housekeeping is postponed while only heartbeats and pings arrive
+        self._kept_ms, self._kept_index = 0.0, 0  # the time and the applied index of the last housekeeping
+        # Set by the worker, for the election thread and the heartbeat thread.
+        self._election = Alarm(self.clock.monotonic_ms, self.settings.raft.election_timeout_ms[0])
+        self._heartbeat = Alarm(self.clock.monotonic_ms, self.settings.raft.heartbeat_interval_ms)
 
     # --- start and stop -------------------------------------------------------------------------------
 
@@ -227,6 +229,8 @@ class RaftNode:
         self._done.set()
 
     def _stop_threads(self, assembly: Assembly) -> None:
+        self._election.stop()
+        self._heartbeat.stop()
         assembly.tester.stop()
         if self._abandoned:
             # Release clients and peers, which would otherwise wait as long as the disk does. The exit of the
@@ -290,23 +294,11 @@ class RaftNode:
 
     def watch_elections(self) -> None:
         """Run the election thread: call start_election when the election timeout expires (paper 5.2)."""
-        while not self._stopping.is_set():
-            remaining_ms = self._election_due_ms - self.clock.monotonic_ms()
-            if remaining_ms <= 0:
-                self.start_election()
-                remaining_ms = ELECTION_POLL_MS  # by then the worker has set a new deadline
-            self._election_is_near.wait(min(remaining_ms, ELECTION_POLL_MS) / 1000)
-            self._election_is_near.clear()
+        self._election.run(lambda: self.start_election())
 
     def watch_heartbeats(self) -> None:
         """Run the heartbeat thread: call send_heartbeat when this leader's heartbeats are due (paper 5.2)."""
-        interval_ms = float(self.settings.raft.heartbeat_interval_ms)
-        remaining_ms = interval_ms
-        while not self._stopping.wait(min(max(remaining_ms, 1.0), interval_ms) / 1000):
-            remaining_ms = self._heartbeat_due_ms - self.clock.monotonic_ms()
-            if remaining_ms <= 0:
-                self.send_heartbeat()
-                remaining_ms = interval_ms / 4  # by then the worker has sent them and set a new deadline
+        self._heartbeat.run(lambda: self.send_heartbeat())
 
     def ping_nodes(self) -> None:
         """Run the ping thread: ping every other member each `raft.ping_interval_ms` until the node stops.
@@ -328,7 +320,7 @@ class RaftNode:
         """Run the disk-watch thread: raise HungDiskError if the disk hangs (raft/worker/disk_trouble.py)."""
         disk = self._opened().disk
         watch = DiskWatch(disk.under_way, limit_ms(self.settings.raft.election_timeout_ms[1]))
-        while not self._stopping.wait(watch.interval_ms / 1000):
+        while not self._stopping.wait(watch.pause_ms / 1000):
             hangs = watch.look(time.monotonic() * 1000, self._owner, self.now)
             if hangs is not None:
                 self._abandoned = True
@@ -356,6 +348,10 @@ class RaftNode:
             self._posted.append(event)
         self.parts.network.poller.wake()
 
+    def wake(self) -> None:
+        """Make the worker do its housekeeping now, to collect another thread's results. Any thread."""
+        self.post(lambda _now: None)
+
     def end_worker(self) -> None:
         """End raft_node_worker after its current iteration. Call it from any thread."""
         self.worker_ends.set()
@@ -379,8 +375,10 @@ class RaftNode:
         taken = [request for request in requests if router.requests.take(request)]  # each will get a reply
 
         # Peers first, then time: a heartbeat that has arrived prevents an election.
-        for sender, message in messages:
-            self._receive(sender, message)
+        is_routine = self._receive_all(messages) and not (taken or router.requests.submitted)
+        if self._resting and not is_routine:
+            self._resting = False
+            self.housekeeping_ms = min(self.housekeeping_ms, self._kept_ms + HOUSEKEEPING_MS)
         self._take_events()
         self._notice_role()
         housekeeping = now >= self.housekeeping_ms
@@ -398,7 +396,7 @@ class RaftNode:
             router.proposals.flush(now, self._stamp())
         if router.reads.gathered:
             router.reads.flush(now)
-        if state.role is Role.LEADER and now >= state.round_due_ms():
+        if state.role is Role.LEADER and now >= min(state.heartbeat_due_ms, state.round_due_ms()):
             self.send_heartbeat()
 
         # Send, write and sync; then apply what is committed, and reply.
@@ -412,6 +410,8 @@ class RaftNode:
         self._idle = housekeeping
         if housekeeping:
             self._housekeeping_after_effects()
+        elif self._resting:
+            self._continue_rest()
         parts.network.flush()
 
     def wait_s(self) -> float:
@@ -421,18 +421,22 @@ class RaftNode:
             return 0.0
         now, until = self.clock.monotonic_ms(), self.housekeeping_ms
         if self._idle:
-            due_ms = min(
-                router.requests.next_deadline(),
-                router.forwarding.next_deadline(),
-                self.parts.snapshots.next_deadline(),
-                self.fleet.next_deadline(self.now, self._stamp()),
-            )
-            until = max(until, min(now + MAX_WAIT_MS, due_ms))
+            until = max(self._kept_ms + HOUSEKEEPING_MS, self._next_work_ms(now))
         if self.mailbox.outgoing:
             until = min(until, self.parts.relay.next_deadline())
         if state.role is Role.LEADER:
             until = min(until, state.round_due_ms(), now + 1 if router.proposals.gathered else NEVER)
         return max(until - now, 0.0) / 1000
+
+    def _next_work_ms(self, now: float) -> float:
+        """Return when housekeeping has work at the latest, if nothing arrives before."""
+        return min(
+            now + MAX_WAIT_MS,
+            self.router.requests.next_deadline(),
+            self.router.forwarding.next_deadline(),
+            self.parts.snapshots.next_deadline(),
+            self.fleet.next_deadline(self.now, self._stamp()),
+        )
 
     def _stamp(self) -> int:
         """Return the timestamp for this iteration's entries: log time according to this node's clock."""
@@ -440,6 +444,25 @@ class RaftNode:
             self._stamped_ms, leads = self.now, self._seen[0] is Role.LEADER
             self.at_ms = self.parts.log_clock.stamp(self.now, self.machine.at_ms, leads=leads)
         return self.at_ms
+
+    def _receive_all(self, messages: Iterable[tuple[int, PeerMessage]]) -> bool:
+        """Handle the messages. Return whether a resting node has woken only for heartbeats or pings."""
+        state, is_routine = self.core.state, self._resting
+        has_cause = state.role is Role.LEADER and self.now >= state.heartbeat_due_ms
+        for sender, message in messages:
+            has_cause, is_routine = True, is_routine and self._changes_nothing(sender, message)
+            self._receive(sender, message)
+        return has_cause and is_routine
+
+    def _changes_nothing(self, sender: int, message: PeerMessage) -> bool:
+        """Return whether the message only shows that its sender is alive. _notice_role sees a new term."""
+        state = self.core.state
+        if isinstance(message, AppendEntries):
+            return not message.entries and message.leader_commit == state.commit_index
+        if isinstance(message, AppendEntriesResponse) and message.success and sender in state.progress:
+            known = state.progress[sender]
+            return message.match_index == known.match_index and message.full == known.full
+        return isinstance(message, Ping)
 
     def _receive(self, sender: int, message: PeerMessage) -> None:
         try:
@@ -606,6 +629,27 @@ class RaftNode:
         parts.network.keep_house(state.leader_id, leaderless, self.machine.rules)
         self.publish_status()
         parts.snapshots.deliver()  # after the status: a client may look for its snapshot there
+        self._resting = self._idle and self._is_settled()
+        self._kept_ms, self._kept_index = now, self.machine.applied_index
+        if self._resting:
+            self.housekeeping_ms = max(self.housekeeping_ms, self._next_work_ms(now))
+
+    def _continue_rest(self) -> None:
+        """Do the little that an iteration without news needs in place of housekeeping."""
+        self.reset_election_timeout()
+        if not self.core.state.leader_is_alive():
+            self.housekeeping_ms = self.now
+
+    def _is_settled(self) -> bool:
+        """Return whether the log is unchanged since the last housekeeping, and no work is under way."""
+        parts, state = self.parts, self.core.state
+        return (
+            state.log.last_index == self._kept_index
+            and state.leader_is_alive()
+            and not (parts.board.current.pending_requests or state.log.low or parts.snapshots.busy)
+            and parts.snapshot_receiver.incoming is None
+            and state.transfer_target is None
+        )
 
     # --- the core's effects ---------------------------------------------------------------------------
 
@@ -676,7 +720,10 @@ class RaftNode:
         """Send AppendEntries to every peer if a heartbeat is due (paper 5.2). Any thread.
 
         The leader steps down if no quorum has replied within an election timeout (thesis 6.2)."""
-        self._on_worker(self.core.tick)
+        if get_ident() == self._owner:
+            self.core.tick(self.now)
+        else:
+            self.parts.network.poller.wake()  # every iteration sends the heartbeats that are due
 
     def handle_append_entries(
         self,
@@ -741,13 +788,9 @@ class RaftNode:
 
     def reset_election_timeout(self) -> None:
         """Pass the core's next deadline to the election or heartbeat thread. Worker thread only."""
-        due_ms = self.core.next_deadline_ms()
-        if self.core.state.role is Role.LEADER:
-            self._election_due_ms, self._heartbeat_due_ms = NEVER, due_ms
-            return
-        self._election_due_ms, self._heartbeat_due_ms = due_ms, NEVER
-        if due_ms < self.now + ELECTION_POLL_MS:  # only if it would oversleep: a wake-up slows the worker
-            self._election_is_near.set()
+        due_ms, leads = self.core.next_deadline_ms(), self.core.state.role is Role.LEADER
+        self._election.set(NEVER if leads else due_ms)
+        self._heartbeat.set(due_ms if leads else NEVER)
 
     def send_request_vote_request(self, raft_member: int, request: RequestVote) -> None:
         """Ask a member for its vote or pre-vote, once term and vote are on disk. Worker thread only."""

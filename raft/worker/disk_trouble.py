@@ -13,8 +13,8 @@ replaced in any case, and a restart costs no more than what the node has missed 
 which raises this limit, too. A turn that needs several slow calls has LONGEST_WAIT_MS.
 
 Only time that this process was awake counts: after a pause (SIGSTOP, a suspended machine, no CPU) the call
-that was under way is not to blame. So each look adds what has passed since the last, but never more than
-twice the time between two looks.
+that was under way is not to blame. So each look adds what has passed since the last, but a look that
+comes late adds only twice the usual time between two looks.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ LIMIT = 1.6  # in longest election timeouts; looks, answers and the end of the p
 LEAST_MS = 1000.0
 LONGEST_WAIT_MS = 30_000.0
 LOOKS = 12  # within the limit
+IDLE_LOOKS = 2  # the same while no call is under way: a call records when it began
 
 log = logging.getLogger(__name__)
 
@@ -50,6 +51,7 @@ class DiskWatch:
 
     def __init__(self, calls: Mapping[int, DiskCall], call_limit_ms: float) -> None:
         self.interval_ms = call_limit_ms / LOOKS
+        self.pause_ms = self.interval_ms  # until the next look
         self._calls = calls
         self._limit_ms = call_limit_ms
         self._looked_ms: float | None = None
@@ -57,11 +59,12 @@ class DiskWatch:
         self._turn = self._turn_waited_ms = 0.0
 
     def look(self, now: float, worker: int, turn: float) -> str | None:
-        """To be called every interval_ms. What hangs, for people; None: nothing does.
+        """To be called after pause_ms. What hangs, for people; None: nothing does.
 
         now: monotonic ms. worker: its thread's identifier. turn: when the worker's last turn began."""
-        most = 2 * self.interval_ms
-        passed = 0.0 if self._looked_ms is None else min(now - self._looked_ms, most)
+        passed = 0.0 if self._looked_ms is None else now - self._looked_ms
+        if passed > self.pause_ms + self.interval_ms:
+            passed = 2 * self.interval_ms
         self._looked_ms = now
         seen, self._seen = self._seen, {}
         for thread, call in list(self._calls.items()):
@@ -76,6 +79,9 @@ class DiskWatch:
         self._turn, self._turn_waited_ms = turn, max(waited, 0.0) if turn == self._turn else 0.0
         if self._turn_waited_ms >= LONGEST_WAIT_MS:
             return f"the disk has kept this node waiting for {waited / 1000:.0f} s, call after call"
+        self.pause_ms = (
+            self.interval_ms if self._seen or self._turn_waited_ms else self._limit_ms / IDLE_LOOKS
+        )
         return None
 
 

@@ -45,7 +45,8 @@ class ProjectorFeed:
             if self._closed:
                 return None
             self._wanted, self._begin, self._batch = True, begin, None
-            self._wake()
+            if self._applied is not None:  # otherwise the worker has nothing to serve
+                self._wake()
             self._changed.wait_for(lambda: self._batch is not None or self._closed, timeout_s)
             self._wanted = False
             batch, self._batch = self._batch, None

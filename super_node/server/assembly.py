@@ -64,6 +64,8 @@ class Node(Owner, Backend, Protocol):
 
     def submit(self, request: Request) -> bool: ...
 
+    def wake(self) -> None: ...
+
     def on_fatal(self, thread: str, error: BaseException) -> None: ...
 
 
@@ -93,7 +95,7 @@ class Assembly:
             self.network = self._new_network(storage)
             opened.callback(self.network.close)
             self.clients = self._new_client_server()
-            self.tester = ChildTester(settings.checks, self.network.poller.wake, node.node_id)
+            self.tester = ChildTester(settings.checks, node.wake, node.node_id)
             opened.callback(self.tester.close)
             founding = founding_configuration(storage.identity)
             node.build(storage, self.network, founding, self._publish, self.tester)

@@ -294,8 +294,9 @@ class SimulatedNode:
         process = self.process
         assert process is not None
         self.turns += 1
-        if process.clock.monotonic_ms() >= process.core.next_deadline_ms():
-            process._posted.append(process.core.tick)  # as the election and the heartbeat thread do
+        leads = process.core.state.role is Role.LEADER  # the heartbeat thread only wakes the worker
+        if not leads and process.clock.monotonic_ms() >= process.core.next_deadline_ms():
+            process._posted.append(process.core.tick)  # as the election thread does
         self.connections.woken = False
         if self.node_id in self.scenario.service.pass_reads_on and self.turns % 2:
             # As if its disk were full. This turn must not keep house: it would see that there is space.

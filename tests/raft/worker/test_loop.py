@@ -18,7 +18,7 @@ from super_node.raft.core.messages import (
     RequestVoteResponse,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.node import HOUSEKEEPING_MS, MAX_POSTED, raft_node_worker
+from super_node.raft.node import HOUSEKEEPING_MS, MAX_POSTED, MAX_WAIT_MS, raft_node_worker
 from super_node.raft.peers.messages import (
     Delivered,
     DigestReport,
@@ -534,6 +534,7 @@ def test_what_can_wait_comes_every_few_milliseconds(monkeypatch: pytest.MonkeyPa
     kept: list[float] = []
     monkeypatch.setattr(bench.router, "expire", lambda: kept.append(bench.clock.now))
     for _ in range(100):
+        bench.submit([b"GET", b"k"])
         acknowledge(bench, 3)
         done = kept[-1:] == [bench.clock.now]
         assert done or bench.node.wait_s() * 1000 <= HOUSEKEEPING_MS, "the worker comes back for it"
@@ -568,3 +569,58 @@ def test_what_comes_with_a_late_acknowledgement_waits_for_no_housekeeping(news: 
         assert posted
     else:
         assert waiter.answer is not None
+
+
+def beat(bench: Bench, *, replies: bool = True) -> None:
+    """Run the iterations of one heartbeat interval of an idle cluster."""
+    bench.clock.now += bench.state.options.heartbeat_interval_ms
+    leads = bench.state.leader_id == 1
+    bench.node.iterate([] if leads else [(2, bench.heartbeat(2, bench.state.term))])
+    if leads and replies:
+        acknowledge(bench, 2)
+
+
+def resting(leads: bool) -> Bench:
+    bench = Bench()
+    if leads:
+        bench.lead()
+    else:
+        bench.follow()
+    for _ in range(3):
+        beat(bench)
+    return bench
+
+
+@pytest.mark.parametrize("leads", [True, False])
+def test_heartbeats_alone_need_little_housekeeping(leads: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    bench = resting(leads)
+    kept, rounds = [], bench.state.round
+    monkeypatch.setattr(bench.router, "expire", lambda: kept.append(bench.clock.now))
+    for _ in range(20):
+        beat(bench)
+        assert bench.node.wait_s() * 1000 <= MAX_WAIT_MS
+    assert len(kept) == 2
+    assert bench.state.round - rounds == (20 if leads else 0)
+
+
+def test_a_resting_leader_notices_a_lost_quorum_at_the_next_heartbeat() -> None:
+    bench = resting(leads=True)
+    while bench.state.quorum_is_near():
+        beat(bench, replies=False)
+    assert bench.node.wait_s() == 0
+    bench.node.iterate([])
+    assert not bench.node.status().has_quorum
+
+
+@pytest.mark.parametrize("news", ["entry", "leader", "client", "another thread"])
+def test_news_beside_a_heartbeat_ends_the_rest(news: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    bench, kept = resting(leads=False), []
+    monkeypatch.setattr(bench.router, "expire", lambda: kept.append(bench.clock.now))
+    leader, term = (3, bench.state.term + 1) if news == "leader" else (2, bench.state.term)
+    entries = [bench.entry(1, SET, term=term)] if news == "entry" else []
+    if news == "client":
+        bench.submit([b"GET", b"k"])
+    elif news == "another thread":
+        bench.node.wake()
+    bench.node.iterate([(leader, bench.heartbeat(leader, term, *entries))])
+    assert kept

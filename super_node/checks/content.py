@@ -80,6 +80,8 @@ def judge(
     check: Endpoint, status: int, body: Body, content_type: bytes = b"", asked_at: float = 0.0
 ) -> Result:
     """Return the result for one response. status: its HTTP status, which is right; 0 for other types."""
+    if status and not (check.text or check.paths):
+        return Result(Saw.STATUS, status)
     conditions = Conditions(check, asked_at)
     conditions.apply(body, content_type)
     result = conditions.result()

@@ -16,10 +16,11 @@ import struct
 import time
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
+from functools import lru_cache
 from itertools import chain, zip_longest
 from typing import Any, TypeVar
 
-from super_node.checks.guard import Address, Guard, address_of
+from super_node.checks.guard import MOST_CACHED, Address, Guard, address_of
 from super_node.checks.names import NO_SUCH_NAME, Names
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import Target
@@ -123,9 +124,10 @@ class Line(socket.socket):
         return max(read_at - (time.monotonic() - ago_s) - _JIFFY_S, 0)
 
     def _info(self) -> tuple[int, int, int]:
-        info = b""
-        with suppress(OSError):  # a sandbox may provide only a part of it, or nothing
+        try:
             info = self.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
+        except OSError:  # a sandbox may provide only a part of it, or nothing
+            info = b""
         return _TCP_INFO.unpack(info.ljust(_TCP_INFO.size, b"\0"))
 
 
@@ -165,9 +167,9 @@ class Attempt:
         """Return what `dial` gets from the first allowed address that responds. Raises ProbeError."""
         if host == self.target.host:
             host, port = self.dialed.host, self.dialed.port if port == self.target.port else port
-        try:
-            found = [address_of(host)]
-        except ValueError:
+        if (literal := _literal(host)) is not None:
+            found = [literal]
+        else:
             found = await self._look_up(host)
             if host == self.dialed.host:
                 self.own_address = str(min(found, key=int))
@@ -238,6 +240,15 @@ class Attempt:
             raise failure(error, address, started) from None
         line.dial_s = time.monotonic() - began
         return line
+
+
+@lru_cache(MOST_CACHED)
+def _literal(host: str) -> Address | None:
+    """Return the address that the host spells, or None for a name."""
+    try:
+        return address_of(host)
+    except ValueError:
+        return None
 
 
 def failure(error: OSError, address: Address, started: bool) -> ProbeError:

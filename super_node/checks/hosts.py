@@ -14,7 +14,7 @@ from functools import lru_cache
 from super_node.checks.rounds import Round
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
-from super_node.ledger.measurement.check_types import Check, Endpoint
+from super_node.ledger.measurement.check_types import Check, Endpoint, Target
 
 PEAK = 2  # a crowded host gets at most this multiple of its average rate
 PEAK_WITHOUT_TAIL = 5  # without a seed, all probes start in the body, which can be a fifth of the interval
@@ -31,12 +31,13 @@ def longest_gap_s(length_s: float) -> float:
 
 def name_of(endpoint: Endpoint) -> str:
     """Return the name or address that is dialed."""
-    return _dialed_host(endpoint.url, endpoint.connect)
+    return dialed_target(endpoint.url, endpoint.connect).host
 
 
 @lru_cache(MAX_CHECKS * MAX_ENDPOINTS)
-def _dialed_host(url: str, connect: str | None) -> str:
-    return Endpoint(url, connect=connect).dialed_host
+def dialed_target(url: str, connect: str | None) -> Target:
+    """Return Endpoint.dialed, which every turn needs several times."""
+    return Endpoint(url, connect=connect).dialed
 
 
 def _count_names(checks: Mapping[str, Check]) -> Counter[str]:

@@ -117,6 +117,8 @@ def _judge(check: Endpoint, response: _Response, attempt: Attempt) -> Result:
 async def _fetch(
     check: Endpoint, target: Target, attempt: Attempt, client: Client, request: Options
 ) -> _Response:
+    if attempt.timeout.when() is None:  # the previous request has suspended it
+        attempt.timeout.reschedule(attempt.deadline)
     with _Exchange(client, await client.connect(check, target, attempt), check, target, attempt) as exchange:
         is_open = await exchange.perform(request)
         return _Response(
@@ -209,7 +211,6 @@ class _Exchange(Transfer):
                 raise self._failure(error) from None
         finally:
             self.stop()
-        attempt.timeout.reschedule(attempt.deadline)
         return False
 
     def _is_stream(self) -> bool:

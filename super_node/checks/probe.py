@@ -9,13 +9,13 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Coroutine
-from functools import lru_cache
 from importlib import import_module
 from typing import Any
 
 from super_node.checks.curl import Client
 from super_node.checks.dial import Attempt, Line
-from super_node.checks.guard import MOST_CACHED, Guard
+from super_node.checks.guard import Guard
+from super_node.checks.hosts import dialed_target
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.names import Names, ascii_host, resolve
 from super_node.checks.result import ProbeError, Result
@@ -167,12 +167,13 @@ def _usable_targets(check: Endpoint) -> tuple[Target, Target]:
             raise ValueError("a restore has lost its headers and credentials")
         for _, path in check.paths:
             compile_path(path)
-        return _in_ascii(check.url, None), _in_ascii(check.url, check.connect)
+        target = _in_ascii(check.url, None)
+        return target, target if check.connect is None else _in_ascii(check.url, check.connect)
     except ValueError as error:
         raise ProbeError(Saw.UNUSABLE, note=f"its check is unusable ({error}); set it again") from None
 
 
-@lru_cache(MOST_CACHED)
 def _in_ascii(url: str, connect: str | None) -> Target:
-    target = Endpoint(url, connect=connect).dialed
-    return target._replace(host=ascii_host(target.host))
+    target = dialed_target(url, connect)
+    host = ascii_host(target.host)
+    return target if host == target.host else target._replace(host=host)

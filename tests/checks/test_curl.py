@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import gzip
+import itertools
 import socket
 import ssl
 import struct
 import subprocess
+import time
 import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,6 +21,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
+from super_node.checks.dial import Line
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import PASSED, Fault, Saw
 from tests.checks.support import CHUNKED, seen
@@ -214,6 +218,20 @@ def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
 def test_http_2(tmp_path: Path, frames: bytes, expected: tuple[Saw, int]) -> None:
     with http_2_service(tmp_path, frames) as (it, ca):
         compare("https", it.port, expected, ca=ca)
+
+
+def test_the_timeout_covers_the_second_connection_after_a_refusal_of_http_2(tmp_path: Path) -> None:
+    dials = itertools.count()
+
+    class SecondIsLate(Line):
+        async def established(self) -> None:
+            if next(dials):
+                asyncio.get_running_loop().time = lambda: time.monotonic() + 3600
+                await asyncio.sleep(1)
+            await super().established()
+
+    with http_2_service(tmp_path, frame(3, 0, 1, (13).to_bytes(4))) as (it, ca):
+        assert seen(Check(it.url("https", HOST)), ca=ca, line=SecondIsLate) == (Saw.TIMEOUT, 0)
 
 
 def test_an_http_2_stream_passes_although_curl_would_wait(tmp_path: Path) -> None:

@@ -455,9 +455,9 @@ def test_a_crowded_host_is_measured_without_a_seed(world: World, length_s: int) 
 def test_a_large_round_parses_each_url_once() -> None:
     urls = [[Check(f"tcp://{n}.test:{port}") for port in range(1, 9)] for n in range(5001)]
     checks = {first.url: replace(first, also=tuple(others)) for first, *others in urls}
-    hosts._dialed_host.cache_clear()
+    hosts.dialed_target.cache_clear()
     hosts.Hosts().begin(steady(1, checks))
-    assert hosts._dialed_host.cache_info().misses == 8 * len(checks)
+    assert hosts.dialed_target.cache_info().misses == 8 * len(checks)
 
 
 def test_unrelated_names_share_a_host_once_their_address_is_known(world: World) -> None:

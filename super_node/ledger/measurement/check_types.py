@@ -180,6 +180,8 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
     @property
     def paths(self) -> list[tuple[str, str]]:
         """Each option that reads JSON, with its JSONPath."""
+        if not (self.json or self.age or self.fresh):
+            return []
         uses = [*(("JSON", each) for each in self.comparisons), ("AGE", self.age), ("FRESH", self.fresh)]
         return [(option, values[0]) for option, values in uses if values]
 

@@ -12,6 +12,8 @@ import time
 from contextlib import suppress
 from ipaddress import ip_address
 from pathlib import Path
+from queue import Empty
+from threading import Thread
 from typing import Protocol
 
 from super_node.cli.options import command_line
@@ -37,6 +39,7 @@ from super_node.settings import ConfigError, Settings, ambiguities, load_setting
 # those that come up are young, and found by the smaller ones.
 COLLECTOR = (10_000, 5, 5_000)
 REFRESH_S = 60.0  # how often a node looks for a renewed certificate
+SIGNAL_POLL_S = 1.0  # for the rare signal that the kernel delivers to another thread
 STOP_LIMIT_S = 20.0  # a node that has not stopped by then is ended: never a zombie
 log = logging.getLogger("super_node")
 
@@ -50,7 +53,7 @@ class Node(Protocol):
     def refresh(self) -> None: ...
     def reload(self) -> None: ...
     def stop(self) -> None: ...
-    def wait(self, timeout: float) -> bool: ...
+    def wait(self, timeout: float | None) -> bool: ...
 
 
 def run(options: argparse.Namespace) -> int:
@@ -178,7 +181,10 @@ def supervise(node: Node, signals: NodeSignals, replace: str) -> int:
         return 2 if isinstance(error, OtherReleaseError | UnfitFileError) else 1
     gc.freeze()  # else a small collection looks at the whole register once
     refresh_at = time.monotonic() + REFRESH_S
-    while not signals.requested and not node.wait(0.2):
+    Thread(target=lambda: signals.wakes.put(node.wait(None)), name="end-watch", daemon=True).start()
+    while not signals.requested and not node.wait(0):
+        with suppress(Empty):
+            signals.wakes.get(timeout=SIGNAL_POLL_S)
         if signals.take_hangup():
             log.info("SIGHUP: reloading certificates and users")
             node.reload()

@@ -11,6 +11,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from queue import SimpleQueue
 from types import FrameType
 from typing import TextIO
 
@@ -105,15 +106,22 @@ class StopSignal:
 
 
 class NodeSignals(StopSignal):
-    """A StopSignal that also records SIGHUP, which makes a node reload instead of exit."""
+    """A StopSignal that also records SIGHUP, which makes a node reload instead of exit.
+
+    Each signal puts an item into `wakes`. A SimpleQueue is reentrant, so a handler may use it."""
 
     def __init__(self) -> None:
+        self.wakes: SimpleQueue[object] = SimpleQueue()
         super().__init__()
         self._hung_up = False
-        signal.signal(signal.SIGHUP, self._note_hangup)
+        signal.signal(signal.SIGHUP, self._handle)
 
-    def _note_hangup(self, _number: int, _frame: FrameType | None) -> None:
-        self._hung_up = True
+    def _handle(self, number: int, _frame: FrameType | None) -> None:
+        if number == signal.SIGHUP:
+            self._hung_up = True
+        else:
+            self.requested = True
+        self.wakes.put(number)
 
     def take_hangup(self) -> bool:
         """Whether SIGHUP came since the last call."""

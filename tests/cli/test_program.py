@@ -13,6 +13,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from queue import SimpleQueue
 
 import pytest
 import redis
@@ -234,12 +235,13 @@ class FakeNode:
         self.stops += 1
         self.ended.set()
 
-    def wait(self, timeout: float) -> bool:
+    def wait(self, timeout: float | None) -> bool:
         return self.ended.wait(timeout)
 
 
 class FakeSignals:
     requested = False
+    wakes = SimpleQueue[object]()
 
     def take_hangup(self) -> bool:
         return False

@@ -134,6 +134,7 @@ class RaftNode:
         self.confirmations = Confirmations()  # open() reads those of earlier runs
         self.client_port: ClientPort | None = None  # set by open()
         self.worker_ends = threading.Event()
+        self._worker_runs = True  # the opposite of worker_ends, and cheaper to read in each iteration
         self._assembly: Assembly | None = None  # set by open()
         self._threads: list[threading.Thread] = []
         self._done = threading.Event()
@@ -354,6 +355,7 @@ class RaftNode:
 
     def end_worker(self) -> None:
         """End raft_node_worker after its current iteration. Call it from any thread."""
+        self._worker_runs = False
         self.worker_ends.set()
         self.parts.network.poller.wake()
 
@@ -457,18 +459,18 @@ class RaftNode:
     def _changes_nothing(self, sender: int, message: PeerMessage) -> bool:
         """Return whether the message only shows that its sender is alive. _notice_role sees a new term."""
         state = self.core.state
-        if isinstance(message, AppendEntries):
+        if type(message) is AppendEntries:
             return not message.entries and message.leader_commit == state.commit_index
-        if isinstance(message, AppendEntriesResponse) and message.success and sender in state.progress:
+        if type(message) is AppendEntriesResponse and message.success and sender in state.progress:
             known = state.progress[sender]
             return message.match_index == known.match_index and message.full == known.full
         return isinstance(message, Ping)
 
     def _receive(self, sender: int, message: PeerMessage) -> None:
         try:
-            if isinstance(message, AppendEntries):
+            if type(message) is AppendEntries:  # isinstance is slow to reject a Struct
                 self.handle_append_entries(sender, message.entries, message.leader_commit, message)
-            elif isinstance(message, AppendEntriesResponse):
+            elif type(message) is AppendEntriesResponse:
                 self.core.receive(sender, message, self.now)
             elif isinstance(message, RequestVote):
                 if message.transfer:
@@ -863,9 +865,9 @@ def raft_node_worker(raft_node: RaftNode) -> None:
 
     RaftNode.start() runs this function in the thread `raft-worker`. Any exception stops the node."""
     raft_node._owner = get_ident()
-    peers, clients, ended = raft_node.parts.network, raft_node.client_port, raft_node.worker_ends.is_set
+    peers, clients = raft_node.parts.network, raft_node.client_port
     try:
-        while not ended():
+        while raft_node._worker_runs:
             events = peers.poller.wait(raft_node.wait_s())
             raft_node.turn(peers.receive(events), clients.receive(events) if clients else [])
     except HungDiskError:

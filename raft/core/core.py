@@ -102,13 +102,14 @@ class RaftCore:
         state = self._at(now)
         if not 0 <= message.term <= min(state.term + FURTHEST_TERM, LARGEST_TERM):
             raise ProtocolViolation(f"node {sender} sent term {message.term} in term {state.term}")
+        if type(message) is AppendEntriesResponse:  # the most frequent message
+            replication.handle_append_entries_response(state, sender, message)
+            return
         if isinstance(message, (AppendEntries, InstallSnapshot, RequestVote)):
             name = message.candidate_id if isinstance(message, RequestVote) else message.leader_id
             if name != sender:
                 raise ProtocolViolation(f"node {sender} sent a message as node {name}")
-        if isinstance(message, AppendEntriesResponse):
-            replication.handle_append_entries_response(state, sender, message)
-        elif isinstance(message, AppendEntries):
+        if isinstance(message, AppendEntries):
             replication.handle_append_entries(state, sender, message)
         elif isinstance(message, ReadIndexRequest):
             reads.handle_read_index_request(state, sender, message)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from super_node.raft.core.messages import ReadIndexRequest, ReadIndexResponse
 from super_node.raft.core.replication import broadcast_append_entries
-from super_node.raft.core.state import ROUND_GAP_MS, CoreState, PendingRead, Role
+from super_node.raft.core.state import NEVER, ROUND_GAP_MS, CoreState, PendingRead, Role
 
 
 def request_read(state: CoreState, request_id: int) -> None:
@@ -47,7 +47,7 @@ def give_up_old_reads(state: CoreState) -> None:
 
 def follower_read_deadline_ms(state: CoreState) -> float:
     """When the oldest question to the leader is given up."""
-    oldest = next(iter(state.follower_reads.values()), float("inf"))
+    oldest = next(iter(state.follower_reads.values())) if state.follower_reads else NEVER
     return oldest + state.options.election_timeout_max_ms
 
 

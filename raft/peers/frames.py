@@ -40,6 +40,9 @@ _CHECKED: Final = struct.Struct(">4sBBHI")  # the part of the header that the CR
 _CRCS: Final = struct.Struct(">II")
 HEADER_BYTES: Final = _HEADER.size
 _CHECKED_BYTES: Final = _CHECKED.size
+_unpack_header: Final = _HEADER.unpack_from
+_pack_checked: Final = _CHECKED.pack
+_pack_crcs: Final = _CRCS.pack
 _crc: Final = google_crc32c.value
 _extend_crc: Final = google_crc32c.extend
 
@@ -90,9 +93,9 @@ def encode_frame(frame_type: FrameType, payload: bytes, max_payload: int = MAX_P
     """
     if len(payload) > max_payload:
         raise FrameTooLongError(len(payload), max_payload)
-    checked = _CHECKED.pack(MAGIC, WIRE_VERSION, frame_type, 0, len(payload))
+    checked = _pack_checked(MAGIC, WIRE_VERSION, frame_type, 0, len(payload))
     head_crc: int = _crc(checked)
-    return b"".join((checked, _CRCS.pack(head_crc, _extend_crc(head_crc, payload)), payload))
+    return b"".join((checked, _pack_crcs(head_crc, _extend_crc(head_crc, payload)), payload))
 
 
 class FrameDecoder:
@@ -127,7 +130,8 @@ class FrameDecoder:
         frames: list[tuple[FrameType, bytes]] = []
         offset, self._need = 0, HEADER_BYTES
         while len(data) - offset >= HEADER_BYTES:
-            magic, version, kind, flags, length, head_crc, crc = _HEADER.unpack_from(data, offset)
+            header: tuple[bytes, int, int, int, int, int, int] = _unpack_header(data, offset)
+            magic, version, kind, flags, length, head_crc, crc = header
             # Magic and version come first: another version may mean anything by the bytes behind them.
             if magic != MAGIC:
                 _check_magic(magic)

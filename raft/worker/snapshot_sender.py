@@ -95,6 +95,8 @@ class SnapshotSender:
 
         Raises StorageError if the file cannot be read."""
         state = self._state
+        if not state.progress and not self._streams:
+            return
         needy = [
             peer
             for peer, progress in state.progress.items()

@@ -10,7 +10,6 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final
 
 from super_node.clients.request import NEVER, Request
@@ -43,16 +42,16 @@ LIVE_ENTRIES = 1000  # a node further behind the commit index is catching up
 Publish = Callable[[str, str], None]
 
 
-@dataclass(slots=True)
 class InFlight:
     """An entry of this leadership that is not applied yet, and the requests whose commands it holds."""
 
-    index: int
-    term: int
-    at_ms: int
-    size: int  # bytes
-    commands: list[Words]
-    requests: list[Request]
+    # Not a dataclass: its generated constructor would not be compiled.
+    def __init__(
+        self, index: int, term: int, at_ms: int, size: int, commands: list[Words], requests: list[Request]
+    ) -> None:
+        self.index, self.term, self.at_ms = index, term, at_ms
+        self.size = size  # bytes
+        self.commands, self.requests = commands, requests
 
 
 class _OwnCommand(Request):

@@ -169,6 +169,8 @@ class Trials:
 
     def advance(self, now: float) -> None:
         """Reply for the probes that have ended or are overdue."""
+        if not self._waiting and not self._surveys:
+            return
         for each in [each for each in self._waiting if each.result.done() or each.deadline_ms <= now]:
             self._waiting.remove(each)
             each.deliver(_reply(each, each.result.result() if each.result.done() else _NO_RESULT))

@@ -203,6 +203,10 @@ class Machine:
         rows = self._logged
         replies: list[Reply] = []
         for words in commands:
+            if len(words) == 3 and words[0] == b"SET":  # the most frequent write skips the table
+                self.kv.put_for_good(words[1], words[2])
+                replies.append(OK)
+                continue
             function, fewest, most, writes = rows.get(words[0]) or self._find(rows, words)
             if writes or want_replies:
                 if fewest <= len(words) <= most:

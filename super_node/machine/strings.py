@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from functools import partial
 from io import BytesIO
+from typing import Any
 
 from super_node.commands import (
     ALL,
@@ -99,7 +100,7 @@ class KeyValue:
         self.expiry = ExpiryTimes()
         self.at_ms = 0
         self.reader_ms = 0
-        self.entry = 0
+        self.entry: Any = 0  # as an int, compiled code would allocate a copy for each key in `changed`
         self.versions = KeyVersions()
         self.changed = self.versions.recent
         self.expiries = self.expiry.at_ms
@@ -136,9 +137,10 @@ class KeyValue:
 
     def put(self, key: bytes, value: bytes) -> None:
         """Sets a value and leaves the time of expiry as it is."""
-        if key not in self.values:
-            self.index.add(key)
+        count = len(self.values)
         self.values[key] = value
+        if len(self.values) != count:  # the key is new, which needs no second lookup
+            self.index.add(key)
         self.changed[key] = self.entry
 
     def put_for_good(self, key: bytes, value: bytes) -> None:
@@ -233,15 +235,7 @@ _string = partial(command, on=KeyValue, group="string")
 def set_value(kv: KeyValue, words: Words) -> Reply:
     if len(words) > 3:
         return _set_with(kv, words[1], words[2], set_options(words[3:]))
-    _, key, value = words
-    values = kv.values
-    count = len(values)
-    values[key] = value
-    if len(values) != count:  # a new one: told without looking for it twice
-        kv.index.add(key)
-    kv.changed[key] = kv.entry
-    if kv.expiries:
-        kv.expiries.pop(key, None)
+    kv.put_for_good(words[1], words[2])
     return OK
 
 

@@ -40,7 +40,7 @@ class Histogram:
     counts has one more, for what took longer than all. One thread adds."""
 
     def __init__(self, shortest_s: float, buckets: int) -> None:
-        self.bounds = [shortest_s * 2**n for n in range(buckets)]
+        self.bounds: list[float] = [shortest_s * 2**n for n in range(buckets)]
         self.counts = [0] * (buckets + 1)
         self.sum_s = 0.0
 

@@ -231,7 +231,10 @@ def test_the_timeout_covers_the_second_connection_after_a_refusal_of_http_2(tmp_
             await super().established()
 
     with http_2_service(tmp_path, frame(3, 0, 1, (13).to_bytes(4))) as (it, ca):
-        assert seen(Check(it.url("https", HOST)), ca=ca, line=SecondIsLate) == (Saw.TIMEOUT, 0)
+        assert seen(Check(it.url("https", HOST), connect="127.0.0.1"), ca=ca, line=SecondIsLate) == (
+            Saw.TIMEOUT,
+            0,
+        )
 
 
 def test_an_http_2_stream_passes_although_curl_would_wait(tmp_path: Path) -> None:

@@ -398,7 +398,7 @@ class RaftNode:
             router.proposals.flush(now, self._stamp())
         if router.reads.gathered:
             router.reads.flush(now)
-        if state.role is Role.LEADER and now >= min(state.heartbeat_due_ms, state.round_due_ms()):
+        if state.role is Role.LEADER and now >= min(self.core.next_deadline_ms(), state.round_due_ms()):
             self.send_heartbeat()
 
         # Send, write and sync; then apply what is committed, and reply.

@@ -624,3 +624,14 @@ def test_news_beside_a_heartbeat_ends_the_rest(news: str, monkeypatch: pytest.Mo
         bench.node.wake()
     bench.node.iterate([(leader, bench.heartbeat(leader, term, *entries))])
     assert kept
+
+
+def test_a_transfer_ends_at_its_deadline_without_housekeeping() -> None:
+    bench = resting(leads=True)
+    assert bench.core.transfer(2, bench.clock.now) is None
+    bench.clock.now = bench.state.transfer_deadline_ms - 1
+    acknowledge(bench, 2)
+    assert bench.state.transfer_target == 2
+    bench.clock.now += 1
+    bench.node.iterate([])
+    assert bench.state.transfer_target is None

@@ -105,9 +105,16 @@ $(INSTALLED): dist
 	$(PYTHON) -m venv --clear .venv-installed
 	.venv-installed/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock dist/*.whl
 
+# The previous release, 0.9.0, which the benchmarks run beside this one.
+PREVIOUS := .venv-previous/bin/super-node
+$(PREVIOUS):
+	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && git archive 4f58074 | tar -x -C "$$directory" && \
+	$(PYTHON) -m venv --clear .venv-previous && \
+	.venv-previous/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock "$$directory"
+
 BENCH ?=
-bench: bench-peers installed  ## all benchmarks, then docs/benchmarks.md: BENCH="--only million"
-	$(BIN)/python -m bench --program $(INSTALLED) $(BENCH)
+bench: bench-peers installed $(PREVIOUS)  ## all benchmarks, then docs/benchmarks.md: BENCH="--only million"
+	$(BIN)/python -m bench --program $(INSTALLED) --against $(PREVIOUS) $(BENCH)
 
 bench-quick: bench-peers installed  ## the five ratios to redis-server: BENCH="--against OTHER/super-node"
 	$(BIN)/python -m bench --program $(INSTALLED) --only speed $(BENCH)

@@ -26,7 +26,19 @@ from typing import Any
 
 import yaml
 
-from bench import checks, comeback, dashboards, distance, failover, followers, loads, periods, probes
+from bench import (
+    checks,
+    comeback,
+    dashboards,
+    distance,
+    failover,
+    followers,
+    idle,
+    loads,
+    periods,
+    probes,
+    scoring,
+)
 from bench.page import page, sections
 from bench.run import ROOT, SOURCES, Amounts, Run
 from super_node.cli.output import ended_by_sigterm, progress_bar
@@ -35,7 +47,7 @@ RESULTS, PAGE = ROOT / "bench/results.yaml", ROOT / "docs/benchmarks.md"
 IN_MEMORY = ("tmpfs", "ramfs")
 # Each with its share of --minutes. What a case leaves of it goes to the next ones.
 CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
-    "speed": (loads.speed, 165),
+    "speed": (loads.speed, 240),
     "etcd": (loads.beside_etcd, 40),
     "sizes": (loads.sizes, 80),
     "scripts": (loads.scripts, 45),
@@ -45,11 +57,13 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "clients": (comeback.clients, 300),
     "distance": (distance.distance, 900),
     "followers": (followers.ten_thousand, 90),
-    "probes": (probes.beside_exporter, 480),
+    "scoring": (scoring.cost_of_a_turn, 150),
+    "idle": (idle.idle_and_status, 100),
+    "probes": (probes.beside_exporter, 700),
     "checks": (checks.beside_sets, 390),
-    "periods": (periods.close_and_pay, 240),
+    "periods": (periods.close_and_pay, 400),
     "dashboards": (dashboards.open_and_watch, 750),
-    "million": (followers.million, 235),
+    "million": (followers.million, 500),
 }
 
 
@@ -68,6 +82,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
     amounts = Amounts(**{field.name: getattr(options, field.name) for field in fields(Amounts)})
     results: dict[str, Any] = {"machine": machine(options.program), "amounts": asdict(amounts), "cases": {}}
+    if options.against:
+        results["machine"]["against"] = _first_line(*options.against, "--version")
     names, began = options.only or list(CASES), time.monotonic()
     deadline = began
     try:
@@ -111,12 +127,12 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         metavar="FILE",
         help="an installed super-node; default: the sources",
     )
-    add("--against", type=_program, default=(), metavar="FILE", help="another one, for the case speed")
+    add("--against", type=_program, default=(), metavar="FILE", help="another one, to compare with")
     add("--dir", default=tempfile.gettempdir(), help="where the servers' data goes; on a disk")
     add(
         "--minutes",
         type=float,
-        default=60.0,
+        default=90.0,
         metavar="N",
         help="for all cases together; default: %(default)s",
     )

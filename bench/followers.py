@@ -19,6 +19,7 @@ from pymongo import MongoClient
 from bench import timed_node
 from bench.figures import percentile, rounded
 from bench.fleet import Fleet, name_of
+from bench.loads import OTHER
 from bench.run import Run
 from bench.servers import HOST, Nodes, Server, cluster, until
 from super_node.demo.mongodb import STAND_IN, EmbeddedServer
@@ -153,6 +154,10 @@ def ten_thousand(run: Run) -> dict[str, Any]:
 
 def million(run: Run) -> dict[str, Any]:
     """They share 99 connections. With fewer followers an interval still has up to TURNS turns."""
+    return _million(run) | ({OTHER: _million(run.of_other_build())} if run.against else {})
+
+
+def _million(run: Run) -> dict[str, Any]:
     count, interval_s, intervals = run.amounts.million, run.amounts.million_interval_s, run.amounts.intervals
     program = timed_node.command(run.program)
     with (

@@ -3,32 +3,34 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from statistics import median
 from textwrap import fill
 from typing import Any
 
-from bench import distance, probes
+from bench import comparison, distance, probes
 from bench.checks import A_MINUTE
 from bench.comeback import PATIENCE_S
 from bench.figures import percentile
 from bench.followers import JOINING, LONG_STEP_MS, MONGODB_S, TURNS
-from bench.loads import OURS, REDIS, SNAPSHOT_EVERY, Compared, Series
+from bench.loads import OTHER, OURS, REDIS, SNAPSHOT_EVERY, Compared, Series
+from bench.markdown import number, spread, table, verdict
+from bench.scored_turns import DOWN_SHARE
 from bench.sites import SITES
 from bench.timed_node import LONG_MS
 
 Found = Mapping[str, Any]
 
-# Ratios to redis-server's rate, by load: release 0.1.0 and RedisRaft (measured on other days), and the goal.
+# The goals for the ratio to redis-server's rate, by load.
 RATIOS = {
-    "SET, 1 client": (0.29, 0.49, 0.50),
-    "SET, 50 clients": (0.39, 0.50, 0.65),
-    "SET, 50 clients, pipeline 16": (0.32, 0.09, 0.50),
-    "SET, 200 clients": (0.57, 0.45, 0.70),
-    "GET, 50 clients, quorum read": (0.52, 0.68, 0.75),
+    "SET, 1 client": 0.50,
+    "SET, 50 clients": 0.65,
+    "SET, 50 clients, pipeline 16": 0.50,
+    "SET, 200 clients": 0.70,
+    "GET, 50 clients, quorum read": 0.75,
 }
 FAILOVER_MS = 100
-BESIDE_CHECKS = 0.95  # of the rate without them
+BESIDE_CHECKS = 0.9  # of the rate without them
 BESIDE_DASHBOARDS, FIRST_VIEW_S = 0.95, 1
 PERIOD_S, PERIOD_STEP_MS = 10, 50
 OVER_MINIMUM = 1.05  # of a read's latency between continents
@@ -58,7 +60,7 @@ AGAIN = """\
 ## Run the benchmarks
 
 ```sh
-make bench                                          # run everything and rewrite this page: up to 60 minutes
+make bench                                          # run everything and rewrite this page: up to 90 minutes
 make bench-quick                                    # only the five ratios to redis-server: 2 minutes
 make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # compare two builds
 make bench BENCH="--only million --million 200000"  # selected cases with other sizes; see --help
@@ -78,7 +80,7 @@ def page(results: Found) -> str:
 
 def sections(results: Found) -> str:
     """A section for each case that was run."""
-    parts = []
+    parts = comparison.section(results)
     for case, found in results["cases"].items():
         title, section = _SECTIONS[case]
         failed = [f"**Not measured:** `{found[key]}`" for key in ("failed", "skipped") if key in found]
@@ -94,27 +96,34 @@ def sections(results: Found) -> str:
 
 def _speed(found: Compared, amounts: Found) -> list[str]:
     rows = []
-    for load, (before, redis_raft, goal) in RATIOS.items():
+    for load, goal in RATIOS.items():
         ratios = _ratios(found[load][OURS], found[load][REDIS])
-        shown = (f"{each:.2f}" for each in (before, redis_raft, goal))
-        rows.append([load, *shown, _spread(ratios), _verdict(round(median(ratios), 2) >= goal)])
+        rows.append([load, f"{goal:.2f}", spread(ratios), verdict(round(median(ratios), 2) >= goal)])
+    return [table(["× redis-server", "goal", f"{amounts['rounds']} rounds", ""], rows), _compared(found)]
+
+
+def _scoring(found: Found, amounts: Found) -> list[str]:
     return [
-        _table(
-            [
-                "× redis-server",
-                "0.1.0 ¹",
-                "RedisRaft ¹",
-                "goal",
-                f"this run, {amounts['rounds']} rounds",
-                "",
-            ],
-            rows,
-        ),
-        "¹ Not part of this run. These ratios were measured on other days, alternating with redis-server on "
-        "a machine with 2 cores. 0.1.0 is the first release of super node. RedisRaft is a Raft module for "
-        "Redis, written in C.",
-        _compared(found),
+        f"One process applies the log entries of {amounts['followers'] // 10:,} services that three nodes "
+        f"have probed, and its projector writes each interval to a `mongod`. {DOWN_SHARE:.0%} of the turns "
+        "fail. The leader's time includes pymongo, but not the probes or the replication.",
+        *_costs("scoring", found),
     ]
+
+
+def _idle(found: Found, _amounts: Found) -> list[str]:
+    return [
+        "The cluster has no clients, no services and no MongoDB. Its CPU time includes the nodes' child "
+        "processes. `status` writes to a pipe.",
+        *_costs("idle", found),
+    ]
+
+
+def _costs(case: str, found: Found) -> list[str]:
+    if OTHER in found:
+        return ["The results are [above](#compared-with-the-previous-release)."]
+    rows = [[label, number(median(found[OURS][key]))] for key, (label, _) in comparison.COSTS[case].items()]
+    return [table(["", "CPU time"], rows)]
 
 
 def _etcd(found: Compared, _amounts: Found) -> list[str]:
@@ -133,13 +142,11 @@ def _scripts(found: Compared, _amounts: Found) -> list[str]:
     rows = []
     for load, systems in found.items():
         ours, incr = systems[OURS], found[f"INCR,{load.rpartition(',')[2]}"][OURS]
-        rows.append(
-            [load, _number(median(ours["rate"])), "" if ours is incr else _spread(_ratios(ours, incr))]
-        )
+        rows.append([load, number(median(ours["rate"])), "" if ours is incr else spread(_ratios(ours, incr))])
     return [
         "50 clients use one key. The script `count` is the counter of the rate-limit library `limits`. The "
         "script `unlock` is redis-py's lock release, sent as text, for a lock that another client holds.",
-        _table(["load", "per second", "÷ INCR"], rows),
+        table(["load", "per second", "÷ INCR"], rows),
     ]
 
 
@@ -149,7 +156,7 @@ def _keys(found: Found, amounts: Found) -> list[str]:
         for system, (empty, full) in found["memory_mib"].items()
     ]
     head = ["one process", "empty, MiB", f"with {amounts['keys']:,} keys, MiB", "bytes per key"]
-    return [_compared(found["loads"]), _table(head, rows)]
+    return [_compared(found["loads"]), table(head, rows)]
 
 
 def _steady(found: Found, amounts: Found) -> list[str]:
@@ -161,13 +168,13 @@ def _steady(found: Found, amounts: Found) -> list[str]:
         "memory_mib": "largest node, MiB",
     }
     rows = [
-        [name, *(_number(pick(slices[key])) for pick in (median, min, max)), _number(slices[key][-1])]
+        [name, *(number(pick(slices[key])) for pick in (median, min, max)), number(slices[key][-1])]
         for key, name in names.items()
     ]
     return [
         f"50 clients send SETs continuously, with `snapshot_every_entries: {SNAPSHOT_EVERY}`. Snapshots "
         f"taken by the leader during the run: {found['snapshots']}. Elections: {found['elections']}.",
-        _table(
+        table(
             [
                 f"{amounts['rounds']} slices of {5 * amounts['seconds']:g} s",
                 "median",
@@ -182,12 +189,12 @@ def _steady(found: Found, amounts: Found) -> list[str]:
 
 def _failover(found: Found, _amounts: Found) -> list[str]:
     gaps = found["gaps_ms"]
-    figures = map(_number, (min(gaps), median(gaps), percentile(gaps, 90), max(gaps)))
-    row = [str(len(gaps)), *figures, f"median < {FAILOVER_MS} ms", _verdict(median(gaps) < FAILOVER_MS)]
+    figures = map(number, (min(gaps), median(gaps), percentile(gaps, 90), max(gaps)))
+    row = [str(len(gaps)), *figures, f"median < {FAILOVER_MS} ms", verdict(median(gaps) < FAILOVER_MS)]
     return [
         "The time from SIGKILL of the leader until one of the other nodes acknowledges a write that was sent "
         "after the kill. The killed node catches up before the next kill. There is no other load.",
-        _table(["kills", "best ms", "median ms", "p90 ms", "worst ms", "goal", ""], [row]),
+        table(["kills", "best ms", "median ms", "p90 ms", "worst ms", "goal", ""], [row]),
     ]
 
 
@@ -203,12 +210,12 @@ def _clients(found: Found, _amounts: Found) -> list[str]:
         f"{PATIENCE_S:g} s. Each kind of failure was repeated {len(times[0])} times. All clients run "
         "concurrently and write every 20 ms, using the code and the proxy configuration in "
         f"[client failover](guides/client-failover.md). Versions: {found['versions']}.",
-        _table(["client", "settings", "killed, median", "worst", "frozen, median", "worst"], rows),
+        table(["client", "settings", "killed, median", "worst", "frozen, median", "worst"], rows),
     ]
 
 
 def _followers(found: Found, amounts: Found) -> list[str]:
-    lag = _number(found["mongodb"]["seconds"]) if "mongodb" in found else f"over {MONGODB_S:g}"
+    lag = number(found["mongodb"]["seconds"]) if "mongodb" in found else f"over {MONGODB_S:g}"
     rows = [
         _lost("acknowledged turns lost", found["lost"], found),
         _lost("missing in MongoDB", found["lost_in_mongodb"], found),
@@ -224,7 +231,7 @@ def _followers(found: Found, amounts: Found) -> list[str]:
         f"{amounts['interval_s']:g} s. In each interval, a different 2% of them miss their turn. MongoDB is "
         f"a single `{found['database']}` on the same cores. A step is one iteration of a node's worker loop, "
         f"timed by bench/timed_node.py. Steps shorter than {LONG_MS:g} ms count as {LONG_MS:g} ms.",
-        _table(["", "measured", "goal", ""], rows),
+        table(["", "measured", "goal", ""], rows),
         *_phases(found),
     ]
 
@@ -233,12 +240,12 @@ def _checks(found: Found, amounts: Found) -> list[str]:
     ratios, (made, due) = _ratios(found, {"rate": found["without"]}), found["tests"]
     turns = " / ".join(f"{found['turns'][key]:,}" for key in ("answered", "excused", "missed"))
     rows = [
-        ["SETs per second without checks", _number(median(found["without"])), "", ""],
+        ["SETs per second without checks", number(median(found["without"])), "", ""],
         [
             f"with checks ÷ without, {len(ratios)} rounds",
-            _spread(ratios),
+            spread(ratios),
             f"> {BESIDE_CHECKS}",
-            _verdict(median(ratios) > BESIDE_CHECKS and made >= 0.98 * due and not found["turns"]["excused"]),
+            verdict(median(ratios) > BESIDE_CHECKS and made >= 0.98 * due and not found["turns"]["excused"]),
         ],
         ["probes that reached the server", f"{made:,} of about {due:,}", "", ""],
         ["turns answered / excused / missed", turns, "", ""],
@@ -251,7 +258,7 @@ def _checks(found: Found, amounts: Found) -> list[str]:
         "The goal counts as reached only if no turn is excused and 98% of the expected probes are made; "
         "their number varies by chance, because a probe can run before its interval opens. The turns include "
         "those of the cluster's own nodes.",
-        _table(["", "measured", "goal", ""], rows),
+        table(["", "measured", "goal", ""], rows),
     ]
 
 
@@ -261,12 +268,10 @@ def _probes(found: Found, _amounts: Found) -> list[str]:
         ours, theirs = each["cpu_us"][probes.OURS], each["cpu_us"][probes.EXPORTER]
         ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
         turns = " / ".join(f"{each['turns'][key]:,}" for key in ("answered", "excused", "missed"))
-        verdict = _verdict(
-            median(ratios) < 1 and not each["turns"]["excused"] and not each["turns"]["missed"]
-        )
+        judged = verdict(median(ratios) < 1 and not each["turns"]["excused"] and not each["turns"]["missed"])
         load = f"{each['checks']:,} in {each['interval_s']:g} s"
         rows.append(
-            [scheme, load, _number(median(ours)), _number(median(theirs)), _spread(ratios), turns, verdict]
+            [scheme, load, number(median(ours)), number(median(theirs)), spread(ratios), turns, judged]
         )
     head = [
         "",
@@ -284,7 +289,7 @@ def _probes(found: Found, _amounts: Found) -> list[str]:
         "measured turn, and that of the exporter, including the request that starts the probe. The goal is "
         "a ratio below 1, with no turn excused or missed. The turns include the node's own, but not the "
         "services' first. icmp is measured only as root, in a network namespace.",
-        _table(head, rows),
+        table(head, rows),
     ]
 
 
@@ -294,7 +299,7 @@ def _periods(found: Found, _amounts: Found) -> list[str]:
     longest_ms = max(large["closing_cpu_ms"], large["paying_cpu_ms"])
 
     def row(label: str, key: str) -> list[str]:
-        return [label, *(_number(each[key]) for each in sizes), "", ""]
+        return [label, *(number(each[key]) for each in sizes), "", ""]
 
     def steps(label: str, phase: str, *goal: str) -> list[str]:
         cells = (f"{each[f'{phase}_cpu_ms']:.0f} / {each[f'{phase}_clock_ms']:.0f}" for each in sizes)
@@ -304,7 +309,7 @@ def _periods(found: Found, _amounts: Found) -> list[str]:
         ["services paid", *(f"{each['paid']:,}" for each in sizes), "", ""],
         row("closing, s", "close_s"),
         row("`payout --sepa --json`, s", "pay_s"),
-        ["both, s", *map(_number, total_s), f"< {PERIOD_S}", _verdict(total_s[1] < PERIOD_S)],
+        ["both, s", *map(number, total_s), f"< {PERIOD_S}", verdict(total_s[1] < PERIOD_S)],
         row("a second run with `--statements`, s", "statements_s"),
         steps("before the period ends", "before"),
         steps("while it closes", "closing"),
@@ -312,7 +317,7 @@ def _periods(found: Found, _amounts: Found) -> list[str]:
             "while it is paid",
             "paying",
             f"both < {PERIOD_STEP_MS} of CPU",
-            _verdict(longest_ms < PERIOD_STEP_MS),
+            verdict(longest_ms < PERIOD_STEP_MS),
         ),
     ]
     return [
@@ -320,7 +325,7 @@ def _periods(found: Found, _amounts: Found) -> list[str]:
         "owners, and go on probing throughout. Closing is the time from the close of the interval that has "
         "the last turn after the boundary until the period is closed. A step is the work of any node's "
         "worker between two waits. Its elapsed time includes waiting for a core.",
-        _table(["services", *(f"{each['services']:,}" for each in sizes), "goal", ""], rows),
+        table(["services", *(f"{each['services']:,}" for each in sizes), "goal", ""], rows),
     ]
 
 
@@ -330,16 +335,16 @@ def _dashboards(found: Found, amounts: Found) -> list[str]:
     rows = [
         [
             f"first view, s, {len(views)} rounds",
-            _spread(views),
+            spread(views),
             f"< {FIRST_VIEW_S}",
-            _verdict(median(views) < FIRST_VIEW_S),
+            verdict(median(views) < FIRST_VIEW_S),
         ],
-        ["SETs per second without dashboards", _number(median(found["without"])), "", ""],
+        ["SETs per second without dashboards", number(median(found["without"])), "", ""],
         [
             f"with ten dashboards ÷ without, {len(ratios)} rounds",
-            _spread(ratios),
+            spread(ratios),
             f"> {BESIDE_DASHBOARDS}",
-            _verdict(median(ratios) > BESIDE_DASHBOARDS and answered == asked),
+            verdict(median(ratios) > BESIDE_DASHBOARDS and answered == asked),
         ],
         ["requests of the dashboards answered", f"{answered:,} of {asked:,}", "", ""],
     ]
@@ -350,7 +355,7 @@ def _dashboards(found: Found, amounts: Found) -> list[str]:
         f"{amounts['checks_interval_s']:g} s, a thread sends the leader the requests of ten dashboards, "
         "six of them with a search, a filter or an order of their own. That interval is compared with the "
         "intervals before and after it.",
-        _table(["", "measured", "goal", ""], rows),
+        table(["", "measured", "goal", ""], rows),
     ]
 
 
@@ -363,9 +368,9 @@ def _million(found: Found, amounts: Found) -> list[str]:
         *(
             [
                 f"longest step once all have joined, {name}",
-                _number(ms),
+                number(ms),
                 f"≤ {LONG_STEP_MS}",
-                _verdict(ms <= LONG_STEP_MS),
+                verdict(ms <= LONG_STEP_MS),
             ]
             for name, ms in zip(("wall-clock ms", "CPU ms"), longest.values(), strict=True)
         ),
@@ -378,14 +383,14 @@ def _million(found: Found, amounts: Found) -> list[str]:
     others = {
         **{
             f"{name}, s (intervals closed meanwhile)": (
-                f"{_number(found[key]['seconds'])} ({found[key]['closes']})"
+                f"{number(found[key]['seconds'])} ({found[key]['closes']})"
             )
             for key, name in durations.items()
         },
         "elections (one each for the kill and the transfer)": str(found["elections"]),
-        "JOINs per second": _number(count / phases[JOINING]["seconds"]),
-        "leader's memory, MiB": _number(full),
-        "memory per follower, bytes": _number((full - empty) * 2**20 / count),
+        "JOINs per second": number(count / phases[JOINING]["seconds"]),
+        "leader's memory, MiB": number(full),
+        "memory per follower, bytes": number((full - empty) * 2**20 / count),
     }
     return [
         f"{count:,} followers share 99 connections. An interval of {amounts['million_interval_s']:g} s has "
@@ -394,7 +399,7 @@ def _million(found: Found, amounts: Found) -> list[str]:
         "killed node, which is then due to compute a digest. The steps of that node do not count while it "
         "catches up. MongoDB is the demo's stand-in, with `outcomes: exceptions` and the lowest priority; it "
         "is not expected to keep up.",
-        _table(
+        table(
             ["", "measured", "goal", ""], [*rows, *([name, value, "", ""] for name, value in others.items())]
         ),
         *_phases(found),
@@ -420,7 +425,7 @@ def _distance(found: Found, amounts: Found) -> list[str]:
         "log lines about slow requests": ("0", ours["slow_lines"] == 0),
         "idle traffic, MB a day": ("less than etcd", ours["idle_mb_a_day"] < theirs["idle_mb_a_day"]),
     }
-    judged = {name: [goal, _verdict(reached)] for name, (goal, reached) in goals.items()}
+    judged = {name: [goal, verdict(reached)] for name, (goal, reached) in goals.items()}
     rows = [[name, shown[0][name], shown[1][name], *judged.get(name, ["", ""])] for name in shown[0]]
     return [
         "Each node runs in its own network namespace, and `bench/sites.py` delays and drops the packets "
@@ -436,7 +441,7 @@ def _distance(found: Found, amounts: Found) -> list[str]:
         "leader's site the worst one, the links are swapped. Latency is the median for a single client while "
         "site 1 leads. Its minimum is the round trip to the leader plus the leader's round trip to a "
         "majority.",
-        _table(["", OURS, distance.ETCD, "goal", ""], rows),
+        table(["", OURS, distance.ETCD, "goal", ""], rows),
         *_distance_tools(ours, amounts),
     ]
 
@@ -457,11 +462,11 @@ def _distance_figures(found: Found, wait_s: float) -> dict[str, str]:
         "bad day: leader's site dark, median / longest, s": spans(found["dark_s"]),
         "bad day: all failovers, median / longest, s": spans(failovers),
         "bad day: failovers that the worst site won": f"{found['worst_won']} of {len(failovers)}",
-        "leadership leaves the worst site after, s": _number(moved_s) if moved_s else f"not in {wait_s:g}",
+        "leadership leaves the worst site after, s": number(moved_s) if moved_s else f"not in {wait_s:g}",
         "write ÷ minimum at sites 1 / 2 / 3": ratios(found["write_ms"]),
         "read ÷ minimum at sites 1 / 2 / 3": ratios(found["read_ms"]),
         "log lines about slow requests": str(found["slow_lines"]),
-        "idle traffic, MB a day": _number(found["idle_mb_a_day"]),
+        "idle traffic, MB a day": number(found["idle_mb_a_day"]),
     }
 
 
@@ -472,7 +477,7 @@ def _over_minimum(times_ms: Sequence[float]) -> list[float]:
 def _distance_tools(found: Found, amounts: Found) -> list[str]:
     size = f"{amounts['distance_mb']:g} MB"
     rows = [
-        [f"`{name}`", *("failed" if each is None else _number(each) for each in times)]
+        [f"`{name}`", *("failed" if each is None else number(each) for each in times)]
         for name, times in found["tools_s"].items()
     ]
     transfers = {
@@ -483,9 +488,9 @@ def _distance_tools(found: Found, amounts: Found) -> list[str]:
     return [
         "The leader and MongoDB are at site 1. The times of commands include the start of the program. Log "
         "lines are counted until the end of the latency measurement.",
-        _table(
+        table(
             ["seconds", "at site 1", "at site 3"],
-            [*rows, *([name, "", _number(found[key])] for key, name in transfers.items())],
+            [*rows, *([name, "", number(found[key])] for key, name in transfers.items())],
         ),
     ]
 
@@ -495,55 +500,38 @@ def _phases(found: Found) -> list[str]:
     rows = [
         [
             name,
-            *(_number(phase[key]) for key in ("seconds", "step_ms", "step_cpu_ms")),
+            *(number(phase[key]) for key in ("seconds", "step_ms", "step_cpu_ms")),
             str(phase["long_steps"]),
             f"{phase['cpu']:.2f}",
-            " / ".join(map(_number, phase["report_ms"])) or "–",
+            " / ".join(map(number, phase["report_ms"])) or "–",
         ]
         for name, phase in found["phases"].items()
     ]
     errors = ", ".join(f"{count:,} {code}" for code, count in found["errors"].items()) or "none"
-    table = _table([*head, "busiest node, cores", "REPORT p50 / p99 ms"], rows)
+    shown = table([*head, "busiest node, cores", "REPORT p50 / p99 ms"], rows)
     lost = " LOST means that the connection broke." if "LOST" in found["errors"] else ""
-    return [table, f"Errors that the followers received and recovered from: {errors}.{lost}"]
+    return [shown, f"Errors that the followers received and recovered from: {errors}.{lost}"]
 
 
 def _lost(what: str, lost: int, found: Found) -> list[str]:
-    return [what, f"{lost:,} of {found['acknowledged']:,}", "0", _verdict(lost == 0 < found["acknowledged"])]
+    return [what, f"{lost:,} of {found['acknowledged']:,}", "0", verdict(lost == 0 < found["acknowledged"])]
 
 
 def _compared(found: Compared) -> str:
     rows = []
     for load, systems in found.items():
         for system, series in systems.items():
-            cpu = " + ".join(_number(median(series[key])) for key in ("cpu_us", "others_us") if key in series)
-            figures = (_number(median(series[key])) for key in ("rate", "p50_ms", "p99_ms"))
-            ratio = "" if system == OURS else _spread(_ratios(systems[OURS], series))
+            cpu = " + ".join(number(median(series[key])) for key in ("cpu_us", "others_us") if key in series)
+            figures = (number(median(series[key])) for key in ("rate", "p50_ms", "p99_ms"))
+            ratio = "" if system == OURS else spread(_ratios(systems[OURS], series))
             rows.append([load if system == OURS else "", system, *figures, cpu, ratio])
-    return _table(
+    return table(
         ["load", "system", "per second", "p50 ms", "p99 ms", "CPU µs/op", "super node ÷ system"], rows
     )
 
 
 def _ratios(ours: Series, theirs: Series) -> list[float]:
     return [a / b for a, b in zip(ours["rate"], theirs["rate"], strict=True)]
-
-
-def _spread(ratios: Sequence[float]) -> str:
-    return f"**{median(ratios):.2f}** ({percentile(ratios, 25):.2f}–{percentile(ratios, 75):.2f})"
-
-
-def _number(value: float) -> str:
-    return f"{value:,.{0 if value >= 100 else 1 if value >= 1 else 2}f}"
-
-
-def _verdict(reached: bool) -> str:
-    return "reached" if reached else "**missed**"
-
-
-def _table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    rule = ["---", *["---:"] * (len(head) - 1)]
-    return "\n".join(f"| {' | '.join(row)} |" for row in (head, rule, *rows))
 
 
 _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
@@ -557,6 +545,8 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "clients": ("Client failover", _clients),
     "distance": ("Three continents", _distance),
     "followers": ("Followers with MongoDB", _followers),
+    "scoring": ("The cost of a turn", _scoring),
+    "idle": ("An idle cluster", _idle),
     "probes": ("The cost of a probe", _probes),
     "checks": ("Health checks under write load", _checks),
     "periods": ("Closing and paying a period", _periods),

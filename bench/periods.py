@@ -13,6 +13,7 @@ from unittest import mock
 from bench import timed_node
 from bench.checks import served
 from bench.figures import rounded
+from bench.loads import OTHER
 from bench.run import Run
 from bench.servers import HOST, Nodes, cluster, until
 from super_node.ledger.measurement.intervals import MOST_TURNS
@@ -25,8 +26,10 @@ _SETUP_S = 15  # to start the nodes and enroll the fleet
 
 
 def close_and_pay(run: Run) -> dict[str, Any]:
-    """Return the figures of a quarter of the fleet, and of the whole."""
-    return {"sizes": [_measure(run, count) for count in (run.amounts.services // 4, run.amounts.services)]}
+    """Return the figures of a quarter of the fleet, and of the whole. Another build gets only the whole."""
+    count = run.amounts.services
+    found = {"sizes": [_measure(run, count // 4), _measure(run, count)]}
+    return found | ({OTHER: _measure(run.of_other_build(), count)} if run.against else {})
 
 
 def _measure(run: Run, count: int) -> dict[str, Any]:
@@ -69,7 +72,7 @@ def _measure(run: Run, count: int) -> dict[str, Any]:
         "statements_s": rounded(statements_s),
         **{
             f"{phase}_{unit}": max(
-                (getattr(each, unit) for each in steps if first <= each.at < last), default=0
+                (getattr(each, unit) for each in steps if first <= each.at < last), default=timed_node.LONG_MS
             )
             for phase, (first, last) in phases.items()
             for unit in ("clock_ms", "cpu_ms")

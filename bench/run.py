@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -41,3 +41,7 @@ class Run:
     tell: Callable[[str, int, int], None]
     program: tuple[str, ...] = SOURCES
     against: tuple[str, ...] = ()
+
+    def of_other_build(self) -> Run:
+        """Return the same run for the build to compare with."""
+        return replace(self, directory=self.directory / "other", program=self.against, against=())

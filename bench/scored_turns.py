@@ -120,7 +120,7 @@ class Projection:
 
 
 def main(uri: str, count: int) -> None:
-    """Print an empty line once the fleets are ready, and then the µs of each round."""
+    """Print the µs of each round."""
     gc.set_threshold(*import_module("super_node.cli.node").COLLECTOR)
     probed, reporting = Fleet(count, probed=True), Fleet(count, probed=False)
     projection = Projection(probed, uri)
@@ -128,7 +128,6 @@ def main(uri: str, count: int) -> None:
         probed.interval()
         reporting.interval()
     projection.write()
-    print(flush=True)
     for _ in sys.stdin:
         seconds = dict.fromkeys(("apply", "write", "reported", "join"), 0.0)
         for _ in range(INTERVALS_A_ROUND):

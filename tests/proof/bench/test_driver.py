@@ -12,7 +12,7 @@ import yaml
 from bench import __main__ as driver
 from bench.figures import percentile
 from bench.followers import unpaid
-from bench.loads import OURS, REDIS
+from bench.loads import OTHER, OURS, REDIS
 from bench.page import RATIOS, page, sections
 from bench.run import Run
 
@@ -90,6 +90,13 @@ def test_ratios_are_taken_within_a_round() -> None:
     text = sections({"amounts": {"rounds": 3}, "cases": {"speed": dict.fromkeys(RATIOS, systems)}})
     assert row(text, "SET, 1 client").endswith("| 0.50 | **0.60** (0.50–0.70) | reached |")
     assert row(text, "SET, 50 clients").endswith("| 0.65 | **0.60** (0.50–0.70) | **missed** |")
+
+
+def test_a_cost_reaches_its_goal_from_above() -> None:
+    idle = {OURS: {"idle_ms": [4], "status_ms": [6]}, OTHER: {"idle_ms": [10], "status_ms": [10]}}
+    text = sections({"amounts": {}, "cases": {"idle": idle, "speed": {"failed": OTHER}}})
+    assert row(text, "three idle nodes").endswith("| **0.40** | ≤ 0.5 | reached |")
+    assert row(text, "`super-node status`").endswith("| **0.60** | ≤ 0.5 | **missed** |")
 
 
 def test_a_lost_turn_is_noticed() -> None:

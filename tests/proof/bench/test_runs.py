@@ -47,7 +47,7 @@ def test_etcd_has_what_was_put(tmp_path: Path) -> None:
 @pytest.mark.needs_tool("redis-benchmark")
 def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
     found, section = measured("speed", tmp_path)
-    assert len(found) == 5 and section.count(f"| {OTHER} |") == 5
+    assert len(found) == 5 and section.count(f"|  | {OTHER} |") == section.count("| ≥ 1.05 |") == 5
     for systems in found.values():
         assert all(systems[each]["rate"][0] > 0 < systems[each]["cpu_us"][0] for each in (OURS, OTHER, REDIS))
 
@@ -64,6 +64,8 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
         ("keys", "| SET, 50 clients, 1,000 keys |"),
         ("steady", "| per second |"),
         ("checks", "| probes that reached the server |"),
+        ("scoring", "| `mongod` for that turn, µs |"),
+        ("idle", "| three idle nodes, ms per second |"),
         ("failover", "| 1 |"),
     ],
 )

@@ -1,0 +1,30 @@
+"""The tables and figures of the page."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from statistics import median
+
+from bench.figures import percentile
+
+
+def spread(ratios: Sequence[float]) -> str:
+    """Return the median, with the quartiles of several values."""
+    quartiles = f" ({percentile(ratios, 25):.2f}–{percentile(ratios, 75):.2f})"
+    return f"**{median(ratios):.2f}**{quartiles * (len(ratios) > 1)}"
+
+
+def number(value: float) -> str:
+    """Return a value with about three digits."""
+    return f"{value:,.{0 if value >= 100 else 1 if value >= 1 else 2}f}"
+
+
+def verdict(reached: bool) -> str:
+    """Return the last cell of a row with a goal."""
+    return "reached" if reached else "**missed**"
+
+
+def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Return a table whose figures are aligned to the right."""
+    rule = ["---", *["---:"] * (len(head) - 1)]
+    return "\n".join(f"| {' | '.join(row)} |" for row in (head, rule, *rows))

@@ -82,6 +82,7 @@ from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
 from super_node.raft.worker.interfaces import Network, Storage
 from super_node.raft.worker.parts import Parts
 from super_node.raft.worker.requests import STOPPING
+from super_node.raft.worker.writes import COMMANDS_PER_TURN
 from super_node.runtime.alarm import Alarm
 from super_node.runtime.rules import OtherReleaseError
 from super_node.runtime.sockets import Stream
@@ -148,6 +149,7 @@ class RaftNode:
         self._violations = QuietLog(log)  # a peer may repeat the same violation for ever
         self._idle = False  # the last iteration did its housekeeping
         self._unfinished = False  # the last iteration left work for the next one
+        self._postponed = False  # the last iteration left its reads and housekeeping for the next one
         self.housekeeping_ms = 0.0  # when housekeeping is due
         self._resting = False  # housekeeping is postponed while only heartbeats and pings arrive
         self._kept_ms, self._kept_index = 0.0, 0  # the time and the applied index of the last housekeeping
@@ -402,15 +404,18 @@ class RaftNode:
             self.send_heartbeat()
 
         # Send, write and sync; then apply what is committed, and reply.
+        parts.applier.ledger_work = 0
         self._execute_effects()
         self._unfinished = parts.applier.advance()
         self._notice_role()  # a leader that has removed itself has lost its lease
-        if router.reads.confirmed and router.reads.serve(self._stamp()):
+        # Reads and housekeeping can take long too, so they wait for one iteration after a large batch.
+        self._postponed = not self._postponed and parts.applier.ledger_work >= COMMANDS_PER_TURN
+        if self._postponed or (router.reads.confirmed and router.reads.serve(self._stamp())):
             self._unfinished = True
         if self.mailbox.outgoing or self.mailbox.delivered:
             parts.relay.advance(now)
-        self._idle = housekeeping
-        if housekeeping:
+        self._idle = housekeeping and not self._postponed
+        if self._idle:
             self._housekeeping_after_effects()
         elif self._resting:
             self._continue_rest()

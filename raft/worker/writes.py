@@ -168,6 +168,8 @@ class Applier:
 
     spent_ms, applied_bytes: how long this process has spent applying entries, and their size. Both measure
     what a replay of those entries would cost.
+
+    ledger_work: what the work on followers has counted for since the node last set it to 0.
     """
 
     def __init__(
@@ -183,7 +185,7 @@ class Applier:
         clock: Clock,
     ) -> None:
         self.spent_ms = 0.0
-        self.applied_bytes = 0
+        self.applied_bytes = self.ledger_work = 0
         self._clock = clock
         self.configuration = configuration
         self._state = core.state
@@ -199,7 +201,7 @@ class Applier:
     def advance(self) -> bool:
         """Apply committed entries, answer their requests and tell their news, up to the turn's bounds.
         Returns whether more is left."""
-        machine, inflight, commands = self._machine, self._proposals.inflight, 0
+        machine, inflight, commands = self._machine, self._proposals.inflight, self.ledger_work
         if self._users.replicated is not machine.users.lines:  # a snapshot was installed
             self._users.follow(machine.users.lines)
         while machine.applied_index < self._state.commit_index and commands < COMMANDS_PER_TURN:
@@ -254,5 +256,7 @@ class Applier:
         if machine.digest_due:
             machine.digest_due = False
             self._digests.applied(new and self._state.commit_index - machine.applied_index <= LIVE_ENTRIES)
+            events.worked_on += len(machine.ledger.followers.in_order)  # the digest's fork
         worked_on, events.worked_on = events.worked_on, 0
+        self.ledger_work += worked_on * COMMANDS_PER_FOLLOWER
         return worked_on * COMMANDS_PER_FOLLOWER

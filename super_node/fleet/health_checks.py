@@ -16,6 +16,7 @@ from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.followers import EXCUSED
 from super_node.ledger.enrollment.services import to_test, upcoming
 from super_node.ledger.enrollment.terms import MAX_CHECKS
+from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import FINDING, Findings, Saw, pack
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.raft.core.invariants import ProtocolViolation
@@ -25,6 +26,7 @@ from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules
 
 MAX_FINDINGS = 3 * MAX_CHECKS  # per node and interval; a node may send its findings twice
+MANY_CHECKS = 2000  # more are collected in two iterations
 PING_TIMEOUT = 0.25  # share of an interval after which a member is reported as silent, until it replies
 
 
@@ -38,6 +40,7 @@ class _Interval:
     ping_deadline_ms: float = NEVER
     silent: list[int] = field(default_factory=list)
     services: list[str] | None = None  # those to probe, if this node votes
+    to_probe: dict[str, Check] = field(default_factory=dict)  # their checks, until the tester has them
     found: dict[str, bytes] = field(default_factory=dict)
     unsent: dict[str, bytes] = field(default_factory=dict)
 
@@ -67,6 +70,8 @@ class HealthChecks:
         state, interval = self._state, self._new_interval()
         if interval is not None:
             self._begin(interval, now, at_ms)
+        elif self._own.to_probe:
+            self._start_probes(now)
         self._take_found()
         self._take_pongs(now)
         own, leader = self._own, state.leader_id
@@ -79,7 +84,7 @@ class HealthChecks:
 
     def next_deadline(self) -> float:
         """Return the monotonic time at which advance() has work, if nothing arrives before."""
-        if self._tester is not None and self._tester.found:
+        if self._own.to_probe or (self._tester is not None and self._tester.found):
             return 0.0
         return self._own.ping_deadline_ms
 
@@ -100,16 +105,10 @@ class HealthChecks:
         self._own = own = _Interval(interval.number, now - passed_ms, now)
         if state.node_id not in state.configuration.voters:
             return
-        checks = to_test(self._machine.ledger, interval)
-        own.services = list(checks)
-        following = upcoming(self._machine.ledger, interval) if interval.seed else {}
-        if (checks or following) and self._tester is not None:
-            seed, every = interval.seed, interval.policy.turn_every
-            voters = sorted(state.configuration.voters)
-            phase = voters.index(state.node_id) / len(voters)
-            self._tester.begin(
-                Round(interval.number, length_ms, passed_ms, checks, seed, following, every, phase)
-            )
+        own.to_probe = to_test(self._machine.ledger, interval)
+        own.services = list(own.to_probe)
+        if len(own.services) <= MANY_CHECKS:
+            self._start_probes(now)
         if state.leader_id != state.node_id:  # the leader has pinged all as it opened the interval
             peers = state.configuration.peers(state.node_id)
             own.silent = [peer for peer in peers if member_name(peer) in interval.turns]
@@ -117,6 +116,23 @@ class HealthChecks:
             for peer in own.silent:
                 if peer != state.leader_id:
                     self._ping(peer)
+
+    def _start_probes(self, now: float) -> None:
+        ledger, state, own = self._machine.ledger, self._state, self._own
+        interval, checks, own.to_probe = ledger.intervals.open, own.to_probe, {}
+        voters = sorted(state.configuration.voters)
+        if interval is None or interval.number != own.number or state.node_id not in voters:
+            return
+        following = upcoming(ledger, interval) if interval.seed else {}
+        if (checks or following) and self._tester is not None:
+            length_ms, every = interval.policy.interval_ms, interval.policy.turn_every
+            passed_ms, phase = (
+                min(round(now - own.opened_ms), length_ms),
+                voters.index(state.node_id) / len(voters),
+            )
+            self._tester.begin(
+                Round(own.number, length_ms, passed_ms, checks, interval.seed, following, every, phase)
+            )
 
     def _take_found(self) -> None:
         while self._tester is not None and self._tester.found:

@@ -66,6 +66,16 @@ def outcome(bench: Bench, name: str) -> str:
     return bench.machine.ledger.known(name).latest_outcomes(1)[0].outcome
 
 
+def test_many_checks_reach_the_tester_one_iteration_later(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("super_node.fleet.health_checks.MANY_CHECKS", 0)
+    rounds = Rounds()
+    bench = follower(rounds)
+    assert not rounds.begun
+    for _ in range(3):
+        bench.turn()
+        assert [list(each.checks) for each in rounds.begun] == [["web"]]
+
+
 def test_a_node_tests_once_in_an_interval_and_tells_the_leader_once() -> None:
     rounds = Rounds()
     bench = follower(rounds)

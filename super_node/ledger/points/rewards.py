@@ -221,6 +221,7 @@ def close_interval(ledger: Ledger, context: Context, words: Words) -> Reply:
     all_terms = []
     if context.rules >= Rules.HEALTH_CHECKS:
         all_terms = ledger.terms.in_force_for(interval.turns)
+        ledger.events.worked_on += len(all_terms) // 10  # deciding a turn is much less work than scoring it
         intervals.decided = services.decide(ledger, context, interval, all_terms, findings, answered)
     excuse = NO_QUORUM if excused else interval.excuse
     verdict = _decide(ledger, context, interval, all_terms, leader, excuse, answered)

@@ -256,6 +256,17 @@ def test_a_restarted_node_applies_a_bounded_piece_per_turn(entries: int, command
     assert turns > 1
 
 
+def test_housekeeping_waits_for_one_iteration_after_much_work_on_followers() -> None:
+    bench = Bench()
+    bench.follow(2)
+    is_current = []
+    for _ in range(5):
+        bench.replicate(*[[b"FOLLOWER", b"LEAVE", b"f"]] * 250)
+        is_current.append(bench.node.status().applied_index == bench.machine.applied_index)
+    assert is_current == [False, True, False, True, False]
+    assert bench.node.wait_s() == 0.0
+
+
 def test_a_leader_applies_what_came_before_it_and_then_answers() -> None:
     bench = Bench(log=stored(30, 1000), term=1)
     bench.win()

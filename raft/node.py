@@ -197,7 +197,7 @@ class RaftNode:
         """Build what the worker owns. The calling thread may call iterate() until raft_node_worker runs."""
         self.parts = parts = Parts(self, storage, network, founding, publish, self._answer_while_full)
         self.core, self.machine, self.router = parts.core, parts.machine, parts.router
-        self.fleet = Fleet(self.settings, parts, tester, self.send_ping_request)
+        self.fleet = Fleet(self.settings, parts, tester, self.send_ping_request, self.wake)
         self.now = self.core.state.now  # monotonic ms at the start of this iteration
         self.at_ms, self._stamped_ms = 0, -NEVER  # see _stamp
         self._seen: tuple[Role, int, int | None] = (Role.FOLLOWER, self.core.state.term, None)

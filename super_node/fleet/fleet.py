@@ -24,18 +24,24 @@ class Fleet:
 
     `now` is monotonic time and `at_ms` is the timestamp for entries of this iteration, both in milliseconds.
 
-    tester: runs the probes; None runs none. ping(member): sends a ping to a member at once.
+    tester: runs the probes; None runs none. ping(member): sends a ping to a member at once. wake(): makes
+    the worker do its housekeeping.
     """
 
     def __init__(
-        self, settings: Settings, parts: Parts, tester: Tester | None, ping: Callable[[int], None]
+        self,
+        settings: Settings,
+        parts: Parts,
+        tester: Tester | None,
+        ping: Callable[[int], None],
+        wake: Callable[[], None],
     ) -> None:
         self._parts = parts
         self._state = parts.core.state
         self.health_checks = HealthChecks(parts, tester, ping)
         self._plan_files = PlanFiles(settings.payouts, parts)
         self.intervals = IntervalKeeper(settings, parts, self.health_checks, self._plan_files, ping)
-        self.feed = ProjectorFeed(parts.network.poller.wake)
+        self.feed = ProjectorFeed(wake)
         self._summary = LedgerSummary(parts.machine)
         parts.router.takers[LedgerSummary] = self._summary.take
         self.board = BoardScan(parts.machine)

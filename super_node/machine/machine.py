@@ -311,6 +311,7 @@ class Machine:
         self.users = other.users
         self.applied_index, self.applied_term = other.applied_index, other.applied_term
         self.rules = other.rules
+        other._logged, other._inner, other._reads = {}, {}, {}  # their cycles would keep the state alive
         self.digest_due = False
         self._bind()
 

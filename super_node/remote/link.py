@@ -201,9 +201,12 @@ class Link:
         return Connection(self.address, self._timeout_s, tls, text=self._text)
 
     def _lost(self, error: ReplyError | OSError) -> LinkLost:
-        if isinstance(error, ReplyError):
-            return LinkLost(self._why_rejected(str(error_text(error))))
-        return LinkLost(self._tls_problem(error) or reason_of(error), _failure(error))
+        try:
+            if isinstance(error, ReplyError):
+                return LinkLost(self._why_rejected(str(error_text(error))))
+            return LinkLost(self._tls_problem(error) or reason_of(error), _failure(error))
+        except (OSError, ImportError):  # the diagnosis loads modules, for which no descriptor may be left
+            return LinkLost(reason_of(error))
 
     def _why_rejected(self, error: str) -> str:
         """Explain an error reply that ends the connection."""

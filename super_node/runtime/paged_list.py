@@ -28,6 +28,7 @@ log = logging.getLogger(__name__)
 
 KEPT_PAGES = 64  # the rows of this many pages stay objects
 WRITE_BYTES = 128 << 10  # that are collected for one write
+SPARED_BYTES = 128 << 20  # of the disk, for the log and the snapshots
 
 _Row = TypeVar("_Row")
 _decoder = cache(msgspec.msgpack.Decoder)
@@ -64,7 +65,11 @@ class PageFile:
                 self._fd = os.dup(file.fileno())
             weakref.finalize(self, os.close, self._fd)
         size = len(self._written)
+        disk = os.fstatvfs(self._fd)
+        if disk.f_bavail * disk.f_frsize < SPARED_BYTES + len(self._unwritten):
+            raise OSError("the disk is nearly full")
         if os.pwrite(self._fd, self._unwritten, size) < len(self._unwritten):
+            os.ftruncate(self._fd, size)
             raise OSError("the disk is full")
         self._written = mmap.mmap(self._fd, self._offsets[-1], prot=mmap.PROT_READ)
         self._unwritten = bytearray()

@@ -63,3 +63,12 @@ def test_a_connection_that_was_closed_while_idle_is_replaced() -> None:
                 assert node.recv(100).endswith(b"$1\r\n?\r\n")
                 node.sendall(b"+OK\r\n")
             assert reply.result(30) == "OK"
+
+
+def test_a_diagnosis_that_fails_leaves_the_plain_reason(monkeypatch: pytest.MonkeyPatch) -> None:
+    for step in ("Connection", "shown_at"):
+        monkeypatch.setattr(
+            f"super_node.remote.link.{step}", Mock(side_effect=OSError(errno.EMFILE, "no files"))
+        )
+    with pytest.raises(LinkLost, match="no files"):
+        Link(("127.0.0.1", 1), 1).ask("PING")

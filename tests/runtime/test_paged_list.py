@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import errno
 import os
+import tracemalloc
+import weakref
 from pathlib import Path
 from unittest import mock
 
@@ -11,6 +13,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from super_node.ledger.points.claims import Claims, PayoutClaim
+from super_node.machine.machine import Machine
 from super_node.runtime import paged_list
 from super_node.runtime.paged_list import PagedDict, PagedList, PageFile
 
@@ -63,6 +67,49 @@ def test_a_full_disk_loses_no_row(full: object, tmp_path: Path) -> None:
     assert list(paged) == list(range(100))
     paged.extend(range(100, 1000))
     assert list(paged) == list(range(1000)) and open_files(tmp_path)[0].stat().st_size > 3000
+
+
+def test_it_leaves_the_last_free_space_to_the_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(paged_list, "SPARED_BYTES", 2**62)
+    paged = PagedList[int](int, 3)
+    paged.extend(range(100))
+    assert list(paged) == list(range(100)) and open_files(tmp_path)[0].stat().st_size == 0
+
+
+def test_an_installed_state_is_freed_when_the_next_one_replaces_it() -> None:
+    """Its page files are closed with it. A node seldom collects cycles."""
+    machine, installed = Machine("test"), Machine("test")
+    ledger = weakref.ref(installed.ledger)
+    machine.become(installed)
+    del installed
+    machine.become(Machine("test"))
+    assert ledger() is None
+
+
+def test_payouts_to_few_followers_take_little_memory() -> None:
+    def claim(payout: str, follower: int) -> PayoutClaim:
+        return PayoutClaim(
+            id=payout,
+            payout=payout,
+            node=f"f{follower}",
+            amount=1,
+            at=1,
+            accepted=True,
+            balance=0,
+            penalty=0,
+            applied_index=1,
+        )
+
+    claims = Claims()
+    for follower in range(10_000):
+        claims.add(claim("all", follower))
+    tracemalloc.start()
+    for day in range(100):
+        claims.add(claim(f"day-{day}", 9999 - day))
+    used = tracemalloc.get_traced_memory()[0]
+    tracemalloc.stop()
+    assert used < 100 * 4000
+    assert claims.find("f9998", "day-1") == claim("day-1", 9998) and claims.find("f9999", "day-1") is None
 
 
 def test_a_damaged_page_is_not_read(tmp_path: Path) -> None:

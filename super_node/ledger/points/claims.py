@@ -114,6 +114,9 @@ def payment_state(amount: int, paid_at: int | None, undone_at: int | None) -> st
     return WAITING if paid_at is None else PAID
 
 
+_BLOCK = 128  # columns that are allocated together, so a payout to few followers takes little memory
+
+
 class Claims(MutableMapping[str, Claim]):
     """Accepted claims by key(), in the order in which they came. None is ever removed.
 
@@ -129,7 +132,7 @@ class Claims(MutableMapping[str, Claim]):
         self._has_own = False  # most fleets have none, which spares each payout its lookups
         self._columns = LargeDict[int]()  # by follower
         self._width = 0
-        self._numbers: dict[str, array[int]] = {}  # by claim id and column, from 1; 0: no claim
+        self._numbers: dict[str, dict[int, array[int]]] = {}  # by claim id and column, from 1; 0: no claim
 
     def get(self, its_key: str) -> Claim | None:  # type: ignore[override]
         """As Mapping.get, without the cost of an exception."""
@@ -138,9 +141,14 @@ class Claims(MutableMapping[str, Claim]):
 
     def find(self, node: str, claim_id: str) -> Claim | None:
         """Return a follower's claim with this id."""
-        numbers, column = self._numbers.get(claim_id, ()), self._columns.get(node)
-        if column is not None and column < len(numbers) and numbers[column]:
-            return self.in_order[numbers[column] - 1]
+        blocks, column = self._numbers.get(claim_id), self._columns.get(node)
+        if (
+            blocks
+            and column is not None
+            and (block := blocks.get(column // _BLOCK))
+            and block[column % _BLOCK]
+        ):
+            return self.in_order[block[column % _BLOCK] - 1]
         return self.own.get(key(node, claim_id)) if self._has_own else None
 
     def is_own(self, node: str, claim_id: str) -> bool:
@@ -168,15 +176,14 @@ class Claims(MutableMapping[str, Claim]):
         if not isinstance(claim, PayoutClaim):
             self.own[key(claim.node, claim.id)], self._has_own = claim, True
             return
-        numbers, column = self._numbers.get(claim.id), self._columns.get(claim.node)
-        if numbers is None:
-            numbers = self._numbers[claim.id] = array("I", [0]) * self._width
+        column = self._columns.get(claim.node)
         if column is None:
             column = self._columns[claim.node] = self._width
             self._width += 1
-        if column >= len(numbers):
-            numbers.extend([0] * (self._width - len(numbers)))
-        numbers[column] = len(self.in_order)
+        blocks = self._numbers.setdefault(claim.id, {})
+        if column // _BLOCK not in blocks:
+            blocks[column // _BLOCK] = array("I", [0]) * _BLOCK
+        blocks[column // _BLOCK][column % _BLOCK] = len(self.in_order)
 
     def __delitem__(self, its_key: str) -> None:
         raise TypeError("a claim is never removed")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import ctypes
 import errno
 import gc
 import logging
@@ -38,6 +39,7 @@ from super_node.settings import ConfigError, Settings, ambiguities, load_setting
 # A full collection looks at every object of the state, and holds up all threads. The state has no cycles;
 # those that come up are young, and found by the smaller ones.
 COLLECTOR = (10_000, 5, 5_000)
+_M_ARENA_MAX = -8  # from malloc.h
 REFRESH_S = 60.0  # how often a node looks for a renewed certificate
 SIGNAL_POLL_S = 1.0  # for the rare signal that the kernel delivers to another thread
 STOP_LIMIT_S = 20.0  # a node that has not stopped by then is ended: never a zombie
@@ -79,6 +81,7 @@ def run(options: argparse.Namespace) -> int:
     log.info("super node %s, %s", VERSION, how_it_runs())
     _warn_of_plan(settings, source)
     gc.set_threshold(*COLLECTOR)
+    share_one_heap()
     signals = NodeSignals()
     if options.die_with_parent is not None:
         end_with_parent(options.die_with_parent, signal.SIGTERM)
@@ -86,6 +89,15 @@ def run(options: argparse.Namespace) -> int:
         return 0
     replace = command_line(options.config, "replace", "--id", str(node_id))
     return supervise(_new_node(node_id, settings, source), signals, replace)
+
+
+def share_one_heap() -> None:
+    """Make all threads that start from now on use one of glibc's malloc arenas.
+
+    By default there are up to eight for each core, and each keeps the memory of the largest page that its
+    threads have served. The GIL serializes allocations anyway."""
+    with suppress(OSError, AttributeError):  # another C library
+        ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)
 
 
 def check_data_dir(settings: Settings, node_id: int, config: Path) -> None:

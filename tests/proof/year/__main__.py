@@ -21,18 +21,19 @@ from super_node.cli.output import print_json, print_table
 from super_node.demo.mongodb import MONGOD, find_program
 from tests.proof.year.figures import BOOKS, HISTORY, PAGES
 from tests.proof.year.node import RunError
-from tests.proof.year.run import Report, Run, cost_ratios, days_of
+from tests.proof.year.run import Report, Run, cost_ratios, days_of, live
 
 
 def main() -> int:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    given, week = _arguments(), days_of(1, first_day=27)
-    runs = {"year": (given.services, days_of(given.months))} if given.months else {}
-    if given.times > 1:
-        runs |= {"week": (given.services, week), "large week": (given.times * given.services, week)}
+    given, reports = _arguments(), {}
     out = Path(tempfile.mkdtemp(prefix="super-node-year-"))
     try:
-        reports = {name: _live(out, name, *run, given.seed) for name, run in runs.items()}
+        if given.months:
+            reports |= _live(out, {"year": given.services}, days_of(given.months), given.seed)
+        if given.times > 1:
+            fleets = {"week": given.services, "large week": given.times * given.services}
+            reports |= _live(out, fleets, days_of(1, first_day=27), given.seed)
     except RunError as error:
         print(f"{error}\nThe files are in {out}", file=sys.stderr)
         return 1
@@ -61,12 +62,20 @@ def main() -> int:
     return 0
 
 
-def _live(out: Path, name: str, services: int, days: list[date], seed: int) -> Report:
+def _live(out: Path, fleets: dict[str, int], days: list[date], seed: int) -> dict[str, Report]:
     console = Console(file=sys.stderr)  # the run redirects sys.stderr for each command
     with Progress(console=console, transient=True, disable=not console.is_terminal) as bar:
-        task = bar.add_task(name, total=len(days))
-        run = Run(out / name.replace(" ", "-"), services, days, seed, incidents=name == "year")
-        return run.live(lambda day: bar.update(task, advance=1, description=f"{name}: {day}"))
+        title = " and ".join(fleets)
+        task = bar.add_task(title, total=len(days))
+
+        def show(day: date) -> None:
+            bar.update(task, completed=days.index(day), description=f"{title}: {day}")
+
+        runs = (
+            Run(out / name.replace(" ", "-"), services, days, seed, incidents=name == "year")
+            for name, services in fleets.items()
+        )
+        return dict(zip(fleets, live(*runs, on_day=show), strict=True))
 
 
 def _print_report(name: str, report: Report) -> None:

@@ -111,6 +111,9 @@ def growth(months: Sequence[Month]) -> Iterator[str]:
     for at, month in enumerate(months):
         same_run = [each for each in months[:at] if each.run == month.run]
         limits = [*_limits(month, months[0])]
+        for page, took_s in month.pages_s.items():  # the public page shows 90 days
+            early_s = max(each.pages_s[page] for each in months[:WARM_UP])
+            limits.append((f"the time of the page {page}", took_s, 2 * early_s + 0.05))
         if len(same_run) >= WARM_UP:
             limits += _limits_of_process(month, same_run[WARM_UP - 1])
         for what, found, most in limits:
@@ -132,8 +135,6 @@ def _limits(month: Month, first: Month) -> Iterator[tuple[str, float, float]]:
     yield "the restart time", month.restart_s, 1.5 * first.restart_s + RESTING_FACTOR * REPLAY_MS / 1000
     fresh, fresh_first = month.memory - month.surplus_memory, first.memory - first.surplus_memory
     yield "the memory after a restart", fresh, 1.1 * fresh_first + 4 * (kept - kept_first)
-    for page, took_s in month.pages_s.items():
-        yield f"the time of the page {page}", took_s, 3 * first.pages_s[page] + 0.05
     intervals = 24 * DatabaseSettings().intervals_ttl_days + 1
     yield "MongoDB's intervals", month.collections["intervals"][0], intervals * month.followers
     yield "MongoDB's summary", month.collections["summary"][0], intervals

@@ -74,7 +74,7 @@ class Office:
         storm = self._world.storm
         when = "--from", typed(storm.start), "--until", typed(storm.stop)
         self._node.run("fleet", "excuse", next(self._ids), "--group", STORMY, *when, "--reason", "storm")
-        for name, service in self._world.services.items():
+        for name, service in (self._world.services | self._world.retired).items():
             if service.group == STORMY:
                 self._model.excuse(name, storm)
 

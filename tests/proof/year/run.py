@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import shutil
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import date, timedelta
 from functools import partial
@@ -56,8 +57,20 @@ def cost_ratios(small: Report, large: Report) -> dict[str, float]:
     return ratios
 
 
+def live(*runs: Run, on_day: Callable[[date], None] = lambda _day: None) -> list[Report]:
+    """Live through runs of the same days. They take turns, so the machine's load affects all alike.
+
+    Raises RunError."""
+    with ExitStack() as stack:
+        for run in runs:
+            stack.callback(run.close)
+        while days := [day for run in runs if (day := run.step())]:
+            on_day(days[0])
+    return [run.report() for run in runs]
+
+
 class Run:
-    """Use it once. live() raises RunError."""
+    """A node, its mongod, its fleet and their model. Pass it to live()."""
 
     def __init__(
         self, directory: Path, services: int, days: list[date], seed: int, *, incidents: bool
@@ -77,6 +90,7 @@ class Run:
         self._lead = 24 if incidents else 1
         self._backups: list[Path] = []
         self._months: list[Month] = []
+        self._steps, self._took_s, self._cpu_s = self._story(), 0.0, {"node": 0.0, "mongod": 0.0}
 
     def _plan_incidents(self) -> list[tuple[date, Step]]:
         """The restarts come early, so that one process lives through the last seven months of a year. The
@@ -92,7 +106,7 @@ class Run:
             (day(14), partial(self._restart, hours=9, kill=False)),
             (day(23.3), self._stop_mongodb),
             (day(23.3, 4), partial(self._restart, hours=1, kill=True)),
-            (day(23.3, 7), self._mongod.start),
+            (day(23.3, 7), self._start_mongodb),
             (day(35), partial(office.set_plan, with_steps)),
             (day(39), self._restore),
             (day(55), partial(office.open_account, self._world.owners[-1])),
@@ -101,8 +115,21 @@ class Run:
             (day(78), partial(office.set_plan, Plan(rate=1250, cap=15_000))),
         ]
 
-    def live(self, on_day: Callable[[date], None] = lambda _day: None) -> Report:
-        began_s, node, office = time.monotonic(), self._node, self._office
+    def step(self) -> date | None:
+        """Live a little longer, and return the day; None at the end. Only the CPU time of steps counts."""
+        began_s, before = time.monotonic(), self._used_cpu_s()
+        day = next(self._steps, None)
+        self._took_s += time.monotonic() - began_s
+        for what, used_s in self._used_cpu_s().items():
+            self._cpu_s[what] += used_s - before[what]
+        return day
+
+    def _used_cpu_s(self) -> dict[str, float]:
+        running_s = cpu_s_of(self._mongod.pid) if self._mongod.running and self._mongod.pid else 0.0
+        return {"node": self._node.cpu_s, "mongod": self._mongod_cpu_s + running_s}
+
+    def _story(self) -> Iterator[date]:
+        node, office = self._node, self._office
         routine: dict[int, Step] = {
             PAYDAY: self._end_month,
             9: office.adjust,
@@ -110,35 +137,37 @@ class Run:
             17: office.settle_disputes,
             28: office.change_fleet,
         }
-        try:
-            self._mongod.start()
-            node.start()
-            office.apply_sheet()
-            office.set_plan(Plan(pool=2000 * self._services, minimum=1500))
-            office.announce_weekly_window()
-            self._back_up()
-            for day in self._days:
-                self._pass_time(hour_of(day, 9))
-                if day.day in routine and day > date(YEAR, 1, PAYDAY):
-                    routine[day.day]()
-                for step in (step for when, step in self._incidents if when == day):
-                    self._pass_time(node.hour + 2)
-                    step()
-                on_day(day)
-            self._pass_time(node.hour + 1)
-            office.audit()
-        finally:
-            node.stop()
-            self._stop_mongodb()
-        days = len(self._days)
+        self._start_mongodb()
+        node.start()
+        office.apply_sheet()
+        office.set_plan(Plan(pool=2000 * self._services, minimum=1500))
+        office.announce_weekly_window()
+        self._back_up()
+        for day in self._days:
+            while node.hour < hour_of(day, 9):
+                self._pass_time(min(node.hour + self._lead, hour_of(day, 9)))
+                yield day
+            if day.day in routine and day > date(YEAR, 1, PAYDAY):
+                routine[day.day]()
+            for step in (step for when, step in self._incidents if when == day):
+                self._pass_time(node.hour + 2)
+                step()
+        self._pass_time(node.hour + 1)
+        office.audit()
+
+    def close(self) -> None:
+        self._node.stop()
+        self._mongod.kill()
+
+    def report(self) -> Report:
         return Report(
             services=self._services,
-            days=days,
-            took_s=time.monotonic() - began_s,
-            cpu_s={"node": node.cpu_s / days, "mongod": self._mongod_cpu_s / days},
-            done={**office.done, "cents of back pay": self._model.back_pay},
+            days=len(self._days),
+            took_s=self._took_s,
+            cpu_s={what: each / len(self._days) for what, each in self._cpu_s.items()},
+            done={**self._office.done, "cents of back pay": self._model.back_pay},
             months=self._months,
-            violations=[*office.differences, *growth(self._months), *node.errors()],
+            violations=[*self._office.differences, *growth(self._months), *self._node.errors()],
         )
 
     def _pass_time(self, until: int, *, measured: bool = True) -> None:
@@ -148,11 +177,10 @@ class Run:
             for name, service in self._world.services.items():
                 self._model.note(name, hour, service.owner, service.weight, states[name])
             failing.append([name for name, state in states.items() if state in (DOWN, MAINTENANCE)])
-        if not measured:
+        if measured:
+            self._node.order(down=failing, mongodb=self._mongod.running)
+        else:
             self._node.hour = until
-            return
-        for at in range(0, len(failing), self._lead):
-            self._node.order(down=failing[at : at + self._lead], mongodb=self._mongod.running)
 
     def _end_month(self) -> None:
         self._office.pay_month()
@@ -184,9 +212,14 @@ class Run:
         self._node.start()
         self._office.done["restores"] += 1
 
+    def _start_mongodb(self) -> None:
+        """The embedded server's cache is sized for the demo. A real server has a larger one."""
+        self._mongod.start()
+        with MongoClient(self._mongod.uri) as client:
+            client.admin.command("setParameter", wiredTigerEngineRuntimeConfig="cache_size=2G")
+
     def _stop_mongodb(self) -> None:
-        if self._mongod.running and self._mongod.pid:
-            self._mongod_cpu_s += cpu_s_of(self._mongod.pid)
+        self._mongod_cpu_s = self._used_cpu_s()["mongod"]
         self._mongod.stop()
 
     def _begin_storm(self) -> None:

@@ -12,7 +12,7 @@ import pytest
 from super_node.pay import compute
 from tests.proof.year import figures, model, node
 from tests.proof.year.figures import WARM_UP, growth
-from tests.proof.year.run import Report, Run, cost_ratios, days_of
+from tests.proof.year.run import Report, Run, cost_ratios, days_of, live
 from tests.support.mongodb import need_mongod
 
 pytestmark = pytest.mark.process
@@ -36,7 +36,7 @@ runpy.run_module("tests.proof.year.node_program", run_name="__main__")
 @pytest.fixture(scope="module")
 def report(tmp_path_factory: pytest.TempPathFactory) -> Report:
     need_mongod()
-    return Run(tmp_path_factory.mktemp("year"), 12, days_of(2), seed=1, incidents=True).live()
+    return live(Run(tmp_path_factory.mktemp("year"), 12, days_of(2), seed=1, incidents=True))[0]
 
 
 def test_two_months_with_every_incident_agree_with_the_model(report: Report) -> None:
@@ -54,7 +54,8 @@ def test_wrong_uptime_wrong_pay_and_leaks_are_found(tmp_path: Path, monkeypatch:
     monkeypatch.setattr(compute, "_price", lambda *given: price(*given) * Fraction(9999, 10000))
     monkeypatch.setattr(node, "PROGRAM", ("-c", FAULTY_NODE))
     monkeypatch.setattr(figures, "WARM_UP", 1)
-    found = "\n".join(Run(tmp_path, 12, days_of(2, first_day=29), seed=1, incidents=False).live().violations)
+    (faulty,) = live(Run(tmp_path, 12, days_of(2, first_day=29), seed=1, incidents=False))
+    found = "\n".join(faulty.violations)
     for check in (
         *("bank file 2038-01", "credited in 2038", "paid in 2038", "uptime of 2038-02", "uptime in MongoDB"),
         *("the state's notices.marks", "the number of objects", "the memory has grown"),

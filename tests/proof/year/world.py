@@ -52,6 +52,7 @@ class World:
         self.owners = [f"owner-{n:04}" for n in range(services // 3)]
         self.accounts: dict[str, str] = {}
         self.services: dict[str, Service] = {}
+        self.retired: dict[str, Service] = {}
         self.storm = range(0)  # all of the group STORMY fail
         self._numbers, self._account_numbers = count(), count(1)
         for owner in self.owners[:-1]:
@@ -86,7 +87,7 @@ class World:
         for name in self.some(2):
             self.services[name].weight = self.random.randint(1, 6)
         for name in self.some(1):
-            del self.services[name]
+            self.retired[name] = self.services.pop(name)
             self._add(self.random.choice(self.owners), hour)
 
     def sheet(self) -> str:

@@ -7,3 +7,4 @@ Spans = tuple[tuple[Time, Time], ...]  # from and until of each, in order
 Long = Annotated[int, "a sum, a log index or a term; always 64 bits in MongoDB"]
 
 MAX_LONG = 2**63 - 1
+LAST_MS = 253_370_764_800_000  # 9999-01-01: Python has no dates after that year

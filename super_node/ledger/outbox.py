@@ -36,8 +36,8 @@ from super_node.ledger.money.payments import PageRow
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import FiguresRow
+from super_node.ledger.paged_list import PagedList
 from super_node.ledger.points.claims import Adjustment, Claim, OwnClaim, PaidClaim, PayoutClaim, PayoutRecord
-from super_node.runtime.paged_list import PagedList
 from super_node.runtime.rules import Rules
 
 DEFAULT_BYTES = 256 * 2**20

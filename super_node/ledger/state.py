@@ -73,6 +73,7 @@ from super_node.ledger.outbox import (
     Row,
     day_of,
 )
+from super_node.ledger.paged_list import PagedDict
 from super_node.ledger.points.claims import (
     Adjustment,
     Claim,
@@ -85,7 +86,6 @@ from super_node.ledger.points.claims import (
     PayoutRecord,
 )
 from super_node.ledger.points.policy import Policy
-from super_node.runtime.paged_list import PagedDict
 from super_node.runtime.rules import Rules
 
 # Everything that is replicated, by its path from a Ledger, with its type: a snapshot keeps it and the digest

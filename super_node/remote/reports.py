@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement import unmeasured
 from super_node.remote.link import (
     NO_REPLY,
@@ -26,7 +27,7 @@ from super_node.remote.link import (
     whole_number,
 )
 from super_node.remote.nearest import nearest
-from super_node.runtime.formatting import LAST_MS, counted, duration, numbered, utc_minute
+from super_node.runtime.formatting import counted, duration, numbered, utc_minute
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.rules import FIRST
 from super_node.runtime.threads import DaemonThreads

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import UTC, datetime, timedelta
 
-LAST_MS = 253_370_764_800_000  # 9999-01-01: Python has no dates after that year
-
 
 def counted(number: int, thing: str) -> str:
     """Return the number with its noun, as in "1 follower" and "1,200 followers"."""

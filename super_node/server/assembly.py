@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import partial
 from typing import Protocol
 
 from super_node.checks.process import ChildTester
@@ -16,6 +17,7 @@ from super_node.database.client import new_client
 from super_node.database.projector import Projector
 from super_node.database.report import Records
 from super_node.fleet.fleet import Fleet
+from super_node.ledger import paged_list
 from super_node.ledger.events import BanEvent
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers.confirmations import Confirmations
@@ -28,7 +30,7 @@ from super_node.raft.worker.interfaces import Network, Storage
 from super_node.raft.worker.parts import Owner, Parts
 from super_node.raft.worker.prerelease import refuse_prerelease
 from super_node.raft.worker.startup import founding_configuration, servers_of
-from super_node.runtime.paged_list import PageFile
+from super_node.runtime.page_file import PageFile
 from super_node.runtime.sockets import Stream
 from super_node.security.tls import certificates_of
 from super_node.server.advice import why_unreachable
@@ -87,7 +89,7 @@ class Assembly:
         with ExitStack() as opened:  # closes in reverse order
             storage = self._open_storage()
             opened.callback(storage.close)
-            PageFile.directory = self._directory
+            paged_list.new_pages = partial(PageFile, self._directory)
             confirmed = ConfirmedFile(self._directory)
             node.confirmations = Confirmations(
                 storage.identity.identity, confirmed.marks, syncs=settings.storage.fsync

@@ -6,6 +6,7 @@ import errno
 import os
 import tracemalloc
 import weakref
+from functools import partial
 from pathlib import Path
 from unittest import mock
 
@@ -13,17 +14,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from super_node.ledger import paged_list
+from super_node.ledger.paged_list import PagedDict, PagedList
 from super_node.ledger.points.claims import Claims, PayoutClaim
 from super_node.machine.machine import Machine
-from super_node.runtime import paged_list
-from super_node.runtime.paged_list import PagedDict, PagedList, PageFile
+from super_node.runtime import page_file
+from super_node.runtime.page_file import PageFile
 
 
 @pytest.fixture(autouse=True)
 def small_pages(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(paged_list, "KEPT_PAGES", 1)
-    monkeypatch.setattr(paged_list, "WRITE_BYTES", 20)
-    monkeypatch.setattr(PageFile, "directory", tmp_path)
+    monkeypatch.setattr(page_file, "WRITE_BYTES", 20)
+    monkeypatch.setattr(paged_list, "new_pages", partial(PageFile, tmp_path))
 
 
 def open_files(directory: Path, pid: int | str = "self") -> list[Path]:
@@ -70,7 +73,7 @@ def test_a_full_disk_loses_no_row(full: object, tmp_path: Path) -> None:
 
 
 def test_it_leaves_the_last_free_space_to_the_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(paged_list, "SPARED_BYTES", 2**62)
+    monkeypatch.setattr(page_file, "SPARED_BYTES", 2**62)
     paged = PagedList[int](int, 3)
     paged.extend(range(100))
     assert list(paged) == list(range(100)) and open_files(tmp_path)[0].stat().st_size == 0

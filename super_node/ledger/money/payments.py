@@ -14,9 +14,9 @@ from typing import Annotated, Any, Literal, TypeVar
 import msgspec
 from msgspec import Meta
 
+from super_node.ledger.field_types import LAST_MS as LAST_MS
 from super_node.ledger.field_types import MAX_LONG, Long
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
-from super_node.runtime.formatting import LAST_MS as LAST_MS
 from super_node.runtime.rules import Rules
 
 # A decimal string with all of the currency's decimals, such as "12.50". It is exact at any size.

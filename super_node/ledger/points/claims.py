@@ -13,7 +13,7 @@ from super_node.commands import Error, Reply
 from super_node.ledger.field_types import Long, Time
 from super_node.ledger.large_dict import LargeDict
 from super_node.ledger.money.payments import Sums
-from super_node.runtime.paged_list import PagedList
+from super_node.ledger.paged_list import PagedList
 from super_node.runtime.rules import Rules
 
 WAITING, PAID = "waiting", "paid"  # what has become of an accepted claim

@@ -14,7 +14,7 @@ from super_node.ledger.points import payouts
 from super_node.machine import snapshot
 from super_node.machine.machine import Machine
 from super_node.pay import reading
-from super_node.runtime import paged_list
+from super_node.runtime import page_file
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office
 from tests.runtime.test_paged_list import small_pages as small_pages
@@ -54,7 +54,7 @@ def test_the_memory_does_not_grow_with_the_lines_of_payouts(
     office: Office, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """MongoDB has nothing, so all rows also wait in the outbox."""
-    monkeypatch.setattr(paged_list, "WRITE_BYTES", 4096)
+    monkeypatch.setattr(page_file, "WRITE_BYTES", 4096)
     machine, services = office.cluster.do.machine, 256
     for number in range(services):
         office.cluster.ok("FOLLOWER", "SET", f"service-{number}", "ENROLL", "OWNER", "ann")

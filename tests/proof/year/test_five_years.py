@@ -5,13 +5,14 @@ reaches are lowered."""
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 from super_node.commands import Error
 from super_node.fleet.calendar import due_plan
-from super_node.ledger import outbox
+from super_node.ledger import outbox, paged_list
 from super_node.ledger.enrollment import audit
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
 from super_node.ledger.money.periods import MAX_KEPT
@@ -19,7 +20,7 @@ from super_node.ledger.notification import notices
 from super_node.machine import snapshot
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.period_payout import pay_period
-from super_node.runtime.paged_list import PageFile
+from super_node.runtime.page_file import PageFile
 from super_node.settings import load_settings
 from tests.cli.payouts.test_old_payouts import statements
 from tests.cli.payouts.test_period_payout import PAYER, Office
@@ -36,7 +37,7 @@ def test_five_years(
         (notices, "MOST_NOTICES", 500),
         (outbox, "MOST_ROWS", 8000),
         (outbox, "MOST_RECORDS", 1000),
-        (PageFile, "directory", tmp_path),
+        (paged_list, "new_pages", partial(PageFile, tmp_path)),
     ):
         monkeypatch.setattr(module, name, value)
     office = Office(tmp_path, capsys)

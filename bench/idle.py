@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import os
 import resource
 import subprocess
 import time
 from collections.abc import Sequence
 from contextlib import ExitStack
-from pathlib import Path
 
 from bench.figures import rounded
 from bench.loads import OTHER, OURS, Series
 from bench.run import Run
-from bench.servers import Server, cluster
-from tests.support.usage import checkers_of
+from bench.servers import cluster
+from tests.support.usage import checkers_of, cpu_s_of
 
 ROUND_LOADS = 6  # a round lasts as long as this many loads: by default, all rounds span an interval
 
@@ -52,9 +50,7 @@ def idle_and_status(run: Run) -> dict[str, Series]:
 def _cpu_s(nodes: Sequence[int]) -> float:
     """Return the CPU time of the nodes, their probing processes, and their children that have exited."""
     probers = [child for pid in nodes for child in checkers_of(pid)]
-    stats = [Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in nodes]
-    exited = sum(int(fields[13]) + int(fields[14]) for fields in stats)  # cutime and cstime in proc(5)
-    return sum(Server(0, (*nodes, *probers)).cpu_s()) + exited / os.sysconf("SC_CLK_TCK")
+    return sum(map(cpu_s_of, (*nodes, *probers)))
 
 
 def _command_cpu_s(command: Sequence[str]) -> float:

@@ -134,7 +134,7 @@ def steady(run: Run) -> dict[str, Any]:
         for done in range(slices):
             run.tell(f"slice {done + 1}", done, slices)
             figures = measure(OURS, server, load, rate * 5 * run.amounts.seconds)
-            _append(series, figures | {"memory_mib": max(usage_of(pid).rss_mb for pid in server.pids)})
+            append_round(series, figures | {"memory_mib": max(usage_of(pid).rss_mb for pid in server.pids)})
             rate = figures["rate"]
             snapshots.add(nodes.number(leader, "snapshot_index"))
         return {
@@ -160,7 +160,7 @@ def in_turns(
             for system in systems[first:] + systems[:first]:
                 figures = measure(system, servers[system](), load, rates[load, system] * seconds)
                 rates[load, system] = figures["rate"]
-                _append(found[load.name][system], figures)
+                append_round(found[load.name][system], figures)
     return found
 
 
@@ -207,6 +207,7 @@ def fill(server: Server, keys: int) -> None:
             client.mset({b"key:%012d" % n: b"x" * 64 for n in range(first, min(keys, first + 1000))})
 
 
-def _append(series: Series, figures: Mapping[str, float]) -> None:
+def append_round(series: Series, figures: Mapping[str, float]) -> None:
+    """Append one round's figures to the series."""
     for name, value in figures.items():
         series.setdefault(name, []).append(rounded(value))

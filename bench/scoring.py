@@ -7,12 +7,12 @@ import subprocess
 from contextlib import ExitStack
 
 from bench import scored_turns, timed_node
-from bench.figures import rounded
-from bench.loads import OTHER, OURS, Series
+from bench.loads import OTHER, OURS, Series, append_round
 from bench.run import Run
-from bench.servers import HOST, Server
+from bench.servers import HOST
 from super_node.demo.mongodb import MONGOD, EmbeddedServer
 from tests.support.ports import free_port
+from tests.support.usage import cpu_s_of
 
 
 def cost_of_a_turn(run: Run) -> dict[str, Series]:
@@ -25,7 +25,7 @@ def cost_of_a_turn(run: Run) -> dict[str, Series]:
             EmbeddedServer(run.directory / "mongodb", HOST, free_port(), program=MONGOD)
         )
         assert mongo.pid is not None
-        mongod, processes = Server(0, (mongo.pid,)), {}
+        processes = {}
         for name, program in programs.items():
             command = [timed_node.command(program)[0], scored_turns.__file__, mongo.uri, str(count)]
             processes[name] = stack.enter_context(
@@ -36,13 +36,12 @@ def cost_of_a_turn(run: Run) -> dict[str, Series]:
         for done in range(rounds):
             run.tell(f"round {done + 1}", done, rounds)
             for name in sorted(programs, reverse=done % 2 == 1):
-                before_s, figures = mongod.cpu_s()[0], _round(processes[name])
+                before_s, figures = cpu_s_of(mongo.pid), _round(processes[name])
                 figures["mongod"] = (
-                    1e6 * (mongod.cpu_s()[0] - before_s) / count / scored_turns.INTERVALS_A_ROUND
+                    1e6 * (cpu_s_of(mongo.pid) - before_s) / count / scored_turns.INTERVALS_A_ROUND
                 )
                 figures["leader"] = figures["apply"] + figures["write"]
-                for key, value in figures.items():
-                    found[name].setdefault(key, []).append(rounded(value))
+                append_round(found[name], figures)
     return found
 
 

@@ -15,10 +15,8 @@ from msgspec.structs import asdict, astuple
 
 from super_node.database.documents import Document, fields_of, reason_fields, to_date
 from super_node.ledger.enrollment.followers import Follower, FollowerRow
-from super_node.ledger.measurement import observations
-from super_node.ledger.measurement.uptime import DOWN, HEALTH_NAMES, Timesheet, percent, unmeasured_percent
-from super_node.ledger.outbox import DAY_MS, DayRow, ExplainedRow, IntervalRow
-from super_node.runtime.rules import NEWEST
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet, percent, unmeasured_percent
+from super_node.ledger.outbox import DayRow, ExplainedRow, IntervalRow, day_of
 
 _Layout = dict[str, Callable[[Any], Any] | None]  # the fields' names and conversions, in order
 
@@ -108,7 +106,7 @@ def follower_documents(followers: Sequence[Follower]) -> tuple[SimilarDocuments,
 
 def _sums(each: Follower) -> tuple[Any, ...]:
     return (
-        each.id, each.updated_at // DAY_MS * DAY_MS,
+        each.id, day_of(each.updated_at),
         each.balance, each.earned, each.penalties, each.claimed, each.adjusted,
         each.answered, each.missed, each.excused, each.applied_index,
     )  # fmt: skip
@@ -122,8 +120,7 @@ def _times(timesheet: Timesheet) -> tuple[Any, ...]:
 
 def _health(follower: Follower, timesheet: Timesheet) -> tuple[Any, ...]:
     return (
-        timesheet.until, timesheet.health, timesheet.since,
-        timesheet.outage if timesheet.health == DOWN else None,
+        timesheet.until, timesheet.health, timesheet.since, timesheet.outage,
         timesheet.passed, timesheet.retired, timesheet.removed, follower.departed,
     )  # fmt: skip
 
@@ -140,8 +137,8 @@ def interval_documents(rows: Sequence[IntervalRow]) -> list[Document]:
         document["_id"] = {"interval": row.interval, "node": row.node}
         if isinstance(row, ExplainedRow):
             why = row.why
-            seen = observations.seen(why.found, why.opened_at, why.cut_off, why.parts, NEWEST)
-            document["excuse"], document["why"] = why.excuse, observations.sentence(seen, why.excuse)
+            seen = why.seen()
+            document["excuse"], document["why"] = why.excuse, why.sentence(seen)
             document["seen"] = seen
             for each in seen:
                 if (at_ms := each["at"]) is not None:

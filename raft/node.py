@@ -135,7 +135,6 @@ class RaftNode:
         self.confirmations = Confirmations()  # open() reads those of earlier runs
         self.client_port: ClientPort | None = None  # set by open()
         self.worker_ends = threading.Event()
-        self._worker_runs = True  # the opposite of worker_ends, and cheaper to read in each iteration
         self._assembly: Assembly | None = None  # set by open()
         self._threads: list[threading.Thread] = []
         self._done = threading.Event()
@@ -357,7 +356,6 @@ class RaftNode:
 
     def end_worker(self) -> None:
         """End raft_node_worker after its current iteration. Call it from any thread."""
-        self._worker_runs = False
         self.worker_ends.set()
         self.parts.network.poller.wake()
 
@@ -642,7 +640,7 @@ class RaftNode:
             self.housekeeping_ms = max(self.housekeeping_ms, self._next_work_ms(now))
 
     def _continue_rest(self) -> None:
-        """Do the little that an iteration without news needs in place of housekeeping."""
+        """Reset the timers of a resting node. Resume housekeeping if the leader or its quorum is lost."""
         self.reset_election_timeout()
         if not self.core.state.leader_is_alive():
             self.housekeeping_ms = self.now
@@ -870,9 +868,9 @@ def raft_node_worker(raft_node: RaftNode) -> None:
 
     RaftNode.start() runs this function in the thread `raft-worker`. Any exception stops the node."""
     raft_node._owner = get_ident()
-    peers, clients = raft_node.parts.network, raft_node.client_port
+    peers, clients, ended = raft_node.parts.network, raft_node.client_port, raft_node.worker_ends.is_set
     try:
-        while raft_node._worker_runs:
+        while not ended():
             events = peers.poller.wait(raft_node.wait_s())
             raft_node.turn(peers.receive(events), clients.receive(events) if clients else [])
     except HungDiskError:

@@ -169,7 +169,7 @@ class Applier:
     spent_ms, applied_bytes: how long this process has spent applying entries, and their size. Both measure
     what a replay of those entries would cost.
 
-    ledger_work: what the work on followers has counted for since the node last set it to 0.
+    ledger_work: the cost of this iteration's work on followers, in commands. The node resets it.
     """
 
     def __init__(

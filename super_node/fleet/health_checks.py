@@ -126,10 +126,8 @@ class HealthChecks:
         following = upcoming(ledger, interval) if interval.seed else {}
         if (checks or following) and self._tester is not None:
             length_ms, every = interval.policy.interval_ms, interval.policy.turn_every
-            passed_ms, phase = (
-                min(round(now - own.opened_ms), length_ms),
-                voters.index(state.node_id) / len(voters),
-            )
+            passed_ms = min(round(now - own.opened_ms), length_ms)
+            phase = voters.index(state.node_id) / len(voters)
             self._tester.begin(
                 Round(own.number, length_ms, passed_ms, checks, interval.seed, following, every, phase)
             )

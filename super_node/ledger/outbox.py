@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import chain, groupby, takewhile
 from operator import attrgetter
-from typing import Annotated, Final
+from typing import Annotated
 
 import msgspec
 
@@ -46,7 +46,7 @@ MOST_RECORDS = (
     100_000  # likewise, of intervals, which may have no outcomes that MongoDB gets; pieces count once
 )
 ENTRIES_A_DICT = 16  # in Outbox.touched
-DAY_MS: Final = 86_400_000
+DAY_MS = 86_400_000
 _applied_index = attrgetter("applied_index")
 
 PackedOutcome = tuple[str, int, int, int, bytes | None]  # follower id, outcome, delta, balance after, data
@@ -161,28 +161,20 @@ class IntervalRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def rows(self) -> Iterator[IntervalRow]:
         """The outcomes as documents of `intervals`."""
         closed = self.interval
-        number, opened_at, due_at, closed_at = (
-            closed.number,
-            closed.opened_at,
-            closed.due_at,
-            closed.closed_at,
-        )
-        leader, term, index = closed.leader, closed.term, self.applied_index
         for node, outcome, delta, amount, data, *why in msgspec.msgpack.decode(self.outcomes):
-            name = OUTCOME_NAMES[outcome]
             fields = (
-                number,
+                closed.number,
                 node,
-                opened_at,
-                due_at,
-                closed_at,
-                name,
+                closed.opened_at,
+                closed.due_at,
+                closed.closed_at,
+                OUTCOME_NAMES[outcome],
                 delta,
                 amount,
                 data,
-                leader,
-                term,
-                index,
+                closed.leader,
+                closed.term,
+                self.applied_index,
             )
             yield ExplainedRow(*fields, Why.decode(why[0])) if why else IntervalRow(*fields)
 
@@ -238,7 +230,7 @@ class Outbox:
         """Make index, the highest so far, the applied_index of these followers: their rows have changed."""
         newest = self.touched.setdefault(index // ENTRIES_A_DICT, {})
         for follower in followers:
-            if follower.applied_index > self.projected_index:
+            if self.lacks(follower):
                 before = follower.applied_index // ENTRIES_A_DICT
                 others = self.touched[before]
                 del others[follower.ordinal]
@@ -306,7 +298,7 @@ class Outbox:
         self.overflowing = False
         while self.records and self.records[0].applied_index <= index:
             self._forget_oldest()
-        self.rows.drop_first(bisect_right(self.rows, index, key=lambda row: row.applied_index))
+        self.rows.drop_first(bisect_right(self.rows, index, key=_applied_index))
         for terms in list(takewhile(lambda each: each.applied_index <= index, self.terms.values())):
             del self.terms[terms.node]
         for number in list(takewhile(lambda each: each <= index // ENTRIES_A_DICT, self.touched)):

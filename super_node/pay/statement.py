@@ -13,8 +13,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from super_node.ledger.enrollment.owner_commands import abbreviated
+from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.money.journal import as_decimal, exact
-from super_node.ledger.money.payments import LAST_MS, BackPay, Line, Payment
+from super_node.ledger.money.payments import BackPay, Line, Payment
 from super_node.pay.calculation import Calculation, number, seconds
 from super_node.pay.compute import Result
 from super_node.pay.money import display

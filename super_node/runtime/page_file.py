@@ -20,8 +20,8 @@ from pathlib import Path
 
 log = logging.getLogger(__name__)
 
-WRITE_BYTES = 128 << 10  # that are collected for one write
-SPARED_BYTES = 128 << 20  # of the disk, for the log and the snapshots
+WRITE_BYTES = 128 << 10  # pages are buffered up to this size
+SPARED_BYTES = 128 << 20  # free disk space that is reserved for the log and the snapshots
 
 
 class PageFile:

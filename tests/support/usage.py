@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
+import time
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -41,3 +43,10 @@ def checkers_of(pid: int) -> list[int]:
             if parent == pid and b"checks.child" in (process / "cmdline").read_bytes():
                 found.append(int(process.name))
     return found
+
+
+def cpu_s_of(pid: int) -> float:
+    """Return the CPU time of a process, and of its children that have exited."""
+    children = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[13:15]
+    own_s = time.clock_gettime(~pid << 3 | 2)  # as clock_getcpuclockid(3): finer than the ticks in /proc
+    return own_s + sum(map(int, children)) / os.sysconf("SC_CLK_TCK")

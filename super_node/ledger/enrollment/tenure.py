@@ -5,8 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from super_node.ledger.enrollment.terms import Terms
-from super_node.ledger.field_types import Spans
-from super_node.ledger.money.payments import LAST_MS
+from super_node.ledger.field_types import LAST_MS, Spans
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -205,7 +205,7 @@ class AllTerms:
         }
 
     def last_window_end(self, at_ms: int) -> int:
-        """Return when the last of the admins' windows ends that have begun before a moment, or 0."""
+        """Return the latest end among the admins' windows that began before `at_ms`, or 0."""
         occurrences = chain.from_iterable(self._announced.values())
         return max((each.until for each in occurrences if each.begins_at < at_ms), default=0)
 

@@ -8,7 +8,7 @@ from typing import Final
 _DAY_MS: Final = 86_400_000
 _QUARTER_MS: Final = 900_000
 _MOST_TURNS: Final = 0xFFFF  # in a point
-# Some turns: when the first opened; how many they are, were missed, and have a time; its sum; the longest.
+# A point has its start time, the counts of all, missed and timed turns, and the total and longest time in ms.
 _POINT: Final = struct.Struct("<qHHHIH")
 _SIZE: Final = _POINT.size
 _unpack_begin: Final = struct.Struct("<q").unpack_from

@@ -188,7 +188,7 @@ class Timesheet(msgspec.Struct, array_like=True, gc=False):
 
     def encode(self) -> bytes:
         """Return the timesheet packed. The copy has no spare room, unlike the encoder's result."""
-        return b"".join((_encode(self), b""))
+        return bytes(memoryview(_encode(self)))
 
     @property
     def since(self) -> int:

@@ -14,7 +14,7 @@ from super_node.runtime.rules import NEWEST, Rules
 
 KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones
 KEPT_FAILURES = 20  # outages of each follower whose first failed turn is kept
-_encode, _astuple = msgspec.msgpack.Encoder().encode, msgspec.structs.astuple
+_encode = msgspec.msgpack.Encoder().encode
 
 
 class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -52,7 +52,7 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def encode(self) -> bytes:
         """Packed, as the ledger keeps it. Without parts, the bytes are those of older rules versions."""
-        return _encode(self if self.parts else _astuple(self)[:-1])
+        return _encode(self if self.parts else msgspec.structs.astuple(self)[:-1])
 
     def seen(self, rules: int = NEWEST) -> list[dict[str, Any]]:
         """Return each node's finding as fields: node, at, code, saw (a description), ms. A member does not

@@ -14,8 +14,7 @@ from typing import Annotated, Any, Literal, TypeVar
 import msgspec
 from msgspec import Meta
 
-from super_node.ledger.field_types import LAST_MS as LAST_MS
-from super_node.ledger.field_types import MAX_LONG, Long
+from super_node.ledger.field_types import LAST_MS, MAX_LONG, Long
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.runtime.rules import Rules
 

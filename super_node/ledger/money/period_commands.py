@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from functools import partial
 from itertools import pairwise
 from typing import Annotated, Any
@@ -13,7 +14,8 @@ from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Wor
 from super_node.ledger import arguments
 from super_node.ledger.arguments import integer
 from super_node.ledger.enrollment.followers import MAX_FOLLOWERS, OUTSIDE, Follower
-from super_node.ledger.money.payments import LAST_MS, Share, Unsigned
+from super_node.ledger.field_types import LAST_MS
+from super_node.ledger.money.payments import Share, Unsigned
 from super_node.ledger.money.periods import ALL_KEPT, MAX_KEPT, MIN_KEPT, MOST_LISTED, Period
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification import notices
@@ -138,12 +140,15 @@ def _expire(ledger: Ledger, context: Context) -> None:
             ledger.notices.add(context, notices.EXPIRED, period.name, most)
             ledger.events.cluster(f"expired period {period.name}, which was never paid")
     if context.rules >= Rules.OLD_PERIODS:
-        _warn_of_expiry(ledger, context, kept[-most:], most)
+        _warn_of_expiry(ledger, context, kept[-most:], most, payouts)
 
 
-def _warn_of_expiry(ledger: Ledger, context: Context, kept: list[Period], most: int) -> None:
-    """Name the oldest unpaid period if it expires soon. A cluster that only counts points gets no warning."""
-    payouts = payouts_by_period(ledger)
+def _warn_of_expiry(
+    ledger: Ledger, context: Context, kept: list[Period], most: int, payouts: Collection[str]
+) -> None:
+    """Name the oldest unpaid period if it expires soon. A cluster that only counts points gets no warning.
+
+    payouts: the names of the periods that have a payout."""
     for left, period in enumerate(kept[:-1], most - len(kept) + 1):  # nobody could pay the newest yet
         has_plan = (change := ledger.plans.at(period.begins_at)) is not None and change.plan
         if left <= WARNED_PERIODS and period.name not in payouts and (has_plan or payouts):

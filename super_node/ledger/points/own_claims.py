@@ -12,7 +12,7 @@ from super_node.commands import READ, WRITE, Reach, RefusedError, Reply, Words, 
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.tenure import Tenure
 from super_node.ledger.points.balances import PAYOUTS_OWN, make_claim
-from super_node.ledger.points.claims import PAID, WAITING, Claim, OwnClaim, PaidClaim, PayoutClaim, key
+from super_node.ledger.points.claims import PAID, WAITING, Claim, OwnClaim, PaidClaim, PayoutClaim
 from super_node.ledger.points.former_owners import claimant, is_admin
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -44,7 +44,7 @@ def claim(ledger: Ledger, context: Context, words: Words) -> Reply:
     claim_id = arguments.claim_id(words[4])
     penalty = ledger.policy_in_force().penalty
     follower = ledger.known(follower_id)
-    first = ledger.claims.get(key(follower_id, claim_id))
+    first = ledger.claims.find(follower_id, claim_id)
     if first is not None and not isinstance(first, PayoutClaim):
         if context.rules >= Rules.OWN_POINTS and not is_admin(context) and _is_of_former_owner(ledger, first):
             raise RefusedError(f"ERR claim-id '{claim_id}' was used for a former owner: take another")
@@ -110,7 +110,7 @@ def settle(ledger: Ledger, context: Context, words: Words) -> Reply:
 def _named(ledger: Ledger, words: Words) -> OwnClaim:
     """Return the own claim that a command's arguments name. Raises RefusedError."""
     follower_id, claim_id = arguments.follower_id(words[2]), arguments.claim_id(words[3])
-    claim = ledger.claims.get(key(ledger.known(follower_id).id, claim_id))
+    claim = ledger.claims.find(ledger.known(follower_id).id, claim_id)
     if isinstance(claim, OwnClaim):
         return claim
     if claim is None:

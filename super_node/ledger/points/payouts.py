@@ -441,6 +441,6 @@ def add_from_list(
 
 def _is_of_older_release(ledger: Ledger, name: str, listed: Sequence[tuple[str, int]]) -> bool:
     """Whether the claims of that id are the listed ones, but do not say that they are a payout's."""
-    found = [(ledger.claims.get(key(follower_id, name)), amount) for follower_id, amount in listed]
+    found = [(ledger.claims.find(follower_id, name), amount) for follower_id, amount in listed]
     same = [claim.amount == amount for claim, amount in found if claim is not None]
     return bool(same) and all(same)

@@ -52,12 +52,11 @@ class Scorer:
         self._news = [self._news_of(outcome, delta) for outcome, delta in enumerate(self._deltas)]
         self._explainer = Explainer(ledger, interval, verdict.closed)
         self._boundary = max(day_of(self._at_ms), ledger.periods.last_boundary(self._at_ms))
-        self._undivided_from = (
-            max(  # no end of a period, gap or admin's window lies between this and the close
-                ledger.periods.last_boundary(self._closed_at),
-                gaps[-1][1] if gaps else 0,
-                ledger.terms.last_window_end(self._closed_at),
-            )
+        # No period boundary, gap or admin's window lies between this moment and the close.
+        self._undivided_from = max(
+            ledger.periods.last_boundary(self._closed_at),
+            gaps[-1][1] if gaps else 0,
+            ledger.terms.last_window_end(self._closed_at),
         )
         self._counts_time, self._keeps_all = context.rules >= Rules.UPTIME, policy.outcomes == "all"
         # Compiled code looks up another module's attributes slowly.

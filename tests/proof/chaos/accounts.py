@@ -4,15 +4,10 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from decimal import Decimal
 from pathlib import Path
 from xml.etree import ElementTree
 
-from tests.proof.chaos.payroll import ACCOUNTS, Json, check_copies
-
-
-def cents(amount: str) -> int:
-    return int(100 * Decimal(amount))
+from tests.proof.chaos.payroll import ACCOUNTS, Json, cents, check_copies
 
 
 def transfers_in(file: Path) -> dict[str, tuple[str, int]]:

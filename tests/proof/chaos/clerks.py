@@ -9,9 +9,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from tests.proof.chaos.accounts import Accounts, cents, transfers_in
+from tests.proof.chaos.accounts import Accounts, transfers_in
 from tests.proof.chaos.clients import Client, LostError, NotSentError, code_of
-from tests.proof.chaos.payroll import ACCOUNTS, Change, Terms
+from tests.proof.chaos.payroll import ACCOUNTS, Change, Terms, cents
 from tests.proof.chaos.services import FLAPPING
 from tests.support.cluster import PROGRAM, ROOT
 

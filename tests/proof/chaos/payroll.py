@@ -120,6 +120,10 @@ def check_figures(period: Json, figures: Figures, trail: Sequence[Json]) -> list
     return wrong
 
 
+def cents(amount: str) -> int:
+    return int(100 * Decimal(amount))
+
+
 def check_payout(
     paid: Json, figures: Figures, previous: Json | None, added: Mapping[str, int] = {}
 ) -> list[str]:
@@ -129,7 +133,7 @@ def check_payout(
     wrong, owners = [], {each["owner"]: each for each in paid["owners"]}
 
     def amounts(field: str, rows: Sequence[Json] = paid["owners"]) -> Counter[str]:
-        return Counter({each["owner"]: int(100 * Decimal(each[field])) for each in rows})
+        return Counter({each["owner"]: cents(each[field]) for each in rows})
 
     earned, carried_in = amounts("earned"), amounts("carried", previous["owners"] if previous else [])
     carried_in.update(added)

@@ -15,7 +15,7 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/points/own_claims.py",
-        "    first = ledger.claims.get(key(follower_id, claim_id))\n",
+        "    first = ledger.claims.find(follower_id, claim_id)\n",
         "    first = None\n",
         "a claim is paid twice",
     ),

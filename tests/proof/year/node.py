@@ -23,9 +23,10 @@ import yaml
 
 from super_node.cli.main import main
 from tests.proof.year.world import ZONE, iban
+from tests.support.cluster import ROOT
 from tests.support.ports import free_ports
+from tests.support.usage import cpu_s_of
 
-ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = ("-m", "tests.proof.year.node_program")
 PATIENCE_S = 180
 
@@ -63,7 +64,7 @@ class Node:
 
     @property
     def cpu_s(self) -> float:
-        """Of all runs so far."""
+        """The node's total CPU time in seconds, including the processes that ran before its restarts."""
         return self._ended_cpu_s + (cpu_s_of(self.pid) if self._process else 0)
 
     @property
@@ -154,10 +155,3 @@ class Node:
     def errors(self) -> list[str]:
         """Return the errors in the node's log."""
         return re.findall(r"^\S+ (?:ERROR|CRITICAL) .*", self._log.read_text(), re.MULTILINE)
-
-
-def cpu_s_of(pid: int) -> float:
-    """Return the CPU time of a process, and of its children that have exited."""
-    children = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[13:15]
-    own_s = time.clock_gettime(~pid << 3 | 2)  # as clock_getcpuclockid(3): finer than the ticks in /proc
-    return own_s + sum(map(int, children)) / os.sysconf("SC_CLK_TCK")

@@ -19,10 +19,11 @@ from super_node.demo.mongodb import MONGOD, EmbeddedServer
 from super_node.settings import DatabaseSettings
 from tests.proof.year.figures import Month, growth, measure
 from tests.proof.year.model import DOWN, MAINTENANCE, Model, Plan
-from tests.proof.year.node import Node, cpu_s_of
+from tests.proof.year.node import Node
 from tests.proof.year.office import Office
 from tests.proof.year.world import World, hour_of, local
 from tests.support.ports import free_port
+from tests.support.usage import cpu_s_of
 
 YEAR = 2038  # on 19 January, the seconds since the epoch outgrow 31 bits
 PAYDAY = 2

@@ -26,7 +26,7 @@ from typing import Any, TypeVar
 
 import msgspec
 from bson.errors import BSONError
-from pymongo import MongoClient, ReadPreference, UpdateOne
+from pymongo import MongoClient, ReadPreference, UpdateMany, UpdateOne
 from pymongo.collection import Collection
 from pymongo.errors import BulkWriteError, DuplicateKeyError, PyMongoError, WriteError
 from pymongo.read_concern import ReadConcern
@@ -49,6 +49,7 @@ from super_node.ledger.money.tally import FiguresRow
 from super_node.ledger.outbox import IntervalRow, OutageRow, Row
 
 _Row = TypeVar("_Row")
+STATEMENT_ROWS = 125  # documents in one update statement, each of which scans the statement's list
 # After the other collections, so a restore finds all shares of a closed period, all pages of a payout, and
 # the payout of each transaction.
 _WRITTEN_LAST = {"shares": 1, "periods": 2, "payments": 3, "payouts": 4, "journal": 5}
@@ -287,18 +288,17 @@ class LedgerWriter:
     def _replace_together(
         self, collection: Collection[Document], documents: SimilarDocuments, oldest: int
     ) -> int:
-        """Do what _replace does, with one statement if all documents exist: MongoDB takes longer to plan a
+        """Do what _replace does, with few statements if all documents exist: MongoDB takes longer to plan a
         statement than to change a document. oldest: their lowest applied_index. Returns how many changed."""
         if not self._is_mongod:
             return self._replace(collection, documents.whole())[0]
         ids, node = documents.ids, "$_id" if collection is self._rewards else "$_id.node"
-        place = {"$indexOfArray": [{"$literal": documents.nodes}, node]}
-        own = {"$arrayElemAt": [{"$literal": documents.own}, place]}
+        updates = [
+            _update_many(documents, slice(first, first + STATEMENT_ROWS), node, oldest)
+            for first in range(0, len(ids), STATEMENT_ROWS)
+        ]
         try:
-            changed = collection.update_many(
-                _fence({"_id": {"$in": ids}, "applied_index": oldest}),
-                [{"$replaceWith": {"$mergeObjects": ["$$ROOT", {"$literal": documents.shared}, own]}}],
-            ).matched_count
+            changed = collection.bulk_write(updates, ordered=False).matched_count
         except PyMongoError as problem:
             if problem.timeout:
                 raise
@@ -382,6 +382,15 @@ def _fence(document: Document) -> Document:
     keys: Document = {name: document[name] for name in ("_id", "node") if name in document}
     # "Not $gte" takes a document, too, in which somebody has spoilt the index.
     return {**keys, "applied_index": {"$not": {"$gte": document["applied_index"]}}}
+
+
+def _update_many(documents: SimilarDocuments, part: slice, node_path: str, oldest: int) -> UpdateMany:
+    place = {"$indexOfArray": [{"$literal": documents.nodes[part]}, node_path]}
+    own = {"$arrayElemAt": [{"$literal": documents.own[part]}, place]}
+    return UpdateMany(
+        _fence({"_id": {"$in": documents.ids[part]}, "applied_index": oldest}),
+        [{"$replaceWith": {"$mergeObjects": ["$$ROOT", {"$literal": documents.shared}, own]}}],
+    )
 
 
 def _fields(document: Document) -> Document:

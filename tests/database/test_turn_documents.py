@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from super_node.database.documents import row_document
 from super_node.database.turn_documents import follower_documents, interval_documents
-from super_node.database.writer import LedgerWriter, RefusedDocumentError
+from super_node.database.writer import STATEMENT_ROWS, LedgerWriter, RefusedDocumentError
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.outbox import DAY_MS, DayRow
 from tests.ledger.test_scoring import eventful_history
@@ -53,8 +53,10 @@ def test_no_document_takes_a_value_from_the_first(followers: list[Follower]) -> 
     assert encoded(interval_documents(rows)) == encoded(map(interval_document, rows))
 
 
-def test_one_statement_updates_all_followers(client: Any, name: str, followers: list[Follower]) -> None:
+def test_one_statement_updates_many_followers(client: Any, name: str, followers: list[Follower]) -> None:
     need_mongod()
+    numbers = range(2 * STATEMENT_ROWS + 7)
+    followers = [replace(followers[n % len(followers)], id=f"web-{n:03}", ordinal=n) for n in numbers]
     writer, database = LedgerWriter(client, name, "test", 1), client[name]
     writer.write_rewards(changed(followers, 1000, pardon_reason="once"))
     database.rewards.update_many({}, {"$set": {"mine": 1}})
@@ -63,7 +65,8 @@ def test_one_statement_updates_all_followers(client: Any, name: str, followers: 
     database.command("profile", 2)
     assert writer.write_rewards(later) == len(later)
     database.command("profile", 0)
-    assert [each["op"] for each in database.system.profile.find({"op": {"$ne": "command"}})] == ["update"] * 2
+    updated = [each["nModified"] for each in database.system.profile.find({"op": {"$ne": "command"}})]
+    assert updated == [STATEMENT_ROWS, STATEMENT_ROWS, 7] * 2
     assert_stored(database, later)
     assert database.rewards.count_documents({"mine": 1}) == len(later)
 

@@ -16,7 +16,7 @@ from types import SimpleNamespace
 from typing import Any, cast
 
 import bson
-from pymongo import UpdateOne
+from pymongo import UpdateMany, UpdateOne
 from pymongo.errors import AutoReconnect, BulkWriteError, DuplicateKeyError, PyMongoError
 
 from super_node.database.documents import COLLECTIONS, Document
@@ -62,16 +62,9 @@ class Table:
         """See pymongo. MongoDB may go away between two of them."""
         self._each(self.insert_one, [(document,) for document in documents])
 
-    def bulk_write(self, requests: list[UpdateOne], ordered: bool) -> Updated:
+    def bulk_write(self, requests: list[UpdateOne | UpdateMany], ordered: bool) -> Updated:
         """The same."""
-        updates = [(each._filter, each._doc, each._upsert) for each in requests]
-        return Updated(sum(each.matched_count for each in self._each(self.update_one, updates)), None)
-
-    def update_many(self, query: Document, pipeline: list[Document]) -> Updated:
-        """The same. pipeline: that of LedgerWriter, which tests/database runs on a real MongoDB."""
-        _, shared, chosen = pipeline[0]["$replaceWith"]["$mergeObjects"]
-        pairs = zip(query["_id"]["$in"], chosen["$arrayElemAt"][0]["$literal"], strict=True)
-        updates = [(query | {"_id": key}, {"$set": shared["$literal"] | own}) for key, own in pairs]
+        updates = [update for each in requests for update in _single_updates(each)]
         return Updated(sum(each.matched_count for each in self._each(self.update_one, updates)), None)
 
     def find(self, query: Document, _fields: Document) -> list[Document]:
@@ -116,6 +109,16 @@ class Table:
             result = Updated(0, None)
         done()
         return result
+
+
+def _single_updates(request: UpdateOne | UpdateMany) -> list[tuple[Any, ...]]:
+    """An UpdateMany has the pipeline of LedgerWriter, which tests/database runs on a real MongoDB."""
+    query, update = request._filter, request._doc
+    if isinstance(request, UpdateOne):
+        return [(query, update, request._upsert)]
+    _, shared, chosen = update[0]["$replaceWith"]["$mergeObjects"]
+    pairs = zip(query["_id"]["$in"], chosen["$arrayElemAt"][0]["$literal"], strict=True)
+    return [(query | {"_id": key}, {"$set": shared["$literal"] | own}) for key, own in pairs]
 
 
 class Mongo:

@@ -29,6 +29,7 @@ vote, role, log or machine.
 
 from __future__ import annotations
 
+import gc
 import hashlib
 import logging
 import os
@@ -99,6 +100,7 @@ log = logging.getLogger(__name__)
 HOUSEKEEPING_MS = 10.0
 MAX_WAIT_MS = 500.0
 MAX_POSTED = 1024
+MAX_COLLECTED_ROWS = 250_000  # a full garbage collection pauses all threads, for up to 0.15 µs a row
 JOIN_S = 5.0
 CLIENTS_S = 2.0  # how long a stopping node continues to answer the requests that it has accepted
 HURRY_S = 0.2  # the same when its disk hangs
@@ -205,7 +207,10 @@ class RaftNode:
         self.publish_status()
 
     def refresh(self) -> None:
-        """Load a renewed certificate and check this node's address. The main thread calls it each minute."""
+        """Load a renewed certificate, check this node's address, and free the reference cycles of old web
+        requests and cached pages. The main thread calls it each minute."""
+        if self._running and self.machine.rows <= MAX_COLLECTED_ROWS:
+            gc.collect()
         if self._running and self.parts.board.current.silent:
             self._opened().check_address()
         if self._assembly is not None:

@@ -143,8 +143,7 @@ class Snapshots:
         """Return whether the applied entries since the last snapshot have reached one of the limits."""
         machine, latest = self._machine, self._store.latest()
         index, size = (0, 0) if latest is None else (latest.index, latest.bytes)
-        rows = len(machine.kv.values) + len(machine.ledger.followers.in_order)
-        limit_ms = (REPLAY_MS + REPLAY_MS_PER_ROW * rows) * (1 if rested else RESTING_FACTOR)
+        limit_ms = (REPLAY_MS + REPLAY_MS_PER_ROW * machine.rows) * (1 if rested else RESTING_FACTOR)
         covered_ms, covered_bytes = self._work_covered
         return machine.applied_index > index and (
             machine.applied_index - index >= self._every_entries

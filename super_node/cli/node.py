@@ -36,8 +36,8 @@ from super_node.security.quiet_log import QuietLog
 from super_node.security.users import UsersError
 from super_node.settings import ConfigError, Settings, ambiguities, load_settings, meant_path
 
-# A full collection looks at every object of the state, and holds up all threads. The state has no cycles;
-# those that come up are young, and found by the smaller ones.
+# A full collection pauses all threads, so Python starts one only very rarely. RaftNode.refresh runs one each
+# minute, unless the state is large.
 COLLECTOR = (10_000, 5, 5_000)
 _M_ARENA_MAX = -8  # from malloc.h
 REFRESH_S = 60.0  # how often a node looks for a renewed certificate

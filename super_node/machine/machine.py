@@ -181,6 +181,11 @@ class Machine:
             self._actor = UNNAMED
 
     @property
+    def rows(self) -> int:
+        """The number of keys and followers. Any thread may read it."""
+        return len(self.kv.values) + len(self.ledger.followers.in_order)
+
+    @property
     def at_ms(self) -> int:
         """The log's time: the latest stamp applied, ms since the epoch."""
         return self.kv.at_ms

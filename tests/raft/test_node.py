@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import gc
 import random
 import socket
 import threading
+import weakref
 from collections.abc import Callable, Iterator
 from functools import reduce
 from pathlib import Path
@@ -47,6 +49,26 @@ def test_no_two_nodes_draw_the_same_timeouts(tmp_path: Path) -> None:
     settings = load_settings(Cluster(tmp_path).config, {})
     made = [RaftNode(n, settings=settings) for n in (1, 2, 3, 1)]  # and not the same ones at each start
     assert len({node.rng.random() for node in made}) == 4
+
+
+def test_refresh_frees_old_cycles_unless_the_state_is_large(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    class Page:
+        def __init__(self) -> None:
+            self.itself = self
+
+    page, node = Page(), nodes.leader()
+    found = weakref.ref(page)
+    assert works(nodes)
+    gc.collect()  # moves it to the oldest generation
+    del page
+    with monkeypatch.context() as patch:
+        patch.setattr("super_node.raft.node.MAX_COLLECTED_ROWS", 0)
+        node.refresh()
+    assert found() is not None
+    node.refresh()
+    assert found() is None
 
 
 def test_the_names_exist(nodes: Nodes) -> None:

@@ -79,10 +79,21 @@ def _live(out: Path, fleets: dict[str, int], days: list[date], seed: int) -> dic
 
 
 def _print_report(name: str, report: Report) -> None:
-    head = ("month", "memory", "disk", "backup", "books", "history", "MongoDB", "restart", *PAGES)
+    head = (
+        "month",
+        "memory",
+        "log cache",
+        "disk",
+        "backup",
+        "books",
+        "history",
+        "MongoDB",
+        "restart",
+        *PAGES,
+    )
     rows = []
     for it in report.months:
-        sizes = it.memory, it.disk, it.backup, it.size(BOOKS), it.size(HISTORY), it.mongodb
+        sizes = it.memory, it.log_cache, it.disk, it.backup, it.size(BOOKS), it.size(HISTORY), it.mongodb
         times = (f"{1000 * each:,.0f}" for each in (it.restart_s, *it.pages_s.values()))
         rows.append([it.name, *(f"{each / 1e6:.1f}" if each else "down" for each in sizes), *times])
     title = f"{name}: {report.services:,} services, {report.days} days in {report.took_s:.0f} s"

@@ -40,12 +40,14 @@ class Month:
 
     run: the node's process. surplus_objects, surplus_memory: what it has more than a copy that has just been
     started. parts: the packed state. collections: the documents and bytes in MongoDB; empty while it is down.
+    log_cache: the part of the memory that holds recent log entries. It shrinks when a log segment is deleted.
     """
 
     name: str
     run: int
     followers: int
     memory: int
+    log_cache: int
     surplus_memory: int
     surplus_objects: int
     descriptors: int
@@ -87,6 +89,7 @@ def measure(name: str, node: Node, backup: Path, database: Database[Any] | None)
         run=node.pid,
         followers=sizes["followers"],
         memory=node.memory,
+        log_cache=sizes["log_cache"],
         surplus_memory=node.memory - fresh_memory,
         surplus_objects=sizes["objects"] - fresh_objects,
         descriptors=usage.descriptors,
@@ -132,6 +135,7 @@ def _limits(month: Month, first: Month) -> Iterator[tuple[str, float, float]]:
         )
     yield "the backup", month.backup, kept + scale * (first.backup - kept_first) + 10_000
     yield "the disk", month.disk, 4 * month.backup + 3 * StorageSettings().segment_bytes
+    yield "the log cache", month.log_cache, 2 * StorageSettings().segment_bytes
     yield "the restart time", month.restart_s, 1.5 * first.restart_s + RESTING_FACTOR * REPLAY_MS / 1000
     fresh, fresh_first = month.memory - month.surplus_memory, first.memory - first.surplus_memory
     yield "the memory after a restart", fresh, 1.1 * fresh_first + 4 * (kept - kept_first)
@@ -142,6 +146,7 @@ def _limits(month: Month, first: Month) -> Iterator[tuple[str, float, float]]:
 
 def _limits_of_process(month: Month, warm: Month) -> Iterator[tuple[str, float, float]]:
     yield "the number of objects", month.surplus_objects, warm.surplus_objects + 5000 + 50 * month.followers
-    yield "the memory", month.surplus_memory, warm.surplus_memory + 0.1 * warm.memory
+    cached = max(0, month.log_cache - warm.log_cache)
+    yield "the memory", month.surplus_memory, warm.surplus_memory + cached + 0.1 * warm.memory
     yield "the number of descriptors", month.descriptors, warm.descriptors + 6
     yield "the number of threads", month.threads, warm.threads + 3

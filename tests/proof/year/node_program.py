@@ -10,7 +10,6 @@ clock runs, and also jumps with them. Each line on standard input is an order in
 
 from __future__ import annotations
 
-import gc
 import json
 import os
 import sys
@@ -27,7 +26,6 @@ from super_node.checks.process import ChildTester
 from super_node.checks.rounds import Round
 from super_node.cli.main import main
 from super_node.ledger.measurement.findings import Saw, pack
-from super_node.machine.machine import Machine
 from super_node.machine.snapshot import REPLICATED
 from super_node.raft.node import RaftNode
 from super_node.raft.worker.clock import LogClock, SystemClock
@@ -94,7 +92,7 @@ class FastForward:
             or (order.get("sizes") and node.parts.snapshots.busy)
         ):
             self._orders.popleft()
-            print(json.dumps(_sizes(node.machine) if order.get("sizes") else {}), flush=True)
+            print(json.dumps(_sizes(node) if order.get("sizes") else {}), flush=True)
         return False
 
     def _report_probes(self, down: set[str]) -> None:
@@ -106,14 +104,14 @@ class FastForward:
             )
 
 
-def _sizes(machine: Machine) -> dict[str, Any]:
+def _sizes(node: RaftNode) -> dict[str, Any]:
     """Return the packed bytes of each part of the state. The history inside a part has a line of its own."""
     parts: Counter[str] = Counter()
     for path, kind in REPLICATED.items():
-        value = attrgetter(path)(machine)
+        value = attrgetter(path)(node.machine)
         rows = value.items() if isinstance(value, Mapping) else value if get_origin(kind) is list else [value]
         parts[path.removeprefix("ledger.")] = sum(len(msgspec.msgpack.encode(row)) for row in rows)
-    ledger, followers = machine.ledger, machine.ledger.followers.in_order
+    ledger, followers = node.machine.ledger, node.machine.ledger.followers.in_order
     for name, part, packed in (
         ("shares", "followers.in_order", (each.tally for each in followers)),
         ("outages", "followers.in_order", (ledger.timesheet_of(each).outages for each in followers)),
@@ -121,8 +119,9 @@ def _sizes(machine: Machine) -> dict[str, Any]:
     ):
         parts[name] = sum(map(len, packed))
         parts[part] -= parts[name]
-    gc.collect()
-    return {"parts": parts, "followers": len(followers), "objects": sys.getallocatedblocks()}
+    node.refresh()  # the main thread does so each minute, but by the real clock
+    heap = {"objects": sys.getallocatedblocks(), "log_cache": node.core.state.log.tail_bytes}
+    return {"parts": parts, "followers": len(followers), **heap}
 
 
 if __name__ == "__main__":

@@ -25,7 +25,7 @@ from super_node.raft.worker.writes import Applier
 log = logging.getLogger(__name__)
 
 REPLAY_MS = 1000.0  # the time that the entries since the last snapshot may have taken to apply
-REPLAY_MS_PER_ROW = 0.005  # more for each key and follower: several times what it costs a snapshot
+REPLAY_MS_PER_ROW = 0.005  # more for each key and follower: about what it costs a snapshot
 REST = 10  # after a snapshot, the time limit is higher for this multiple of the snapshot's duration
 RESTING_FACTOR = 3  # by which it is higher: a slow snapshot must not make a restart slow
 LOG_BYTES = 64 << 20  # the size that those entries may have, unless the last snapshot is larger

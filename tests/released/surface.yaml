@@ -66,7 +66,11 @@ commands:
   fleet|help: arity 2
   fleet|lease: arity 4 write
   fleet|list: arity -2 readonly
+  fleet|post: arity 5 write
+  fleet|posts: arity 2 readonly
   fleet|test: arity -3
+  fleet|testall: arity -3
+  fleet|unpost: arity 3 write
   fleet|windows: arity 2 readonly
   flushall: arity -1 write
   flushdb: arity -1 write
@@ -81,7 +85,9 @@ commands:
   follower|leave: arity 3 write
   follower|list: arity -2 readonly
   follower|notify: arity -4 write
+  follower|outages: arity 3 readonly
   follower|pardon: arity 4 write
+  follower|push: arity -3 write
   follower|report: arity 5 write
   follower|retire: arity 3 write
   follower|set: arity -3 write
@@ -105,15 +111,44 @@ commands:
   latency|history: arity 3
   latency|latest: arity 2
   latency|reset: arity -2
+  login: arity -2
+  login|add: arity -5 write
+  login|help: arity 2
+  login|invite: arity 3 write
+  login|link: arity 5 write
+  login|list: arity -3 readonly
+  login|restore: arity 3 write
+  login|revoke: arity 3 write
   mget: arity -2 readonly
+  money: arity -2
+  money|adjust: arity 7 write
+  money|approve: arity 4 write
+  money|balances: arity -3 readonly
+  money|book: arity 2 write
+  money|confirm: arity -3 write
+  money|entries: arity 4 readonly
+  money|export: arity 7 write
+  money|find: arity -3 readonly
+  money|help: arity 2
+  money|journal: arity -3 readonly
+  money|move: arity 8 write
+  money|owed: arity 5 write
+  money|page: arity 4 readonly
+  money|payments: arity -3 readonly
+  money|payout: arity 3 readonly
+  money|prepare: arity 6 write
+  money|reconcile: arity -5 write
+  money|return: arity 4 write
   mset: arity -3 write
   msetnx: arity -3 write
   multi: arity 1
   notice: arity -2
+  notice|context: arity -2 readonly
   notice|failing: arity 3 readonly
   notice|followers: arity -3 readonly
   notice|help: arity 2
   notice|lease: arity 4 write
+  notice|link: arity 5 write
   notice|list: arity 3 readonly
   notice|mark: arity -5 write
   notice|marks: arity 3 readonly
@@ -124,6 +159,7 @@ commands:
   owner|list: arity -2 readonly
   owner|set: arity -3 write
   period: arity -2
+  period|before: arity 3 readonly
   period|commit: arity 6 write
   period|help: arity 2
   period|list: arity 2 readonly
@@ -136,6 +172,10 @@ commands:
   pexpireat: arity -3 write
   pexpiretime: arity 2 readonly
   ping: arity -1
+  plan: arity -2
+  plan|help: arity 2
+  plan|set: arity -4 write
+  plan|show: arity 3 readonly
   psetex: arity 4 write
   psubscribe: arity -2 pubsub
   pttl: arity 2 readonly
@@ -165,10 +205,20 @@ commands:
   readwrite: arity 1
   rename: arity 3 write
   renamenx: arity 3 write
+  request: arity -2
+  request|accept: arity -3 write
+  request|account: arity -6 write
+  request|dispute: arity 7 write
+  request|help: arity 2
+  request|list: arity -3 readonly
+  request|reject: arity 4 write
+  request|url: arity -5 write
+  request|withdraw: arity 3 write
   reset: arity 1
   reward: arity -2
   reward|adjust: arity 6 write
   reward|balance: arity 3 readonly
+  reward|before: arity 3 readonly
   reward|claim: arity 5 write
   reward|due: arity -4 readonly
   reward|help: arity 2
@@ -338,6 +388,8 @@ http:
         name: text
         since: number
         why: text
+      owner_names:
+      - text
       owners:
       - text
       page: number
@@ -354,6 +406,7 @@ http:
         id: text
         name: text
         owner: text
+        owner_name: text
         response_ms: null
         since: number
         unmeasured_percent: number
@@ -458,6 +511,8 @@ http:
         reason: text
         until: number
       owner: text
+      owner_name: text
+      paid_for_time: bool
       pardon_reason: null
       penalties: number
       period:
@@ -475,6 +530,7 @@ http:
         penalty: number
         reward: number
         turn_every: number
+      push: null
       removed: bool
       response_times:
       - at: number
@@ -551,6 +607,8 @@ http:
         reason: text
         until: null
       owner: text
+      owner_name: text
+      paid_for_time: bool
       pardon_reason: null
       penalties: number
       period:
@@ -568,6 +626,7 @@ http:
         penalty: number
         reward: number
         turn_every: number
+      push: null
       removed: bool
       response_times: []
       retired: bool
@@ -699,7 +758,9 @@ http:
     answers: 200 application/json
     with:
       at: number
+      balances: []
       down_s: number
+      ended: []
       id: text
       maintenance_s: number
       name: text
@@ -708,6 +769,7 @@ http:
       pay:
         amount: text
         back_pay: text
+        basis: text
         carried: text
         carried_in: text
         currency: EUR
@@ -757,6 +819,7 @@ http:
   /api/v1/public:
     answers: 200 application/json
     with:
+      announcements: []
       at: number
       cluster: text
       counts:
@@ -765,6 +828,7 @@ http:
         unknown: number
         up: number
       first_day: number
+      maintenance: []
       measuring: bool
       outages:
       - from: number
@@ -773,11 +837,16 @@ http:
       page: number
       pages: number
       services:
-      - days:
+      - badge: text
+        days:
         - number
         group: text
         health: text
         health_since: number
+        maintenance:
+          from: number
+          until: number
+        measured_ms: number
         name: text
         outages:
         - from: number
@@ -785,11 +854,14 @@ http:
         - from: number
           until: number
         uptime_percent: number
-      - days:
+      - badge: text
+        days:
         - number
         group: text
         health: text
         health_since: number
+        maintenance: null
+        measured_ms: number
         name: text
         outages:
         - from: number
@@ -797,31 +869,40 @@ http:
         - from: number
           until: number
         uptime_percent: number
-      - days:
+      - badge: text
+        days:
         - number
         group: text
         health: text
         health_since: number
+        maintenance: null
+        measured_ms: number
         name: text
         outages:
         - from: number
           until: null
         uptime_percent: number
-      - days:
+      - badge: text
+        days:
         - number
         group: text
         health: text
         health_since: number
+        maintenance: null
+        measured_ms: number
         name: text
         outages:
         - from: number
           until: null
         uptime_percent: number
-      - days:
+      - badge: text
+        days:
         - number
         group: text
         health: text
         health_since: number
+        maintenance: null
+        measured_ms: number
         name: text
         outages:
         - from: number
@@ -980,6 +1061,8 @@ http:
     answers: 200 application/json
     with:
       applied_index: number
+      clocks_ahead_s:
+        '1': number
       cluster_id: text
       cluster_name: text
       commit_index: number
@@ -1007,6 +1090,8 @@ http:
       last_log_index: number
       leader_id: number
       learners: []
+      log_time_held: bool
+      log_time_ms: number
       match: {}
       members:
       - client_port: number
@@ -1056,6 +1141,7 @@ mongodb:
     applied_index: Int64
     at: datetime
     follower: text
+    in_browser: bool
     new:
       followers: number
       name: text
@@ -1165,11 +1251,17 @@ mongodb:
     account: text
     account_changed_at: null
     applied_index: Int64
+    building: text
+    country: text
     earlier_email: text
     email: text
     email_changed_at: null
+    holder: text
     name: text
     owner: text
+    postcode: text
+    street: text
+    town: text
   paid_claims: {}
   payouts:
     _id: text
@@ -1195,6 +1287,26 @@ mongodb:
     planned_at: datetime
     until: datetime
     zone: UTC
+  plans:
+    _id: number
+    applied_index: Int64
+    approval: bool
+    at: datetime
+    from: datetime
+    period: text
+    plan:
+      basis: text
+      currency: EUR
+      decimals: number
+      min_measured_percent: number
+      minimum: text
+      pool: text
+      rate: null
+      steps: []
+    serial: number
+    source: text
+    unit: text
+    user: text
   projection:
     _id: text
     applied_index: Int64
@@ -1257,6 +1369,9 @@ mongodb:
     node: text
     parts:
     - down_ms: Int64
+      excused_ms: Int64
+      group: text
+      large_weight_ms: text
       maintenance_ms: Int64
       owner: text
       points: Int64
@@ -1302,6 +1417,7 @@ mongodb:
   windows:
     _id: text
     applied_index: Int64
+    changed_at: datetime
     from: datetime
     group: text
     next_week: number
@@ -1347,12 +1463,17 @@ options:
     --help: switch
     SUBCOMMAND: argument
   fleet apply:
+    --allow-shared: takes a value
+    --browser-changes: takes a value
     --config: takes a value
     --dry-run: switch
+    --encoding: takes a value
     --help: switch
     --json: switch
     --prune: switch
+    --round-weights: switch
     --scale-weights: takes a value
+    --sheet: takes a value
     FILE: argument
   fleet excuse:
     --all: switch
@@ -1418,6 +1539,17 @@ options:
     --machine: takes a value
     --name: takes a value
     --port: takes a value
+  login-link:
+    --config: takes a value
+    --email: takes a value
+    --help: switch
+    --json: switch
+    --owner: takes a value
+    --role: takes a value
+    --valid: takes a value
+  money:
+    --help: switch
+    SUBCOMMAND: argument
   notify:
     --config: takes a value
     --help: switch
@@ -1431,18 +1563,23 @@ options:
     --json: switch
     --new-secret: switch
   payout:
+    --approve: switch
     --config: takes a value
     --csv: switch
+    --currency: takes a value
     --dry-run: switch
     --execute-on: takes a value
     --help: switch
     --json: switch
     --min: takes a value
     --no-members: switch
+    --owed: switch
+    --owner: takes a value
     --paid: switch
     --paypal: takes a value
     --period: takes a value
     --pool: takes a value
+    --reissue: switch
     --safe: takes a value
     --sepa: takes a value
     --statements: takes a value
@@ -1454,6 +1591,9 @@ options:
     --help: switch
     --json: switch
     --paid: takes a value
+  plan:
+    --help: switch
+    SUBCOMMAND: argument
   replace:
     --config: takes a value
     --help: switch
@@ -1587,6 +1727,7 @@ python:
       path: argument 1
   what RaftNode.status() returns:
     applied_index: field
+    clocks_ahead_s: field
     cluster_id: field
     cluster_name: field
     commit_index: field
@@ -1604,6 +1745,8 @@ python:
     last_log_index: field
     leader_id: field
     learners: field
+    log_time_held: field
+    log_time_ms: field
     match: field
     members: field
     newest_rules: field
@@ -1847,6 +1990,7 @@ replies:
       uptime_percent: number
       weight: number
       why: text
+    max_weight: number
   FLEET TEST {url}:
     code: text
     ms: number
@@ -1960,6 +2104,7 @@ replies:
       penalty: number
       reward: number
       turn_every: number
+    push: null
     removed: number
     retired: number
     seen:
@@ -2022,6 +2167,7 @@ replies:
       penalty: number
       reward: number
       turn_every: number
+    push: null
     removed: number
     retired: number
     seen: []
@@ -2213,9 +2359,15 @@ replies:
     owners:
     - account: text
       account_changed_at: null
+      building: text
+      country: text
       email: text
+      holder: text
       id: text
       name: text
+      postcode: text
+      street: text
+      town: text
   OWNER SET o NAME O EMAIL o@example.org ACCOUNT DE89370400440532013000: OK
   PERIOD LIST:
     periods:
@@ -2243,6 +2395,7 @@ replies:
   RAFT INFO:
     applied_index: text
     certificate_expires: text
+    clock_ahead_s_N: text
     cluster_id: text
     cluster_name: text
     commit_index: text
@@ -2258,6 +2411,8 @@ replies:
     last_log_index: text
     leader_id: text
     learners: text
+    log_time_held: text
+    log_time_ms: text
     newest_rules: text
     node_id: text
     pending_requests: text
@@ -2412,14 +2567,24 @@ settings:
     down_after: 2
     mail_server: null
   payouts:
+    approval: false
     basis: time
+    budgets: null
+    cap: null
     currency: null
     decimals: null
     min_measured_percent: 50
     minimum: '0'
     payer_bic: null
+    payer_building: null
+    payer_country: null
     payer_iban: null
+    payer_id: null
     payer_name: null
+    payer_postcode: null
+    payer_street: null
+    payer_town: null
+    paypal_decimal_comma: false
     period: month
     pool: null
     rate: null
@@ -2465,5 +2630,9 @@ settings:
     segment_bytes: 16777216
     snapshot_every_entries: 200000
   web:
+    contact: null
+    embed: []
+    logo: null
     public: false
+    title: null
     url: null

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-import bson
 import pytest
 from bson import Binary, Int64
-from bson.codec_options import CodecOptions
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -27,15 +25,10 @@ from super_node.ledger.measurement.why import Why
 from super_node.ledger.outbox import BanRow, DayRow, ExplainedRow, IntervalRow
 from super_node.ledger.points.claims import Adjustment, Claim
 from tests.ledger.findings_support import findings
-from tests.support.documents import interval_document, reward_document
+from tests.support.documents import interval_document, reward_document, through_bson
 
-AWARE: CodecOptions = CodecOptions(tz_aware=True)
 NOON = datetime(2026, 1, 2, 12, 0, 0, 7000, tzinfo=UTC)
 NOON_MS = 1_767_355_200_007
-
-
-def through_bson(document: dict) -> dict:
-    return bson.decode(bson.encode(document), codec_options=AWARE)
 
 
 def reward(**changes: object) -> Follower:

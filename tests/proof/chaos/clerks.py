@@ -98,9 +98,9 @@ class Admin(Clerk):
         name = rng.choice(sorted(self.terms.keys() - IN_THE_FILE))
         terms, drawn = self.terms[name], rng.random()
         if terms.retired:
-            self.send("FOLLOWER", "SET", name, "ENROLL")
-            terms = terms._replace(retired=False)
-        elif drawn < 0.2:
+            self.enroll_again(name)
+            return
+        if drawn < 0.2:
             self.send("FOLLOWER", "RETIRE", name)
             terms = terms._replace(retired=True)
         elif drawn < 0.6:
@@ -110,6 +110,11 @@ class Admin(Clerk):
             terms = terms._replace(owner=rng.choice([*ACCOUNTS]))
             self.send("FOLLOWER", "SET", name, "OWNER", terms.owner)
         self._acknowledged(name, terms)
+
+    def enroll_again(self, name: str) -> None:
+        """End a service's retirement."""
+        self.send("FOLLOWER", "SET", name, "ENROLL")
+        self._acknowledged(name, self.terms[name]._replace(retired=False))
 
     def _apply(self, wanted: dict[str, Terms]) -> None:
         rows = [f"{name},{self._urls[name]},{each.owner},{each.weight}\n" for name, each in wanted.items()]

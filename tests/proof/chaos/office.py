@@ -131,6 +131,9 @@ class Office:
 
     def conclude(self) -> list[str]:
         """Return what the run has failed to show. The clerks must rest. A short run waits for a payout."""
+        for name, terms in self.admin.terms.items():
+            if terms.retired:  # perhaps before its first probe
+                self.admin.enroll_again(name)
         with contextlib.suppress(AssertionError):
             eventually(lambda: not unmeasured(self._infos()), "every service being measured")
         wrong = unmeasured(self._infos())

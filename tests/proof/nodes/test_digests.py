@@ -15,16 +15,10 @@ from tests.support.waiting import eventually
 FLAWED = """
 import sys
 sys.path.insert(0, {root!r})
-import super_node.machine.machine
-from super_node.commands import COMMANDS
+from super_node.machine.strings import KeyValue
 
-honest = COMMANDS[b"SET"]
-
-def flawed(kv, words):
-    wrong = [words[0], words[1], b"flipped", *words[3:]]
-    return honest.function(kv, wrong if words[1] == b"poison" else words)
-
-COMMANDS[b"SET"] = honest._replace(function=flawed)
+honest = KeyValue.put_for_good
+KeyValue.put_for_good = lambda kv, key, value: honest(kv, key, b"flipped" if key == b"poison" else value)
 import super_node
 sys.exit(super_node.main())
 """

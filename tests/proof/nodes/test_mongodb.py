@@ -17,7 +17,7 @@ from super_node.database.client import new_client
 from super_node.database.documents import row_document
 from super_node.demo.mongodb import EmbeddedServer
 from tests.support.cluster import Cluster, running
-from tests.support.documents import interval_document, reward_document
+from tests.support.documents import interval_document, reward_document, through_bson
 from tests.support.ledger import check_balances, interval, replay
 from tests.support.load import Load
 from tests.support.ports import free_port
@@ -132,7 +132,7 @@ def check_equal(cluster: Cluster, mongo: EmbeddedServer, scratch: Path) -> None:
         assert not missing, f"{len(missing)} of {len(told)} are missing in {name}: {sorted(missing)[:5]}"
         assert not set(stored) - set(told), f"{name} holds what the ledger never said"
         for key, document in stored.items():
-            assert document == told[key], name
+            assert document == through_bson(told[key]), name
     everyone = said.machine.ledger.pull(1_000_000, 0)
     assert everyone is not None
     told = {row.id: reward_document(row) for row in everyone.rewards}

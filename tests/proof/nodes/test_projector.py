@@ -46,12 +46,13 @@ def test_killed_under_load_and_restarted(
     source = NodeSource(model, max_entries=4)
     projector = projectors(source, own_server.uri, "ledger", chunk_rows=15, listeners=kills, timeout_ms=5000)
     projector.start()
-    for kill in kills:
+    for count, kill in enumerate(kills, 1):
         work_until(kill, model)
+        # A server that is back at once lets the writer's retry succeed, without a warning.
+        eventually(lambda count=count: caplog.text.count(" is away: ") >= count, "the warning")
         own_server.start()
         started.release()
     eventually(lambda: caught_up(model), "everything is projected")
-    assert caplog.text.count(" is away: ") >= 3
     with new_client(own_server.uri) as client:
         assert stored(client["ledger"]) == model.documents()
 

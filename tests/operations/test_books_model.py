@@ -555,6 +555,7 @@ def run_examples(server: EmbeddedServer, number: int) -> Counter[str]:
     return cases
 
 
+@pytest.mark.timeout(420)  # all examples take over a minute of CPU, and six workers share the cores
 def test_the_books_agree_with_the_model_after_every_step(server: EmbeddedServer) -> None:
     cases = run_examples(server, examples(40))
     assert [each for each in COMMON_CASES if not cases[each]] == []

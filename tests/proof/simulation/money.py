@@ -110,8 +110,10 @@ class Money:
         """An entry is applied."""
         requires_approval = ledger.plans.requires_approval(at_ms)
         new, self.transactions = ledger.books.journal[self.transactions :], len(ledger.books.journal)
+        # One entry can switch the approval off, export a payout, and switch it on again.
+        lifted = any(it.applied_index == index and not it.approval for it in ledger.plans.changes)
         for transaction in new:
-            self._audit(ledger, transaction, requires_approval and self._required_approval)
+            self._audit(ledger, transaction, requires_approval and self._required_approval and not lifted)
             self.cases[f"money: {transaction.action}"] += 1
         self.cases["changes of the plan"] += any(
             it.applied_index == index for it in ledger.plans.changes[-1:]

@@ -15,7 +15,6 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any, cast
 
-import bson
 from pymongo import UpdateMany, UpdateOne
 from pymongo.errors import AutoReconnect, BulkWriteError, DuplicateKeyError, PyMongoError
 
@@ -28,8 +27,8 @@ from tests.proof.simulation.books import Books
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.process import SimulatedNode
 from tests.proof.simulation.stored import CLUSTER
+from tests.support.documents import through_bson
 
-_AWARE: bson.CodecOptions = bson.CodecOptions(tz_aware=True)
 FAILS = 0.03  # share of writes at which MongoDB goes away: half of them before, half after they are done
 
 
@@ -55,7 +54,7 @@ class Table:
         key = _key(document["_id"])
         if key in self.documents:
             raise DuplicateKeyError("there already")
-        self.documents[key] = bson.decode(bson.encode(document), _AWARE) if "seen" in document else document
+        self.documents[key] = through_bson(document) if "seen" in document else document
         done()
 
     def insert_many(self, documents: list[Document], ordered: bool) -> None:

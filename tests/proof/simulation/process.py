@@ -344,6 +344,11 @@ class SimulatedNode:
         """Do what the ping thread does in one pass."""
         process = self.process
         assert process is not None
+
+        def send(member: int, _now: float) -> None:
+            # All threads are one here, so a direct call would date the ping at the previous turn.
+            process.send_ping_request(member)
+
         for member in process._peers():
             if (
                 self.process is process
@@ -352,7 +357,7 @@ class SimulatedNode:
             ):
                 process.post(partial(process.core.suspect, member))
             if self.process is process:  # waking the worker runs a turn, in which the process may die
-                process.send_ping_request(member)
+                process.post(partial(send, member))
 
     def transfer(self, target: int | None) -> str | None:
         return self.running.transfer(target, self.outside.monotonic_ms())

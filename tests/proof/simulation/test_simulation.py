@@ -11,6 +11,8 @@ RARE = {
     "a read between two commands of an entry, after a session has expired": 16528,
     "a period closes in the same entry as a follower's first turn": 12276,
     "one slow pong makes another node look nearer": 13998,
+    "two equal sites ping each other long after their last turns": 1913,
+    "one entry switches the approval off, exports a payout, and switches it on": 3838,
 }
 
 

@@ -15,6 +15,7 @@ from typing import Any
 
 from super_node.commands import Words
 from super_node.ledger.money.journal import Transaction
+from super_node.ledger.money.plans import PlanFile, Plans
 from super_node.ledger.state import Ledger
 from super_node.runtime.rules import Rules
 from tests.proof.simulation.checker import violated
@@ -82,7 +83,6 @@ class Money:
     transactions: int = 0
     index: int = 0
     is_booking: bool = False
-    _required_approval: bool = False
 
     def total(self, owner: str, *states: str) -> Decimal:
         """Return the sum of an owner's payments in these states."""
@@ -108,21 +108,31 @@ class Money:
 
     def write(self, ledger: Ledger, index: int, at_ms: int) -> None:
         """An entry is applied."""
-        requires_approval = ledger.plans.requires_approval(at_ms)
         new, self.transactions = ledger.books.journal[self.transactions :], len(ledger.books.journal)
-        # One entry can switch the approval off, export a payout, and switch it on again.
-        lifted = any(it.applied_index == index and not it.approval for it in ledger.plans.changes)
         for transaction in new:
-            self._audit(ledger, transaction, requires_approval and self._required_approval and not lifted)
+            self._audit(ledger, transaction, self._requires_approval(ledger, transaction, index, at_ms))
             self.cases[f"money: {transaction.action}"] += 1
         self.cases["changes of the plan"] += any(
             it.applied_index == index for it in ledger.plans.changes[-1:]
         )
-        self._required_approval, self.is_booking = requires_approval, bool(ledger.books.queue)
+        self.is_booking = bool(ledger.books.queue)
         if new or self.commands:
             self.index, self.commands = index, []
             self.compare(ledger, f"after {index}")
             self.cases["entries that leave booking to the leader"] += self.is_booking
+
+    def _requires_approval(self, ledger: Ledger, export: Transaction, index: int, at_ms: int) -> bool:
+        """Whether the plan required an approval at the export's place among the entry's commands."""
+        plans = Plans()
+        plans.changes = [it for it in ledger.plans.changes if it.applied_index < index]
+        pending = ledger.plans.changes[len(plans.changes) :]
+        for words, _ in self.commands:
+            if pending and words[:2] == ["SET", pending[0].period]:
+                if PlanFile(**json.loads(words[2])) == pending[0].file:
+                    plans.changes.append(pending.pop(0))
+            elif words[0] == "EXPORT" and export.key in words and not plans.requires_approval(at_ms):
+                return False
+        return True
 
     def _command(self, transaction: Transaction, *words: str) -> tuple[list[str], dict[str, str]]:
         """Return the newest entry's command that begins with the first word, and has the others."""

@@ -65,12 +65,27 @@ def test_wrong_uptime_wrong_pay_and_leaks_are_found(tmp_path: Path, monkeypatch:
 
 
 @pytest.mark.parametrize(
-    "figure", ["memory", "disk", "backup", "restart_s", "descriptors", "threads", "pages_s", "collections"]
+    "figure",
+    [
+        "memory",
+        "log_cache",
+        "disk",
+        "backup",
+        "restart_s",
+        "descriptors",
+        "threads",
+        "pages_s",
+        "collections",
+    ],
 )
 def test_each_figure_has_a_limit(report: Report, figure: str) -> None:
     steady = [report.months[-1]] * WARM_UP
-    tables = {"pages_s": {"owner": 60.0}, "collections": {"intervals": (10**5, 0), "summary": (0, 0)}}
-    grown = replace(steady[0], **{figure: tables.get(figure) or 20 * getattr(steady[0], figure)})
+    excess = {
+        "log_cache": 64 << 20,
+        "pages_s": {"owner": 60.0},
+        "collections": {"intervals": (10**5, 0), "summary": (0, 0)},
+    }
+    grown = replace(steady[0], **{figure: excess.get(figure) or 20 * getattr(steady[0], figure)})
     assert not [*growth([*steady, steady[0]])] and len([*growth([*steady, grown])]) == 1
 
 

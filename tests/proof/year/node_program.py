@@ -77,6 +77,7 @@ class FastForward:
             or interval is None
             or interval.opened_at < self._at_ms
             or ledger.intervals.unfinished
+            or node._postponed  # its housekeeping, which starts the probes
             or ledger.periods.closing(self._at_ms)
         ):
             return False

@@ -44,6 +44,13 @@ def test_two_months_with_every_incident_agree_with_the_model(report: Report) -> 
     assert (report.done["restarts"], report.done["restores"], report.done["returns"]) == (3, 1, 2)
 
 
+def test_no_hour_passes_before_a_large_fleet_is_probed(tmp_path: Path) -> None:
+    need_mongod()
+    run = Run(tmp_path, 300, days_of(1, first_day=31), seed=1, incidents=False)
+    run._lead = 24  # as in the year: a wait for MongoDB would give the node time
+    assert not live(run)[0].violations
+
+
 def test_the_model_uses_nothing_of_the_product() -> None:
     assert not re.findall(r"^\s*(?:from|import) (?:super_node|tests)", Path(model.__file__).read_text(), re.M)
 

@@ -293,7 +293,7 @@ def _probes(found: Found, _amounts: Found) -> list[str]:
     ]
 
 
-def _periods(found: Found, _amounts: Found) -> list[str]:
+def _periods(found: Found, amounts: Found) -> list[str]:
     small, large = sizes = found["sizes"]
     total_s = [each["close_s"] + each["pay_s"] for each in sizes]
     longest_ms = max(large["closing_cpu_ms"], large["paying_cpu_ms"])
@@ -326,6 +326,9 @@ def _periods(found: Found, _amounts: Found) -> list[str]:
         "the last turn after the boundary until the period is closed. A step is the work of any node's "
         "worker between two waits. Its elapsed time includes waiting for a core.",
         table(["services", *(f"{each['services']:,}" for each in sizes), "goal", ""], rows),
+        f"Each node probes 10,000 services in {amounts['checks_interval_s']:g} s, and the period has only "
+        "a few turns. If the machine cannot keep up, some services are never measured. The payout flags "
+        "them, and they do not count as paid.",
     ]
 
 

@@ -30,6 +30,7 @@ REST = 10  # after a snapshot, the time limit is higher for this multiple of the
 RESTING_FACTOR = 3  # by which it is higher: a slow snapshot must not make a restart slow
 LOG_BYTES = 64 << 20  # the size that those entries may have, unless the last snapshot is larger
 POLL_MS = 20.0  # how often a running child is looked at
+TOUCHED_PER_POLL = 1000  # services whose memory pages are copied each time
 COMPACT_EVERY_MS = 20.0  # one log file at a time: each takes an fsync of the directory
 RETRY_MS = 60_000.0  # after a failure that the node outlives; a client that asks need not wait for it
 
@@ -73,6 +74,7 @@ class Snapshots:
         self._waiters: list[tuple[int, Request]] = []  # each with the entry that its snapshot must cover
         self._answers: list[tuple[Request, Reply]] = []
         self._poll_at = 0.0
+        self._touched = 0  # services since the fork
         self._retry_at = self._rested_at = 0.0
         self._compact_to = 0  # entries up to here may go; 0: there is nothing left to do
         self._compact_at = 0.0
@@ -161,12 +163,16 @@ class Snapshots:
             return
         self._taking = (index, len(machine.kv.values))
         self._work_taking = (self._applier.spent_ms, self._applier.applied_bytes)
-        self._poll_at = now + POLL_MS
+        self._poll_at, self._touched = now + POLL_MS, 0
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
 
     def _poll(self, child: ChildSnapshot, now: float) -> None:
         outcome = child.poll()
         if outcome is None:
+            terms = self._machine.ledger.terms
+            if self._touched < len(terms.checked):
+                terms.touch(self._touched, self._touched + TOUCHED_PER_POLL)
+                self._touched += TOUCHED_PER_POLL
             self._poll_at = now + POLL_MS
             return
         self._child = None

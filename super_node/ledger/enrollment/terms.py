@@ -8,7 +8,7 @@ transfer to another owner takes effect at once.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from itertools import chain
+from itertools import chain, islice
 from operator import attrgetter
 from typing import Annotated, Any, Literal
 
@@ -168,6 +168,13 @@ class AllTerms:
         at_open, latest = self.at_open, self.latest
         found = list(filter(None, map(latest.get, names))) if latest else []
         return [its for each in found if (its := at_open.get(each.node, each)).node] if at_open else found
+
+    def touch(self, start: int, stop: int) -> None:
+        """Read what ~CLOSE reads of these probed services. A read changes reference counts, so after a fork
+        the kernel copies the memory pages now. Otherwise ~CLOSE would wait for all of them in one step."""
+        for name in islice(self.checked, start, stop):
+            terms = self.latest[name]
+            _ = terms.node, terms.away, terms.check
 
     def put(self, terms: Terms) -> None:
         """These count from the next interval on."""

@@ -30,7 +30,8 @@ from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker import snapshots as snapshots_module
 from super_node.raft.worker.child import ChildSnapshot, Outcome, Result, fork_result
-from super_node.raft.worker.snapshots import REPLAY_MS, RETRY_MS
+from super_node.raft.worker.snapshots import POLL_MS, REPLAY_MS, RETRY_MS
+from super_node.runtime.rules import NEWEST
 from tests.raft.worker.runtime_support import Bench, Waiter, is_error
 
 CONFIG = Path(__file__).resolve().parents[3] / "config.yaml"
@@ -129,6 +130,39 @@ class Script:
 
 
 DONE = Outcome(Result.DONE, "", 0.1)
+
+
+def test_after_each_fork_the_probed_services_are_touched_once_in_batches(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(snapshots_module, "TOUCHED_PER_POLL", 2)
+    script, read = Script(), list[str]()
+    bench = leading(tmp_path, fork=script, newest_rules=NEWEST)
+    until(bench, lambda: bench.machine.rules == NEWEST, after_ms=POLL_MS)
+    services = [f"web-{n}" for n in range(5)]
+    for name in services:
+        bench.ask([b"FOLLOWER", b"SET", name.encode(), b"ENROLL", b"CHECK", b"https://example.org/"])
+
+    class Recording(dict[str, Any]):
+        def __getitem__(self, name: str) -> Any:
+            read.append(name)
+            return super().__getitem__(name)
+
+    terms = bench.machine.ledger.terms
+    terms.latest = Recording(terms.latest)
+    for _ in range(2):
+        write(bench, 1)
+        script.outcome = None
+        bench.submit(ASK)
+        until(bench, lambda: bench.snapshots.running)
+        read.clear()
+        for count in (2, 4, 5, 5):
+            bench.turn(after_ms=POLL_MS)
+            assert len(read) == count
+        assert sorted(read) == services
+        script.outcome = DONE
+        until(bench, lambda: not bench.snapshots.running, after_ms=POLL_MS)
+    bench.close()
 
 
 # --- when -----------------------------------------------------------------------------------------------

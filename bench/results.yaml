@@ -465,12 +465,12 @@ cases:
     turns: {answered: 15018, excused: 0, missed: 0}
   periods:
     sizes:
-    - {services: 5000, paid: 5000, owners: 2000, close_s: 0.835, pay_s: 2.988, statements_s: 3.307, before_clock_ms: 63.8, before_cpu_ms: 42.7, closing_clock_ms: 49.4, closing_cpu_ms: 33.5, paying_clock_ms: 92.9,
-      paying_cpu_ms: 32.9}
-    - {services: 20000, paid: 19578, owners: 8000, close_s: 3.773, pay_s: 9.676, statements_s: 17.65, before_clock_ms: 137.5, before_cpu_ms: 61.4, closing_clock_ms: 127.7, closing_cpu_ms: 50.2, paying_clock_ms: 281.8,
-      paying_cpu_ms: 100.4}
-    the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 2.775, pay_s: 5.214, statements_s: 7.38, before_clock_ms: 121.7, before_cpu_ms: 55.0, closing_clock_ms: 137.3, closing_cpu_ms: 73.5,
-      paying_clock_ms: 46.5, paying_cpu_ms: 24.5}
+    - {services: 5000, paid: 5000, owners: 2000, close_s: 0.5148, pay_s: 1.895, statements_s: 3.246, before_clock_ms: 108.8, before_cpu_ms: 44.4, closing_clock_ms: 33.9, closing_cpu_ms: 14.7, paying_clock_ms: 26.6,
+      paying_cpu_ms: 11.3}
+    - {services: 20000, paid: 20000, owners: 8000, close_s: 1.284, pay_s: 5.783, statements_s: 10.95, before_clock_ms: 67.7, before_cpu_ms: 31.9, closing_clock_ms: 80.6, closing_cpu_ms: 38.6, paying_clock_ms: 56.3,
+      paying_cpu_ms: 22.5}
+    the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 1.744, pay_s: 4.234, statements_s: 5.616, before_clock_ms: 54.7, before_cpu_ms: 35.2, closing_clock_ms: 62.7, closing_cpu_ms: 40.8,
+      paying_clock_ms: 25.6, paying_cpu_ms: 10.9}
   dashboards:
     services: 20000
     first_view_s: [1.039, 0.8192, 0.8717, 0.7847, 0.7072]
@@ -569,3 +569,6 @@ cases:
       acknowledged: 213486
       lost: 0
       errors: {NOTURN: 4552, LOST: 97}
+repeated:
+  periods: {started: '2026-12-30 18:05 UTC', commit: 2f48de68, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.10.0,
+      compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.29, against: 'super-node 0.9.0, compiled', minutes: 4.4}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import time
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -41,6 +42,7 @@ class Month:
     run: the node's process. surplus_objects, surplus_memory: what it has more than a copy that has just been
     started. parts: the packed state. collections: the documents and bytes in MongoDB; empty while it is down.
     log_cache: the part of the memory that holds recent log entries. It shrinks when a log segment is deleted.
+    reference_s: the time of a fixed workload between the pages. On a shared machine it varies twofold.
     """
 
     name: str
@@ -56,6 +58,7 @@ class Month:
     backup: int
     restart_s: float
     pages_s: dict[str, float]
+    reference_s: float
     parts: dict[str, int]
     collections: dict[str, tuple[int, int]]
 
@@ -70,8 +73,9 @@ class Month:
 def measure(name: str, node: Node, backup: Path, database: Database[Any] | None) -> Month:
     """The restart is that of a copy of the data directory, because a real restart would hide a leak."""
     node.log_in()
-    pages_s = {}
+    pages_s, reference_s = {}, 0.0
     for page, path in PAGES.items():
+        reference_s += _time_reference()
         before_s = node.cpu_s
         node.page(path.format(month=name))
         pages_s[page] = node.cpu_s - before_s
@@ -98,9 +102,17 @@ def measure(name: str, node: Node, backup: Path, database: Database[Any] | None)
         backup=backup.stat().st_size,
         restart_s=restart_s,
         pages_s=pages_s,
+        reference_s=reference_s,
         parts=sizes["parts"],
         collections={} if database is None else _collections(database),
     )
+
+
+def _time_reference() -> float:
+    began_s = time.thread_time()
+    for _ in range(5):
+        _ = {str(number): number for number in range(20_000)}
+    return time.thread_time() - began_s
 
 
 def _collections(database: Database[Any]) -> dict[str, tuple[int, int]]:
@@ -115,7 +127,7 @@ def growth(months: Sequence[Month]) -> Iterator[str]:
         same_run = [each for each in months[:at] if each.run == month.run]
         limits = [*_limits(month, months[0])]
         for page, took_s in month.pages_s.items():  # the public page shows 90 days
-            early_s = max(each.pages_s[page] for each in months[:WARM_UP])
+            early_s = month.reference_s * max(it.pages_s[page] / it.reference_s for it in months[:WARM_UP])
             limits.append((f"the time of the page {page}", took_s, 2 * early_s + 0.05))
         if len(same_run) >= WARM_UP:
             limits += _limits_of_process(month, same_run[WARM_UP - 1])

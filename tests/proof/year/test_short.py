@@ -96,6 +96,15 @@ def test_each_figure_has_a_limit(report: Report, figure: str) -> None:
     assert not [*growth([*steady, steady[0]])] and len([*growth([*steady, grown])]) == 1
 
 
+@pytest.mark.parametrize(("page_s", "reference_s", "violations"), [(3, 1, 1), (3, 2, 0), (1.5, 0.5, 1)])
+def test_page_times_are_relative_to_the_speed_of_the_machine(
+    report: Report, page_s: float, reference_s: float, violations: int
+) -> None:
+    early = replace(report.months[-1], pages_s={"public": 1.0}, reference_s=1.0)
+    late = replace(early, pages_s={"public": page_s}, reference_s=reference_s)
+    assert len([*growth([*[early] * WARM_UP, late])]) == violations
+
+
 def test_the_costs_of_two_fleets_are_divided(report: Report) -> None:
     costly = replace(report, cpu_s={**report.cpu_s, "node": 16 * report.cpu_s["node"]})
     assert {what: ratio for what, ratio in cost_ratios(report, costly).items() if ratio != 1} == {

@@ -28,7 +28,7 @@ from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.enrollment.followers import KEPT_OUTCOMES, FollowerRow
 from super_node.ledger.points.claims import PayoutRow
 from super_node.ledger.restore.roll_forward import apply_history
-from super_node.ledger.state import Actor, Context, Ledger
+from super_node.ledger.state import Actor, Context, InvariantError, Ledger
 from super_node.machine.machine import Machine
 from super_node.runtime.rules import NEWEST
 from super_node.settings import DatabaseSettings
@@ -511,3 +511,23 @@ def test_waiting_own_claims_and_their_marks_are_restored(server: EmbeddedServer,
     book.ledger = lost.restore(backup)
     assert book.read("REWARD UNPAID") == waiting and [each[2] for each in waiting] == ["old", "new"]
     assert book.ledger.own_claims.paid == marks and book.info("a")["balance"] == 95
+
+
+@pytest.mark.parametrize("rewritten", [3, 4])
+def test_a_payout_is_not_restored_before_all_of_its_claims_are_rewritten(
+    server: EmbeddedServer, client: Any, rewritten: int
+) -> None:
+    lost = Projected(server.uri, client)
+    book = lost.run.book
+    book.join(*"abcd")
+    book.round(*"abcd")
+    lost.project()
+    backup = lost.backup()
+    book.do("REWARD PAYOUT", "january", 0)
+    part = lost.ledger.pull(rewritten, 0)  # MongoDB is as at the backup, and the leader begins to rewrite it
+    lost.writer.write_anew(part.rewards, part.rows)
+    if rewritten == 4:
+        assert sums(lost.restore(backup)) == sums(lost.ledger)
+    else:
+        with pytest.raises(InvariantError, match=r"january .* claims"):
+            lost.restore(backup)

@@ -440,7 +440,9 @@ def _take_payouts(ledger: Ledger, later: Later, context: Context) -> None:
         )
         if (result := record.of_period) and not has_pages(ledger, record.name, result.sha256, result.pages):
             raise InvariantError(f"payout {record.name} lacks documents in the collection payments")
-        if full.followers != record.followers:  # its last claims are there, but not yet its record
+        if full.followers < record.followers:  # a rewrite of the database begins with the records
+            raise InvariantError(f"payout {record.name} lacks documents in the collection claims")
+        if full.followers > record.followers:  # its last claims are there, but not yet its record
             full = msgspec.structs.replace(full, applied_index=context.index)
             ledger.for_mongodb(full)
         ledger.payout_records[record.name] = full

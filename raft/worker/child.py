@@ -204,6 +204,8 @@ def _tell_error(pipe: int, text: str) -> None:
 
 def _result_of(status: int) -> tuple[Result, str]:
     code = os.waitstatus_to_exitcode(status)
+    if code == -signal.SIGBUS:  # how a memory map reports a read error
+        return Result.FAILED, "a temporary file in the data directory cannot be read: check the disk"
     if code < 0:
         return Result.KILLED, f"killed by signal {-code}"
     try:

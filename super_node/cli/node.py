@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import ctypes
 import errno
+import faulthandler
 import gc
 import logging
 import os
@@ -40,6 +41,7 @@ from super_node.settings import ConfigError, Settings, ambiguities, load_setting
 # minute, unless the state is large.
 COLLECTOR = (10_000, 5, 5_000)
 _M_ARENA_MAX = -8  # from malloc.h
+_STDERR_FD = 2
 REFRESH_S = 60.0  # how often a node looks for a renewed certificate
 SIGNAL_POLL_S = 1.0  # for the rare signal that the kernel delivers to another thread
 STOP_LIMIT_S = 20.0  # a node that has not stopped by then is ended: never a zombie
@@ -79,6 +81,7 @@ def run(options: argparse.Namespace) -> int:
         check_address(settings, node_id, source)
     configure_logging(settings.logging.level, settings.logging.format, f"node-{node_id}")
     log.info("super node %s, %s", VERSION, how_it_runs())
+    faulthandler.enable(_STDERR_FD)  # a read error in a mapped file is a SIGBUS, which would leave no trace
     _warn_of_plan(settings, source)
     gc.set_threshold(*COLLECTOR)
     share_one_heap()

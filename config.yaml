@@ -260,6 +260,6 @@ notify:
   mail_server: null
   # After this many consecutive missed turns, the owner is notified that the service is down.
   down_after: 2
-  # What else an owner is notified of during a reported outage. null: its first ban, and the end of that ban.
-  # true: every warning and ban. false: neither.
+  # What else an owner is notified of during a reported outage. null: its first ban, and the end of that ban,
+  # except for a probed service under `basis: time`. true: every warning and ban. false: neither.
   bans: null

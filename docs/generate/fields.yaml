@@ -620,12 +620,12 @@ commands:
   OWNER SET:
     notes: >-
       The command is idempotent. [`super-node notify`](cli.md#notify) reports a changed account to the owner's current
-      and earlier e-mail addresses, and a changed address to the earlier one.
+      and earlier email addresses, and a changed address to the earlier one.
     arguments:
       NAME text: The name, in any script, of up to 256 bytes of UTF-8.
       EMAIL address: Where the owner is notified about followers that have no address from `FOLLOWER NOTIFY`.
       ACCOUNT account: >-
-        An IBAN, an Ethereum address or the e-mail address of a PayPal account. The node verifies the checksum of an IBAN,
+        An IBAN, an Ethereum address or the email address of a PayPal account. The node verifies the checksum of an IBAN,
         and the EIP-55 checksum of an Ethereum address in mixed case.
       HOLDER text: >-
         The name of the account's holder, if it differs from the owner's name; up to 256 bytes of UTF-8. This option and
@@ -1104,7 +1104,7 @@ commands:
       | `outbox` | The queue for MongoDB overflowed | | | | |
       | `expiring` | A period that has no payout expires soon. Since 0.10.0 | The period | After how many more periods | | |
       | `expired` | A period that has no payout has expired | The period | How many periods are kept | | |
-      | `account`, `email` | An owner's account or e-mail address changed; `address` is the recipient | the owner's name | | | the change, abbreviated |
+      | `account`, `email` | An owner's account or email address changed; `address` is the recipient | the owner's name | | | the change, abbreviated |
     arguments:
       after: The serial number of the last notice that you have seen, or 0.
     reply: "[newest, [[serial, at, kind, about, number, of, text, address, state, has_check, last_miss], ...]]"
@@ -1859,7 +1859,7 @@ collections:
       _id: &owner (string) The owner's id
       owner: *owner
       name: (string) The name; empty if it is the id
-      email: (string) The e-mail address; may be empty
+      email: (string) The email address; may be empty
       account: (string) The payment account; may be empty
       earlier_email: (string) The address that is also notified of a changed account, for 60 days after it was replaced
       email_changed_at: (date or null) When that address was replaced

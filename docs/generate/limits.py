@@ -174,7 +174,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         ("Name of a follower, owner, account holder or group", _size(arguments.MAX_NAME_BYTES), _REJECTED),
         ("Reason", _size(arguments.MAX_REASON_BYTES), _REJECTED),
-        ("An owner's e-mail address", _size(owner_commands.MAX_EMAIL_BYTES), _REJECTED),
+        ("An owner's email address", _size(owner_commands.MAX_EMAIL_BYTES), _REJECTED),
         ("`address` of `FOLLOWER JOIN`", _size(arguments.MAX_ADDRESS_BYTES), _REJECTED),
         ("`data` of `FOLLOWER REPORT`", _size(arguments.MAX_DATA_BYTES), _REJECTED),
     ],

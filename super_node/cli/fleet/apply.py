@@ -64,7 +64,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="OWNER",
-        help="let this owner share an account or e-mail address with a follower's former owner (repeatable)",
+        help="let this owner share an account or email address with a follower's former owner (repeatable)",
     )
     parser.add_argument(
         "--browser-changes",

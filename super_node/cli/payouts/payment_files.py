@@ -32,7 +32,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     for name, text in (
         ("sepa", "write a SEPA credit transfer (pain.001.001.09) for the owners with an IBAN"),
         ("safe", "write a file for Safe's CSV Airdrop for the owners with an Ethereum address"),
-        ("paypal", "write a file for PayPal's Payouts Web for the owners with an e-mail address as account"),
+        ("paypal", "write a file for PayPal's Payouts Web for the owners with an email address as account"),
     ):
         parser.add_argument(f"--{name}", type=Path, metavar="FILE", help=text)
     parser.add_argument(

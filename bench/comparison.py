@@ -33,7 +33,8 @@ def section(results: Mapping[str, Any]) -> list[str]:
     other = results.get("machine", {}).get("against", "")
     text = (
         f"Both builds are measured in this run{other and f'; the other is {other}'}. Times are CPU times. A "
-        "longest step is the maximum of one run of each build. The sections below describe the loads."
+        "longest step is the maximum of one run of each build. It can vary threefold between runs, so its "
+        "ratio is unreliable. The sections below describe the loads."
     )
     head = ["", OURS, OTHER, "ratio", "goal", ""]
     return ["## Compared with the previous release", text, table(head, rows)] if rows else []

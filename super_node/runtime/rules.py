@@ -74,6 +74,14 @@ class Rules(IntEnum):
     OLD_PERIODS = 10  # the lists of periods and payouts have further pages; a notice precedes an expiry
     CHECKS_OF_8 = 10  # FOLLOWER CHECK accepts all that version 8 does: a repeated option, an empty TEXT
 
+    IMPORTED_PAYMENTS = 11  # marking a payout from before the books as paid covers all of its payments
+
+    PARTIAL_CHECKS = 11  # a service with several checks is judged by the checks that could run
+
+    PUSH_OUTAGES = 11  # time is unmeasured while pushes cannot reach the cluster
+
+    LASTING_REVOCATIONS = 11  # a revocation voids the login's open proposals, and survives a restore
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

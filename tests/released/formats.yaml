@@ -2455,7 +2455,7 @@ state in a snapshot 11:
   - applied_index int
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
-state in a snapshot 12:
+state in a snapshot 12: &id001
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -3157,3 +3157,4 @@ state in a snapshot 12:
   - changed_at int | None
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
+state in a snapshot 13: *id001

@@ -30,6 +30,7 @@ PRIVATE, PUBLIC = 1, 2  # scopes: a node that reaches one also reaches those bel
 MOST_ADDRESSES = 4  # of one name
 NEXT_ADDRESS_S = 0.25  # RFC 8305
 FIRST_WINDOW = 14_600  # bytes that TCP sends before it waits for an acknowledgment (RFC 6928)
+NO_ROUTE_HERE = (Saw.UNDIALABLE, Saw.OFFLINE)
 _ONLY_PUBLIC = Guard(["public"])
 _SHORT_OF = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EAGAIN)
 # If all of a name's addresses fail, the probe reports the failure that comes first here.
@@ -137,6 +138,7 @@ class Attempt:
     if_late: the result if the time runs out now; a check type updates it as the probe advances.
     name_is_unknown: the resolver has replied that the name has no address.
     addresses: the allowed ones of the latest host.
+    reached: the addresses that have responded. not_dialed: those that the guard or this machine has refused.
     target: the check's own. dialed: where CONNECT sends its connections.
     asked_at: when the probe began, by time.time()."""
 
@@ -153,6 +155,8 @@ class Attempt:
         self.name_is_unknown = False
         self.own_address = ""  # see Result.address
         self.addresses: list[Address] = []
+        self.reached: list[Address] = []
+        self.not_dialed: list[Address] = []
 
     @property
     def scope(self) -> int:
@@ -175,15 +179,26 @@ class Attempt:
                 self.own_address = str(min(found, key=int))
         self.addresses = allowed = [each for each in found if self._guard.allows(each)]
         if not allowed:
+            self.not_dialed += found
             note = f"checks.networks does not allow its address {found[0]}; add the address to probe it"
             raise ProbeError(Saw.FORBIDDEN, note=note)
         self.if_late = Result(silence)
         if len(allowed) == 1:
-            return await dial(allowed[0], port)
+            return await self._contact(allowed[0], port, dial)
         first = [each for each in allowed if each.version == allowed[0].version]
         other = [each for each in allowed if each.version != allowed[0].version]
         alternating = [each for each in chain(*zip_longest(first, other)) if each is not None]
         return await self._race(alternating[:MOST_ADDRESSES], port, dial)
+
+    async def _contact(self, address: Address, port: int, dial: Dial[_Reached]) -> _Reached:
+        try:
+            reached = await dial(address, port)
+        except ProbeError as error:
+            if error.result.saw in NO_ROUTE_HERE:
+                self.not_dialed.append(address)
+            raise
+        self.reached.append(address)
+        return reached
 
     async def _look_up(self, host: str) -> list[Address]:
         """Return the name's addresses, and extend the deadline by the time of the lookup, up to extra_s."""
@@ -211,7 +226,7 @@ class Attempt:
         try:
             while won is None:
                 if addresses:
-                    tries.append(asyncio.create_task(dial(addresses.pop(0), port)))
+                    tries.append(asyncio.create_task(self._contact(addresses.pop(0), port, dial)))
                 pending = [each for each in tries if not each.done()]
                 if not pending:
                     raise _most_significant(each.exception() for each in tries)

@@ -5,6 +5,7 @@ The tables are ours, since `is_global` of ipaddress means something else from on
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterable
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
@@ -51,6 +52,17 @@ def address_of(text: str) -> Address:
     """::ffff:10.0.0.1 is 10.0.0.1, to the kernel too. Raises ValueError."""
     address = ip_address(text)
     return (address.ipv4_mapped or address) if isinstance(address, IPv6Address) else address
+
+
+def has_route(address: Address) -> bool:
+    """Whether this machine could send to an address. Connecting a UDP socket sends nothing."""
+    family = socket.AF_INET if address.version == 4 else socket.AF_INET6
+    try:
+        with socket.socket(family, socket.SOCK_DGRAM) as sock:
+            sock.connect((str(address), 9))
+    except OSError:
+        return False
+    return True
 
 
 class Guard:

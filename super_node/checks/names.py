@@ -20,6 +20,7 @@ CONTROL_LOOKUPS = 8  # threads for Names.resolver_works
 SLOW_NAME_S = 1.0
 NO_SUCH_NAME = (socket.EAI_NONAME, socket.EAI_NODATA)  # the resolver has replied
 _HOST = re.compile(r"(?:[a-z0-9_-]{1,63}\.)*[a-z0-9_-]{1,63}\.?|[0-9a-f:.]{2,45}")
+_DOTTED_QUAD = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}")
 
 
 def ascii_host(host: str) -> str:
@@ -31,6 +32,8 @@ def ascii_host(host: str) -> str:
         host = ".".join(it if it.isascii() else "xn--" + it.encode("punycode").decode() for it in labels)
     if not _HOST.fullmatch(host := host.lower()):
         raise ValueError("invalid host name")
+    if _DOTTED_QUAD.fullmatch(host):  # lists pad addresses for sorting, but the resolver reads 010 as octal
+        return ".".join(str(int(each)) for each in host.split("."))
     return host
 
 

@@ -13,22 +13,22 @@ from importlib import import_module
 from typing import Any
 
 from super_node.checks.curl import Client
-from super_node.checks.dial import Attempt, Line
+from super_node.checks.dial import NO_ROUTE_HERE, Attempt, Line
 from super_node.checks.guard import Guard
 from super_node.checks.hosts import dialed_target
 from super_node.checks.jsonpath import compile_path
+from super_node.checks.last_addresses import LastAddresses
 from super_node.checks.names import Names, ascii_host, resolve
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_types import TYPES, Check, Endpoint, Target
-from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, RESPONDED, SILENT, Saw
+from super_node.ledger.measurement.findings import PASSED, REFERENCE_ANSWERED, RESPONDED, SILENT, Saw
 
 # A control's timeout, as a share of the probe's. It starts by half time, so it ends before the probe does.
 CONTROL_SHARE = 0.4
 LONGEST_CONTROL_S = 2.0
 _DEAD_REFERENCES = "no URL in checks.reference responds, although services do; correct that setting"
-_NO_ROUTE_HERE = (Saw.UNDIALABLE, Saw.OFFLINE)
 
 
 # Probes a service through the Attempt. The Target has an ASCII host. Raises ProbeError.
@@ -62,6 +62,7 @@ class Prober:
     ) -> None:
         self._guard, self._names, self._line = Guard(setup.settings.networks), Names(resolve), line
         self._client = Client(setup)
+        self._last = LastAddresses(setup.directory, self._guard)
         self._references = [parse_check(url.encode(), []) for url in setup.settings.reference]
         self._resolver, self._network = _Control(self._resolver_works), _Control(self._reference_answers)
         # None unless the references are silent. Then: the widest scope in which a service has responded.
@@ -83,6 +84,11 @@ class Prober:
             result = await self._run(check, attempt)
         finally:
             halfway.cancel()
+        if result.saw in PASSED:
+            self._last.record(check, attempt.reached)
+            result.note = result.note or self._last.problem
+        elif result.saw is Saw.FORBIDDEN or result.saw in NO_ROUTE_HERE:
+            result.has_moved = self._last.has_moved(check, attempt.not_dialed)
         ask(result.saw)
         for control in self._controls(result.saw, attempt):
             # Only a redirect can start a control so late that it ends after the probe's deadline.
@@ -112,7 +118,7 @@ class Prober:
     def _controls(self, saw: Saw, attempt: Attempt) -> list[_Control]:
         """Return the controls that must pass before this result counts against the service."""
         controls = [self._resolver] if saw is Saw.NO_ADDRESS and not attempt.name_is_unknown else []
-        if self._references and (saw in SILENT or saw in _NO_ROUTE_HERE):
+        if self._references and (saw in SILENT or saw in NO_ROUTE_HERE):
             controls.append(self._network)
         return controls
 

@@ -58,14 +58,16 @@ _decode = msgspec.msgpack.Decoder(Report | Tried).decode
 
 
 class ChildTester:
-    """The Tester of a real node. wake: wakes the worker.
+    """The Tester of a real node. wake: wakes the worker. directory: see Setup.
 
     Raises UnfitFileError for checks.ca, and ConfigError for checks.reference."""
 
-    def __init__(self, settings: CheckSettings, wake: Callable[[], None], node: int = 0) -> None:
+    def __init__(
+        self, settings: CheckSettings, wake: Callable[[], None], node: int = 0, directory: str = ""
+    ) -> None:
         self.found: deque[tuple[int, dict[str, bytes]]] = deque(maxlen=MOST_FOUND)
         _check_references(settings.reference)
-        self._setup = Setup(settings, _read_ca(settings.ca), node)
+        self._setup = Setup(settings, _read_ca(settings.ca), node, directory)
         self._wake = wake
         self._orders: deque[Order] = deque(maxlen=1)
         self._trials: deque[Trial] = deque(maxlen=MOST_TRIALS)  # not sent yet; older ones have been given up

@@ -8,14 +8,20 @@ from fractions import Fraction
 
 from super_node.ledger.measurement.findings import (
     FAILED,
+    MOVED,
+    NOT_DIALED,
+    NOT_MOVED,
     PASSED,
     REFERENCE_ANSWERED,
     RESPONDED,
     SILENT,
+    SKIPPED,
     Saw,
     join_position,
+    join_skipped,
     join_status,
 )
+from super_node.runtime.rules import NEWEST, Rules
 
 Number = int | Fraction
 
@@ -44,10 +50,11 @@ class Result:
     queued_s: float = 0.0
     certificate_days: int | None = None
     address: str = ""  # the lowest address of the check's own host, if its name was resolved
+    has_moved: bool = False  # to an address that is not dialed: see checks/last_addresses.py
 
     def for_finding(self) -> tuple[Saw, int]:
         """Return the code and the number of the finding."""
-        if self.saw in (Saw.STATUS, Saw.PASSED):
+        if self.saw in (Saw.STATUS, Saw.PASSED, Saw.PARTLY_PASSED):
             return self.saw, join_status(self.number, self.certificate_days)
         return self.saw, self.number
 
@@ -57,21 +64,49 @@ class Result:
         return _NEAREST_IN_VERSION_8.get(self.saw, self.saw), self.number if has_number else 0
 
 
-def combine(results: Sequence[Result]) -> Result:
-    """Return a service's result from those of its endpoints: the first abstention, or else the first failure.
+def combine(results: Sequence[Result], rules: int = NEWEST) -> Result:
+    """Return a service's result from those of its endpoints.
 
-    A node that cannot probe one endpoint could never pass the service, so no failure counts either."""
+    An endpoint that this node cannot probe is skipped, unless its owner has moved it. A busy node abstains
+    for the whole service: skipping an endpoint now and then would overlook a share of its failures."""
+    may_skip = rules >= Rules.PARTIAL_CHECKS
+    if may_skip:
+        results = [_with_origin(each) for each in results]
     if len(results) == 1:
         return results[0]
-    others = [(position, each) for position, each in enumerate(results, 1) if each.saw not in PASSED]
+    passed = [each for each in results if each.saw in PASSED]
+    others = {position: each for position, each in enumerate(results, 1) if each.saw not in PASSED}
     if not others:
-        days = min((it.certificate_days for it in results if it.certificate_days is not None), default=None)
-        slowest_s = max(each.service_s or 0 for each in results)
-        return Result(Saw.PASSED, len(results), service_s=slowest_s, certificate_days=days)
-    position, first = min(others, key=lambda each: each[1].saw in FAILED)
+        return _summary(passed, Saw.PASSED, len(results))
+    position = min(others, key=lambda at: _rank(others[at]) if may_skip else others[at].saw in FAILED)
+    first = others[position]
+    if may_skip and passed and first.saw in SKIPPED and not first.has_moved:
+        return _summary(passed, Saw.PARTLY_PASSED, join_skipped(first.saw, others), first.note)
     network_works = first.saw in SILENT and any(each.saw in RESPONDED for each in results)
     number = join_position(position, REFERENCE_ANSWERED if network_works else first.number)
     return replace(first, saw=Saw.BEHIND if first.saw is Saw.STALE else first.saw, number=number)
+
+
+def _with_origin(result: Result) -> Result:
+    """Return the result with a number that shows who has caused an address not to be dialed."""
+    if result.has_moved:
+        return replace(result, saw=Saw.UNDIALABLE if result.saw is Saw.OFFLINE else result.saw, number=MOVED)
+    return replace(result, number=NOT_MOVED) if result.saw in NOT_DIALED else result
+
+
+def _rank(result: Result) -> int:
+    """Of the results that are no pass, the one with the lowest rank stands for the service."""
+    if result.saw is Saw.BUSY:
+        return 0
+    if result.saw in FAILED:
+        return 1
+    return 2 if result.has_moved else 3
+
+
+def _summary(passed: Sequence[Result], saw: Saw, number: int, note: str = "") -> Result:
+    days = min((each.certificate_days for each in passed if each.certificate_days is not None), default=None)
+    slowest_s = max(each.service_s or 0 for each in passed)
+    return Result(saw, number, note, service_s=slowest_s, certificate_days=days)
 
 
 class ProbeError(Exception):

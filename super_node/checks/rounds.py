@@ -10,6 +10,7 @@ from typing import Protocol
 import msgspec
 
 from super_node.ledger.measurement.check_types import Check
+from super_node.runtime.rules import NEWEST
 from super_node.settings import CheckSettings
 
 MOST_TRIALS = 8  # that a node runs at once
@@ -26,7 +27,8 @@ class Round(msgspec.Struct, frozen=True, array_like=True):
     seed: a secret of all nodes, from which each derives the same moment for a probe. It is empty before
     Rules.CURL_PROBES. upcoming: the checks that the next interval is expected to have. turn_every: the number
     of intervals from one turn of a service to its next. phase: from 0 to below 1, and different on each
-    node; the share of a host's gap (checks/hosts.py) by which this node's probes follow their moments."""
+    node; the share of a host's gap (checks/hosts.py) by which this node's probes follow their moments.
+    rules: the version in force, which decides what a finding can express."""
 
     interval: int
     length_ms: int
@@ -36,6 +38,7 @@ class Round(msgspec.Struct, frozen=True, array_like=True):
     upcoming: dict[str, Check] = {}
     turn_every: int = 1
     phase: float = 0.0
+    rules: int = NEWEST
 
 
 class Trial(msgspec.Struct, frozen=True, tag=True):
@@ -47,6 +50,7 @@ class Trial(msgspec.Struct, frozen=True, tag=True):
     check: Check
     length_ms: int
     ends: float
+    rules: int = NEWEST
 
 
 class Tried(msgspec.Struct, frozen=True, tag=True):
@@ -79,11 +83,12 @@ LENGTH = struct.Struct("<I")
 
 
 class Setup(msgspec.Struct, frozen=True):
-    """ca: the certificates of settings.ca as PEM, or empty."""
+    """ca: the certificates of settings.ca as PEM, or empty. directory: the node's data directory."""
 
     settings: CheckSettings
     ca: str
     node: int
+    directory: str = ""
 
 
 class Order(msgspec.Struct, frozen=True, tag=True):

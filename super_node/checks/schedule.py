@@ -38,6 +38,7 @@ LONGEST_STALL_S = 1.0  # during a longer one, a healthy service may give up on t
 NOISE_S = 0.05  # a shorter delay does not prevent the measurement of any WITHIN
 QUEUED_SHARE = 0.1  # of a probe's timeout: how long its lookups may wait for a thread
 MOST_NOTES = 4  # in a report
+_NOTED_BY_SERVICE = (Saw.FORBIDDEN, Saw.UNUSABLE, Saw.PARTLY_PASSED, Saw.WRONG_PIN)
 _TOO_LATE = (
     "its probe could not start in time: this machine is slow, checks.at_once is too low, "
     "or many probes of its host were due at once"
@@ -56,6 +57,7 @@ class _Job:
     length_s: float
     moment: float
     ends: float
+    rules: int
     trial: asyncio.Future[Result] | None = None
     began: float | None = None
     probes: Sequence[_Probe] = ()
@@ -132,7 +134,7 @@ class Schedule:
 
     async def _try(self, trial: Trial) -> Tried:
         now, future = time.monotonic(), asyncio.Future[Result]()
-        job = _Job(trial.name, trial.check, 0, trial.length_ms / 1000, now, trial.ends, future)
+        job = _Job(trial.name, trial.check, 0, trial.length_ms / 1000, now, trial.ends, trial.rules, future)
         self._hosts.forget_idle(now)
         if not self._length_s:
             self._set_pace(trial.length_ms / 1000, [trial.check])
@@ -198,7 +200,8 @@ class Schedule:
         hosts, moment = self._hosts, self._order.opened + after_s
         if phase := self._order.tests.phase:
             moment += phase * max(hosts.gap_s(hosts.of(leading(checks[name]))) for name in names)
-        jobs = [_Job(name, checks[name], interval, self._length_s, moment, ends) for name in names]
+        rules = self._order.tests.rules
+        jobs = [_Job(name, checks[name], interval, self._length_s, moment, ends, rules) for name in names]
         for job in jobs:
             heappush(self._planned, (moment, next(self._serial), job))
         return jobs
@@ -348,7 +351,7 @@ class Schedule:
             probe.result = Result(Saw.BUSY, note=_DELAYED)
         job.unsettled -= 1
         if not job.unsettled:
-            self._finish(job, combine([each.result for each in job.probes if each.result]))
+            self._finish(job, combine([each.result for each in job.probes if each.result], job.rules))
 
     def _was_disturbed(self, probe: _Probe, queued_s: float, now: float) -> bool:
         """Whether this node could have failed a healthy service. The probe's result has no part in this."""
@@ -387,9 +390,8 @@ class Schedule:
         after_s = (job.moment if job.began is None else job.began) - order.opened
         report.findings[job.name] = pack(saw, number, 1000 * after_s, 1000 * (result.service_s or 0))
         if result.note and len(report.notes) < MOST_NOTES:
-            cause = job.name if result.saw in (Saw.FORBIDDEN, Saw.UNUSABLE) else result.note
-            prefix = f"{job.name} is not probed, because " if result.saw < Saw.STATUS else ""
-            report.notes[cause] = prefix + result.note
+            cause = job.name if result.saw in _NOTED_BY_SERVICE else result.note
+            report.notes[cause] = _log_line(job.name, result)
         self._unreported.remove(job)
         self._missing -= 1
         if not self._missing:
@@ -406,6 +408,14 @@ def _open(job: _Job, now: float) -> Sequence[_Probe]:
     job.probes = [_Probe(job, each, wait_s(each, job.length_s)) for each in job.check.endpoints]
     job.began, job.unsettled = now, len(job.probes)
     return sorted(job.probes, key=lambda it: not it.endpoint.fresh) if job.check.also else job.probes
+
+
+def _log_line(name: str, result: Result) -> str:
+    if result.saw < Saw.STATUS:
+        return f"{name} is not probed, because {result.note}"
+    if result.saw is Saw.PARTLY_PASSED:
+        return f"a check of {name} is not probed, because {result.note}"
+    return f"{name}: {result.note}" if result.saw in _NOTED_BY_SERVICE else result.note
 
 
 def _between(value: float, least: float, most: float) -> float:

@@ -128,8 +128,9 @@ class HealthChecks:
             length_ms, every = interval.policy.interval_ms, interval.policy.turn_every
             passed_ms = min(round(now - own.opened_ms), length_ms)
             phase = voters.index(state.node_id) / len(voters)
+            seed, rules = interval.seed, self._machine.rules
             self._tester.begin(
-                Round(own.number, length_ms, passed_ms, checks, interval.seed, following, every, phase)
+                Round(own.number, length_ms, passed_ms, checks, seed, following, every, phase, rules)
             )
 
     def _take_found(self) -> None:

@@ -94,7 +94,8 @@ class Trials:
         policy = self._machine.ledger.policy
         length_ms = self._interval_ms if policy is None else policy.interval_ms
         limit_s = LIMIT_S + max(each.within_ms or 0 for each in check.endpoints) / 1000
-        trial = Trial(next(self._numbers), name, check, length_ms, time.monotonic() + limit_s)
+        ends = time.monotonic() + limit_s
+        trial = Trial(next(self._numbers), name, check, length_ms, ends, self._machine.rules)
         self._waiting.append(
             _Waiting(number, check, deliver, self._tester.probe_now(trial), now + 1000 * limit_s)
         )

@@ -402,7 +402,10 @@ def _told_to_operator(event: Event, network: Network) -> tuple[str, list[str]]:
             effect = "They earn no points until they are measured."
             if network.pays_for_time:
                 effect = "A service that is measured for too little of a period earns nothing."
-            return UnmeasuredServices(event.about, event.number, event.of).problem(), [
+            services = UnmeasuredServices(event.about, event.number, event.of)
+            if services.is_partial:
+                effect = "They are judged by their other checks. Their pages show which checks cannot run."
+            return services.problem(), [
                 f"Affected: {', '.join(names)}{others}. {effect}",
                 f"{explain_unmeasured(event.about)[1]}.",
             ]

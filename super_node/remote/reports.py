@@ -54,6 +54,10 @@ _UNMEASURED = {
         "Check the nodes' network, or give the service an IPv4 address",
     ),
     unmeasured.UNUSABLE: ("the nodes cannot run the health check", "Their logs name the cause"),
+    unmeasured.OFFLINE: (
+        "the nodes' resolver or a part of their network is down",
+        "Their logs name the cause",
+    ),
     unmeasured.SECRETS: (
         "a restore lost the secrets of the health check",
         "Apply the fleet file again, or repeat FOLLOWER CHECK",
@@ -79,7 +83,8 @@ _UNMEASURED = {
 
 def explain_unmeasured(cause: str) -> tuple[str, str]:
     """Return why services cannot be measured, and the fix. A newer node may report an unknown cause."""
-    return _UNMEASURED.get(cause, (cause, "Upgrade this program for an explanation"))
+    unknown = cause, "Upgrade this program for an explanation"
+    return _UNMEASURED.get(cause.removeprefix(unmeasured.PARTLY), unknown)
 
 
 class UnmeasuredServices(msgspec.Struct, frozen=True):
@@ -89,10 +94,16 @@ class UnmeasuredServices(msgspec.Struct, frozen=True):
     services: int
     probed: int
 
+    @property
+    def is_partial(self) -> bool:
+        """Whether the cause affects only some of each service's checks."""
+        return self.cause.startswith(unmeasured.PARTLY)
+
     def problem(self) -> str:
         """Return how many services cannot be measured, and why."""
         why, _ = explain_unmeasured(self.cause)
-        return f"{self.services:,} of {counted(self.probed, 'service')} cannot be measured: {why}"
+        measured = "fully measured" if self.is_partial else "measured"
+        return f"{self.services:,} of {counted(self.probed, 'service')} cannot be {measured}: {why}"
 
     def sentence(self) -> str:
         """Return the problem and its fix."""

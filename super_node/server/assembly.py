@@ -97,7 +97,7 @@ class Assembly:
             self.network = self._new_network(storage)
             opened.callback(self.network.close)
             self.clients = self._new_client_server()
-            self.tester = ChildTester(settings.checks, node.wake, node.node_id)
+            self.tester = ChildTester(settings.checks, node.wake, node.node_id, str(self._directory))
             opened.callback(self.tester.close)
             founding = founding_configuration(storage.identity)
             node.build(storage, self.network, founding, self._publish, self.tester)

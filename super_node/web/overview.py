@@ -198,4 +198,4 @@ def _warnings(status: NodeStatus) -> Iterator[str]:
             day = time.strftime("%Y-%m-%d", time.gmtime(figures.certificate_expires))
             yield f"The certificate of node {node} expires on {day}"
     if status.unmeasured:  # for several turns, so it does not depend on the latest one
-        yield f"Some services repeatedly cannot be measured. `{PROGRAM} status` has the cause and the fix"
+        yield f"Some services or checks cannot be measured. `{PROGRAM} status` has the cause and the fix"

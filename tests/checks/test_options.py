@@ -95,9 +95,9 @@ def test_a_node_without_sockets_abstains_from_every_type(monkeypatch: pytest.Mon
     assert set(saw(*checks)) == {"busy"}
 
 
-def test_a_node_that_cannot_probe_one_check_abstains_whatever_the_others_show() -> None:
+def test_under_rules_10_a_node_that_cannot_probe_one_check_abstains() -> None:
     for other in (Result(Saw.STATUS, 200), Result(Saw.REFUSED)):
-        code, number = combine([other, Result(Saw.UNUSABLE)]).for_finding()
+        code, number = combine([other, Result(Saw.UNUSABLE)], 10).for_finding()
         assert (code, split_position(code, number)) == (Saw.UNUSABLE, (2, 0))
 
 

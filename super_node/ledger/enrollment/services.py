@@ -186,7 +186,9 @@ def decide(
         undecided = unmeasured.by_cause(findings, cut_off, tested) | {unmeasured.SECRETS: secrets_lost}
         undecided[unmeasured.TOKENS] = [name for name, state in pushed.items() if state == pushes.NO_TOKEN]
         probed += len(undecided[unmeasured.TOKENS])
-        ledger.notices.services_probed(context, interval, undecided, probed, in_maintenance)
+        if context.rules >= Rules.PARTIAL_CHECKS:
+            undecided |= unmeasured.partly_by_cause(findings, tested)
+        ledger.notices.services_probed(context, interval, undecided, probed, in_maintenance, tested)
     banned = {name: outcomes.get(name, HIT if name in answered else EXCUSED) for name in interval.banned}
     outcomes |= dict.fromkeys(banned, EXCUSED)
     return Decided(outcomes, findings, cut_off, banned)

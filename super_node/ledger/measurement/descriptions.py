@@ -7,10 +7,12 @@ from functools import lru_cache
 from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.findings import (
     LARGEST_NUMBER,
+    MOVED,
     Fault,
     Saw,
     split_condition,
     split_position,
+    split_skipped,
     split_status,
 )
 from super_node.runtime.rules import NEWEST, Rules
@@ -132,6 +134,11 @@ _DETAILS: dict[tuple[int, int], str] = {
         (Saw.GRPC_STATUS, code): f"gRPC status {code} ({name})" for code, name in enumerate(_GRPC_STATUSES, 1)
     },
 }
+# Since Rules.PARTIAL_CHECKS.
+_DETAILS_11 = _DETAILS | {
+    (Saw.FORBIDDEN, MOVED): "moved to an address that checks.networks does not allow (DNS or redirect)",
+    (Saw.UNDIALABLE, MOVED): "moved to an address that this node cannot dial (DNS or redirect)",
+}
 # By X509_V_ERR of OpenSSL's x509_vfy.h.
 _CERTIFICATES = {
     9: "the certificate is not valid yet",
@@ -145,6 +152,9 @@ _CERTIFICATES = {
 @lru_cache(maxsize=1000)  # most findings are alike
 def describe(code: int, number: int, part: str = "", rules: int = NEWEST) -> tuple[str, str]:
     """Return a finding's public code and its description. part: from name_part, if it is known."""
+    if code == Saw.PARTLY_PASSED and rules >= Rules.PARTIAL_CHECKS:
+        return "passed", _partly_passed(number, part)
+    details = _DETAILS_11 if rules >= Rules.PARTIAL_CHECKS else _DETAILS
     is_new = rules >= Rules.CURL_PROBES
     table = _WORDS if rules >= Rules.CHECK_TYPES else _WORDS_9 if is_new else _WORDS_8
     saw = Saw(code) if code in table else Saw.NOTHING
@@ -159,15 +169,25 @@ def describe(code: int, number: int, part: str = "", rules: int = NEWEST) -> tup
     elif saw is Saw.UNMET:
         saw, words = _UNMET.get(split_condition(number)[0], (Saw.WRONG_JSON, words))
     elif is_new:
-        words = _DETAILS.get((saw, number), words)
+        words = details.get((saw, number), words)
     if part or position:
         words = f"{part or f'check {position}'}: {words}"
     return _SAME_AS.get(saw, saw).name.lower(), words
 
 
+def _partly_passed(number: int, part: str) -> str:
+    cause, positions = split_skipped(number)
+    clauses = [f"{part or f'check {each}'}: {_WORDS[cause]}" for each in positions[:1]]
+    clauses += [f"check {each}: not probed" for each in positions[1:]]
+    words = "; ".join([*clauses, "the rest passed"])
+    return words if split_status(number)[1] is None else f"{words} (certificate expires soon)"
+
+
 def name_part(check: Check, code: int, number: int) -> str:
     """Return which of several checks, and which condition, a finding is about; "" if that is evident."""
     position, number = split_position(code, number)
+    if code == Saw.PARTLY_PASSED:
+        position = min(split_skipped(number)[1], default=0)
     if position > len(check.endpoints):
         return ""
     endpoint = check.endpoints[max(position - 1, 0)]

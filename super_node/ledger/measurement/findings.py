@@ -7,7 +7,7 @@ says gets into the log.
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import IntEnum
 from functools import cache, cached_property
 from itertools import count, repeat
@@ -37,6 +37,7 @@ class Saw(IntEnum):
     CONNECTED = 11
     PONG = 12
     PASSED = 13  # another type, or several checks. number: join_status with the count of checks, or with 0
+    PARTLY_PASSED = 14  # all checks that the node could run. number: join_status with join_skipped
     # It answered, but not as it should.
     WRONG_STATUS = 20  # number: the status
     NO_TEXT = 21  # likewise; 0 for tcp
@@ -91,8 +92,12 @@ class Fault(IntEnum):
 
 
 REFERENCE_ANSWERED = 1  # the node reached one of its checks.reference at that time, so its network works
+# The number of FORBIDDEN and UNDIALABLE since Rules.PARTIAL_CHECKS: see checks/last_addresses.py.
+NOT_MOVED, MOVED = 1, 2
+SKIPPED = (Saw.FORBIDDEN, Saw.UNDIALABLE, Saw.OFFLINE, Saw.UNUSABLE)  # the log has indexes into this
 CERTIFICATE_NOTICE_DAYS = 14  # how long before a certificate fails the check its owner is notified
 _STATUS_BITS, _FAULT_BITS, _NUMBER_BITS = 10, 6, 12
+_POSITION_BITS = 8  # one for each check of a service
 LARGEST_NUMBER = (1 << _NUMBER_BITS) - 1  # beside a position
 
 
@@ -108,6 +113,17 @@ def split_status(number: int) -> tuple[int, int | None]:
     """Return the two values that join_status has included."""
     days, status = divmod(number, 1 << _STATUS_BITS)
     return status, days - 1 if days else None
+
+
+def join_skipped(cause: Saw, positions: Iterable[int]) -> int:
+    """Return which checks a node could not run, counted from 1, and the cause for the first of them."""
+    return SKIPPED.index(cause) << _POSITION_BITS | sum(1 << (each - 1) for each in positions)
+
+
+def split_skipped(number: int) -> tuple[Saw, list[int]]:
+    """Return the two values of join_skipped from the number of Saw.PARTLY_PASSED."""
+    cause = SKIPPED[split_status(number)[0] >> _POSITION_BITS]
+    return cause, [bit + 1 for bit in range(_POSITION_BITS) if number >> bit & 1]
 
 
 def join_condition(fault: Fault, use: int) -> int:

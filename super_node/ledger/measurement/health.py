@@ -16,7 +16,16 @@ from super_node.ledger.enrollment.followers import (
     MISSED,
     Follower,
 )
-from super_node.ledger.measurement.findings import FAILED, FINDING, NOT_DIALED, PASSED, Saw
+from super_node.ledger.measurement.findings import (
+    FAILED,
+    FINDING,
+    NOT_DIALED,
+    NOT_MOVED,
+    PASSED,
+    Saw,
+    split_position,
+    split_skipped,
+)
 from super_node.ledger.measurement.intervals import PIECE, OpenInterval, Verdict
 from super_node.ledger.measurement.uptime import DOWN, NO_PUSH, NO_REPORT, UNKNOWN, UP, Measured, reason_of
 from super_node.ledger.state import Ledger
@@ -55,7 +64,8 @@ def of_probes(ledger: Ledger, follower: Follower, found: int, findings: Mapping[
     """Measure a turn that the nodes' findings decide. found: what their majority made of it.
 
     An address that the nodes do not dial is downtime once the service has passed a probe. Otherwise an owner
-    could hide an outage by changing a DNS record. A node that is cut off has no say in that."""
+    could hide an outage by changing a DNS record. A node that is cut off has no say in that, and neither has
+    one that reports NOT_MOVED, which nodes do only since Rules.PARTIAL_CHECKS."""
     if found == HIT:
         return _PASSED
     decided = ledger.intervals.decided
@@ -65,14 +75,23 @@ def of_probes(ledger: Ledger, follower: Follower, found: int, findings: Mapping[
         seen = [each for each in seen if each[0] not in (Saw.PONG, Saw.NO_PONG)]
     against = [each for each in seen if each[0] in FAILED]
     if found != MISSED:
-        not_dialed = [each for each in seen if each[0] in NOT_DIALED]
+        not_dialed = [
+            each for each in seen if each[0] in NOT_DIALED and split_position(*each)[1] != NOT_MOVED
+        ]
         against += not_dialed
-        is_hidden = (
-            not_dialed and 2 * len(against) > len(findings) and all(each[0] not in PASSED for each in seen)
-        )
+        is_hidden = not_dialed and 2 * len(against) > len(findings) and not _is_reached(not_dialed, seen)
         if not is_hidden or not ledger.timesheet_of(follower).passed:
             return _UNKNOWN
     return Measured(DOWN, reason_of(*Counter(against).most_common(1)[0][0])) if against else _SILENT
+
+
+def _is_reached(not_dialed: list[tuple[int, int]], seen: list[tuple[int, int]]) -> bool:
+    """Whether some node has passed the checks that others have not dialed. Both have codes and numbers."""
+    positions = {split_position(code, number)[0] for code, number in not_dialed}
+    return any(
+        positions.isdisjoint(split_skipped(number)[1]) if code == Saw.PARTLY_PASSED else code in PASSED
+        for code, number in seen
+    )
 
 
 def next_absent(ledger: Ledger) -> Iterator[Follower]:

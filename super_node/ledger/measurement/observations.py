@@ -10,11 +10,12 @@ from super_node.ledger.measurement.findings import PASSED, SILENT, Saw, split_st
 
 # A plain int is found faster than a member of an enum.
 _PASSED: Final = set(map(int, PASSED))
+_FULLY_PASSED: Final = _PASSED - {int(Saw.PARTLY_PASSED)}
 _TIMED: Final = _PASSED | {int(Saw.SLOW)}
 _WITH_TIME: Final = _TIMED | {
     *(Saw.WRONG_STATUS, Saw.NO_TEXT, Saw.WRONG_JSON, Saw.STALLED, Saw.TIMEOUT, Saw.NO_REPLY)
 }
-_WITH_CERTIFICATE: Final = frozenset((Saw.STATUS, Saw.PASSED))
+_WITH_CERTIFICATE: Final = frozenset((Saw.STATUS, Saw.PASSED, Saw.PARTLY_PASSED))
 _NOT_COUNTED: Final = " (not counted: it reached nothing)"
 _LARGEST_STATUS: Final = 999
 
@@ -34,8 +35,8 @@ def _took_ms(finding: bytes) -> int:
 
 
 def all_passed(found: dict[int, bytes]) -> bool:
-    """Whether every node saw the follower pass."""
-    return all(each[0] in _PASSED for each in found.values())
+    """Whether every node saw the follower pass all of its checks."""
+    return all(each[0] in _FULLY_PASSED for each in found.values())
 
 
 def median_ms(found: dict[int, bytes]) -> int | None:

@@ -8,12 +8,14 @@ from functools import cache
 
 import msgspec
 
-from super_node.ledger.enrollment.followers import EXCUSED
-from super_node.ledger.measurement.findings import SILENT, Findings, Saw
+from super_node.ledger.enrollment.followers import EXCUSED, HIT
+from super_node.ledger.measurement.findings import FINDING, SILENT, Findings, Saw, split_skipped
 
 FORBIDDEN, UNDIALABLE, UNUSABLE, SECRETS = "forbidden", "undialable", "unusable", "secrets"
 DARK, OVERLOADED, SPLIT = "dark", "overloaded", "split"
 TOKENS = "tokens"
+OFFLINE = "offline"
+PARTLY = "partly_"  # before a cause: the service is measured, but without some of its checks
 LASTING_TURNS = 3  # with a cause until it is announced, and without it until it is over
 EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator is notified
 EXAMPLES = 5
@@ -79,4 +81,21 @@ def by_cause(findings: Findings, cut_off: Sequence[int], outcomes: Mapping[str, 
     for name, is_member, codes in zip(findings.names, findings.is_member, findings.codes(), strict=False):
         if outcomes[name] == EXCUSED and not is_member:
             found.setdefault(cause_of(codes), []).append(name)
+    return found
+
+
+def partly_by_cause(findings: Findings, outcomes: Mapping[str, int]) -> dict[str, list[str]]:
+    """Return the services that have passed although no majority of the nodes could run all their checks."""
+    skipped: dict[str, list[Saw]] = {}
+    for packed in findings.by_node.values():
+        if Saw.PARTLY_PASSED not in packed[:: FINDING.size]:
+            continue
+        for name, (code, number, _, _) in zip(findings.names, FINDING.iter_unpack(packed), strict=True):
+            if code == Saw.PARTLY_PASSED:
+                skipped.setdefault(name, []).append(split_skipped(number)[0])
+    found: dict[str, list[str]] = {}
+    for name, causes in skipped.items():
+        if outcomes[name] == HIT and 2 * len(causes) >= len(findings.by_node):
+            saw = max(causes, key=causes.count)
+            found.setdefault(PARTLY + (OFFLINE if saw is Saw.OFFLINE else _CAUSES[saw]), []).append(name)
     return found

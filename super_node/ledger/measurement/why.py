@@ -28,10 +28,14 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
     parts: Annotated[tuple[tuple[int, int, str], ...], Rules.CHECK_TYPES] = ()  # code, number and name_part
 
     def naming_parts_of(self, check: Check | None) -> Why:
-        """Return this turn with the names of the checks and conditions that failed, as they are now."""
+        """Return this turn with the names of the checks and conditions that did not pass, as they are now."""
         if check is None:
             return self
-        failures = {FINDING.unpack(each)[:2] for each in self.found.values() if each[0] not in PASSED}
+        failures = {
+            FINDING.unpack(each)[:2]
+            for each in self.found.values()
+            if each[0] not in PASSED or each[0] == Saw.PARTLY_PASSED
+        }
         if not failures:
             return self
         named = (

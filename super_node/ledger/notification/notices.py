@@ -41,7 +41,7 @@ import msgspec
 
 from super_node.commands import Words
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.enrollment.followers import HIT, Follower
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.measurement import unmeasured, uptime
 from super_node.ledger.measurement.intervals import OpenInterval
@@ -281,6 +281,7 @@ class Notices:
         undecided: Mapping[str, Sequence[str]],
         probed: int,
         in_maintenance: set[str],
+        outcomes: Mapping[str, int],
     ) -> None:
         """Note which of an interval's probed services were not measured. undecided: their ids by cause."""
         self.probed += probed
@@ -288,9 +289,10 @@ class Notices:
             self.unmeasured.setdefault(cause, unmeasured.Unmeasured())
         not_probed = in_maintenance.union(undecided.get(unmeasured.OVERLOADED, ()))
         for cause, its in self.unmeasured.items():
-            its.add(
-                undecided.get(cause, ()), in_maintenance if cause == unmeasured.OVERLOADED else not_probed
-            )
+            unknown = in_maintenance if cause == unmeasured.OVERLOADED else not_probed
+            if cause.startswith(unmeasured.PARTLY):  # only a pass shows whether a check was skipped
+                unknown = unknown.union(name for name in its.examples if outcomes.get(name, HIT) != HIT)
+            its.add(undecided.get(cause, ()), unknown)
         if interval.number % interval.policy.turn_every:
             return
         for cause, its in list(self.unmeasured.items()):

@@ -1,4 +1,4 @@
-"""Warns of URLs that the nodes would not probe, because `checks.networks` does not allow their addresses.
+"""Warns of URLs that the nodes would not probe, or would probe at an unexpected address.
 
 Names are resolved on this machine, which may get other addresses than the nodes do. `fleet test` asks the
 nodes themselves.
@@ -6,13 +6,14 @@ nodes themselves.
 
 from __future__ import annotations
 
+import socket
 import threading
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 
-from super_node.checks.guard import Address, Guard, address_of
+from super_node.checks.guard import Address, Guard, address_of, has_route
 from super_node.checks.names import NO_SUCH_NAME, ascii_host, resolve
 from super_node.ledger.measurement.check_types import Check
 from super_node.runtime.wording import worded
@@ -27,7 +28,7 @@ Resolve = Callable[[str], list[str]]
 def address_warnings(
     checks: Mapping[str, Check], networks: Iterable[str], resolve: Resolve = resolve, limit_s: float = LIMIT_S
 ) -> list[str]:
-    """Return at most three warnings, after at most limit_s of lookups. checks: by the follower's name."""
+    """Return one warning for each cause, after at most limit_s of lookups. checks: by the follower's name."""
     hosts = [(name, each.dialed_host) for name, check in checks.items() for each in check.endpoints]
     encoded = {host: _encoded(host) for _, host in hosts}
     resolved = _addresses(dict.fromkeys(encoded.values()), resolve, limit_s)
@@ -55,10 +56,50 @@ def address_warnings(
     if unchecked:
         warnings.append(
             f"checks.networks was not verified for {some_services(unchecked)}, because this machine's "
-            f"resolver did not finish within {limit_s:g} s; "
-            + worded("`fleet test NAME` asks the nodes", page="“Test” in a service's form asks the nodes")
+            f"resolver did not finish within {limit_s:g} s; " + _ask_the_nodes()
         )
-    return warnings
+    allowed = {host: list(filter(guard.allows, each)) for host, each in found.items()}
+    return warnings + _beyond_this_machine(checks, allowed) + _unusual_addresses(encoded)
+
+
+def _beyond_this_machine(checks: Mapping[str, Check], allowed: Mapping[str, list[Address]]) -> list[str]:
+    """Warn of checks that need IPv6 or pings, which many machines lack. allowed: each host's addresses."""
+    lacking: dict[str, list[str]] = {}
+    for name, check in checks.items():
+        for endpoint in check.endpoints:
+            addresses = allowed.get(endpoint.dialed_host)
+            if addresses and all(each.version == 6 and not has_route(each) for each in addresses):
+                lacking.setdefault("has no IPv6 route", []).append(name)
+            elif addresses and endpoint.target.scheme == "icmp" and not _may_ping():
+                lacking.setdefault("does not allow this user to ping", []).append(name)
+    return [
+        f"this machine could not run a check of {some_services(names)}, because it {why}. "
+        f"A check that the nodes cannot run does not count; {_ask_the_nodes()}"
+        for why, names in lacking.items()
+    ]
+
+
+def _may_ping() -> bool:
+    try:
+        socket.socket(socket.AF_INET, socket.SOCK_DGRAM, socket.IPPROTO_ICMP).close()
+    except OSError:
+        return False
+    return True
+
+
+def _unusual_addresses(encoded: Mapping[str, str]) -> list[str]:
+    """Warn of hosts such as 10.1.5, which the resolver completes. encoded: each host's ASCII form."""
+    readings = []
+    for host, each in encoded.items():
+        with suppress(OSError):  # it is no IPv4 address
+            if (address := socket.inet_ntoa(socket.inet_aton(each))) != host:
+                readings.append(f"{host} as {address}")
+    fix = "write an IPv4 address as four numbers without leading zeros"
+    return [f"the nodes read {some(readings)}: {fix}"] if readings else []
+
+
+def _ask_the_nodes() -> str:
+    return worded("`fleet test NAME` asks the nodes", page="“Test” in a service's form asks the nodes")
 
 
 def _encoded(host: str) -> str:

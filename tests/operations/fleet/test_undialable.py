@@ -5,6 +5,8 @@ from __future__ import annotations
 import socket
 import threading
 
+import pytest
+
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations.fleet.undialable import THREADS, address_warnings
 
@@ -58,3 +60,19 @@ def test_a_resolver_that_hangs_leaves_names_unverified_but_not_literal_addresses
     forbidden, unchecked = found
     assert "'last'" in forbidden and "2,000 services" in unchecked and len(unchecked) < 300
     assert len(asked) <= THREADS
+
+
+def test_checks_that_this_machine_could_not_run_are_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(*_: object) -> None:
+        raise PermissionError
+
+    monkeypatch.setattr(socket, "socket", refuse)
+    page = Check("http://127.0.0.1/")
+    checks = {"a": page, "b": Check("http://[::1]/", also=(page,)), "c": Check("icmp://127.0.0.1")}
+    ipv6, ping = address_warnings(checks, ["127.0.0.1", "::1"], resolve)
+    assert "'b'" in ipv6 and "IPv6" in ipv6 and "'c'" in ping and "ping" in ping
+
+
+def test_a_padded_or_incomplete_address_is_shown_as_the_nodes_read_it() -> None:
+    warning = warnings("010.001.000.010", "10.1.5")[-1]
+    assert "as 10.1.0.10" in warning and "as 10.1.0.5" in warning

@@ -10,7 +10,16 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 from super_node.checks.rounds import Round
-from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, Saw, pack
+from super_node.ledger.measurement.findings import (
+    MOVED,
+    NOT_DIALED,
+    NOT_MOVED,
+    REFERENCE_ANSWERED,
+    Saw,
+    join_skipped,
+    pack,
+)
+from super_node.runtime.rules import Rules
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.office import typed
 from tests.proof.simulation.process import SimulatedNode
@@ -171,6 +180,10 @@ class SimulatedTester:
             saw = WRONGLY_SEEN.get(fault) or truth(check.url, node_id, tests.interval, dark=dark)
             saw = Saw.FORBIDDEN if saw == Saw.UNDIALABLE and not tests.seed else saw
             number = REFERENCE_ANSWERED * online if saw in UNHEARD else 200
+            if tests.rules >= Rules.PARTIAL_CHECKS and saw in NOT_DIALED:
+                number = NOT_MOVED if fault == "undialable" or tests.interval % 4 == 0 else MOVED
+            elif tests.rules >= Rules.PARTIAL_CHECKS and saw == Saw.STATUS and check.url == FLAKY:
+                saw, number = Saw.PARTLY_PASSED, join_skipped(Saw.UNUSABLE, [2])
             findings.append((name, pack(saw, number, tests.passed_ms, rng.randrange(60_000))))
         first = rng.randint(1, len(findings))
         for part in filter(None, (findings[:first], [] if fault == "dies" else findings[first:])):

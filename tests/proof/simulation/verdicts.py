@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from super_node.ledger.measurement.findings import FINDING, REFERENCE_ANSWERED, Saw
+from super_node.ledger.measurement.findings import FINDING, NOT_MOVED, REFERENCE_ANSWERED, Saw
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.terms import Opened
 
@@ -33,6 +33,14 @@ def truth(url: str, node: int, interval: int, *, dark: bool) -> Saw:
     if url.startswith(NEAR):
         return Saw.STATUS if url == f"{NEAR}{node}" else Saw.TIMEOUT
     return {UP: Saw.STATUS, DOWN: Saw.REFUSED, SILENT: Saw.TIMEOUT, SLOW: Saw.SLOW}[url]
+
+
+def _meaning(finding: bytes) -> int:
+    """Return a finding's code. A partial pass is a pass, and a node's own fault is a plain abstention."""
+    code, number, _, _ = FINDING.unpack(finding)
+    if code in _NOT_DIALED and number == NOT_MOVED:
+        return Saw.UNUSABLE
+    return Saw.STATUS if code == Saw.PARTLY_PASSED else code
 
 
 @dataclass(slots=True)
@@ -72,12 +80,12 @@ class Verdicts:
         for node, packed in by_node.items():
             for place, name in enumerate(names):
                 finding = packed[place * FINDING.size : (place + 1) * FINDING.size]
-                code = self.words.setdefault(name, {})[node] = finding[0]
+                code = self.words.setdefault(name, {})[node] = _meaning(finding)
                 if name.startswith("node-"):
                     if code == Saw.PONG and (node, int(name[5:])) not in self.ponged:
                         violated(f"interval {number} has a pong of {name}, which {node} has not heard in it")
                 elif code != Saw.NOTHING:
-                    tests[node] += [code] * (code not in _NOT_DIALED)
+                    tests[node] += [code] * (finding[0] not in _NOT_DIALED)
                     if code in UNHEARD and FINDING.unpack(finding)[1] == REFERENCE_ANSWERED:
                         online.add(node)
                     if finding not in self.found[number, node, name]:

@@ -1684,7 +1684,7 @@ collections:
       health_since: (date)
       outage: (object or null) The current outage, which began at `health_since`; null unless the follower is down
       outage.code: &outage_code >-
-        (string) Why the outage began: `no_report`, `no_push`, `left`, `banned`, or the `code` of the most frequent failure in `seen`
+        (string) Why the outage began: `no_report`, `no_push`, `reported_down`, `left`, `banned`, or the `code` of the most frequent failure in `seen`
       outage.reason: &outage_reason (string) The same as readable text
       outage.reason_id: &reason_id (int32) The same as an internal number, which `restore` reads
       passed: (boolean) Whether the follower has ever passed a probe

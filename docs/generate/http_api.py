@@ -48,13 +48,17 @@ _PUSH = """\
 ## Push reports
 
 GET, HEAD or POST to `/push/TOKEN` on any node [reports](../guides/self-reporting.md#push-from-cron) that a
-service is up. It needs no login. The query and the body are ignored.
+service is up. It needs no login. With `status=down` (or `fail`, `failed`, `error`) in the query or in a
+URL-encoded body, it reports that the service is down. All other data is ignored. `GET /push/-/test` returns the
+cluster's id if the node could accept a push.
 
 | Status | Meaning |
 | --- | --- |
 | 200 | A majority of the nodes has stored this push, or a push from a moment before that stands for it |
+| 403 | The `User-Agent` is that of a chat's link preview, and the push does not count |
 | 404 | The token is unknown or revoked, or the follower has left |
 | 413 | The body is [too large](limits.md#http), and the push does not count |
+| 429 | The token has reported more than 120 failures to this node in a minute |
 | 503 | The node is busy or has no leader. Retry, or use another node |"""
 
 _FORMS = """\

@@ -117,7 +117,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         ("Followers with a push token", pushes.MAX_TOKENS, "A new token is rejected"),
         ("Period or grace time of pushes", _time(pushes.LONGEST_S), "The command is rejected"),
-        ("Wait for the first push", _time(pushes.SETUP_S), "The service is down"),
+        ("Wait for regular pushes", _time(pushes.SETUP_S), "The service is down"),
         (
             "Logged pushes of a token on one node",
             f"One in a tenth of its period, or in {_time(pushes.MAX_SPACING_MS // 1000)} if that is shorter",

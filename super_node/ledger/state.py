@@ -38,7 +38,7 @@ from super_node.ledger.measurement.intervals import (
     OpenInterval,
     Verdict,
 )
-from super_node.ledger.measurement.pushes import Job, Pushes
+from super_node.ledger.measurement.pushes import Ingress, Job, Pushes
 from super_node.ledger.measurement.unmeasured import Unmeasured
 from super_node.ledger.measurement.uptime import (
     DOWN,
@@ -147,6 +147,8 @@ REPLICATED: dict[str, Any] = {
     "pushes.jobs": dict[str, Job],
     "pushes.received_at": Annotated[int, Rules.PUSHES],
     "pushes.interrupted_at": Annotated[int, Rules.PUSHES],
+    "pushes.blocked_at": Annotated[int, Rules.PUSH_OUTAGES],
+    "pushes.ingress": Annotated[Ingress, Rules.PUSH_OUTAGES],
     "plans.changes": list[PlanChange],
     "plans.files": dict[str, PlanFile],
     "books.journal": list[Transaction],

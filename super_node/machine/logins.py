@@ -30,7 +30,7 @@ MOST_MAILS = 3  # to each user within LINK_S, so a user who gets no further mail
 MOST_USERS_OF_ADDRESS = 20
 USERS_A_PAGE = 1000
 # The internal writes that nodes forward.
-FROM_PAGES = (b"~LOGIN", b"~LOGOUT", b"~MAILLINKS", b"~FORMDONE", b"~PUSH")
+FROM_PAGES = (b"~LOGIN", b"~LOGOUT", b"~MAILLINKS", b"~FORMDONE", b"~PUSH", b"~PUSHDOWN", b"~INGRESS")
 
 
 class Directory(NamedTuple):

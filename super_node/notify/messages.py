@@ -14,7 +14,7 @@ from super_node.ledger.enrollment import requests
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT
 from super_node.ledger.measurement.descriptions import REDIRECT_STATUSES
 from super_node.ledger.measurement.findings import Saw, split_position
-from super_node.ledger.measurement.uptime import split_reason
+from super_node.ledger.measurement.uptime import REPORTED_DOWN, split_reason
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.notification import notices, watch
@@ -283,6 +283,8 @@ def _told_about_health(event: Event, network: Network) -> tuple[str, list[str]]:
     name, why, advice = as_text(event.text or event.about), as_text(_reason(event)), _advice(event)
     if split_reason(event.of)[0] in (Saw.CERTIFICATE_ENDS, Saw.BAD_CERTIFICATE):
         advice = "Install a new certificate. The service counts as down until then, even if it responds."
+    elif event.of == REPORTED_DOWN:
+        advice = "Check the service. It counts as down until a push arrives without status=down."
     waits = "After a long outage, it has to wait before it earns points again. Its page shows how long."
     suspended = waits if event.state == BANNED and not network.pays_for_time else ""
     cost = "can reduce your pay" if network.pays_for_time else "costs points"

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from super_node.ledger.measurement.pushes import EXCUSES, NO_TOKEN, ON_TIME, OVERDUE, WAITING
+from super_node.ledger.measurement.pushes import EXCUSES, NO_TOKEN, ON_TIME, OVERDUE, WAITING, default_grace_s
 from super_node.operations.people import site_url
 from super_node.runtime.asking import Asker, ClusterError, fields
 from super_node.runtime.formatting import utc_minute
@@ -22,7 +22,7 @@ EXCUSE_SETUP = (
     "This service was down before it had a token. Its pushes end any ban after the cooldown, and "
     "REWARD ADJUST can refund penalties. To excuse the downtime, run:"
 )
-_STATES = {ON_TIME: "on time", OVERDUE: "overdue", **EXCUSES}
+_STATES = {ON_TIME: "on time", OVERDUE: "overdue", **EXCUSES, WAITING: "waiting for regular pushes"}
 
 
 class Status(msgspec.Struct, frozen=True):
@@ -33,12 +33,14 @@ class Status(msgspec.Struct, frozen=True):
     grace_s: int
     issued_at: int | None
     pushed_at: int | None
+    reported_down: int = 0
 
     def describe(self, moment: Callable[[int], str] = utc_minute) -> str:
         """Return the schedule and the state as sentences."""
         last = "" if self.pushed_at is None else f" The last push arrived at {moment(self.pushed_at)}."
         schedule = f"every {as_typed(self.every_s)}, with a grace time of {as_typed(self.grace_s)}"
-        return f"A push is expected {schedule}.{last} State: {_STATES[self.state]}."
+        state = "down, as that push reported" if self.reported_down else _STATES[self.state]
+        return f"A push is expected {schedule}.{last} State: {state}."
 
 
 class Service(NamedTuple):
@@ -117,25 +119,29 @@ def issue(
     cluster.ask("FOLLOWER", "PUSH", follower, "TOKEN", hash_of(token), *_options(every_s, grace_s))
     if (status := read_service(cluster, follower).push) is None:
         raise ClusterError(f"another user has just revoked the token of {follower}: create it again")
-    return instructions(settings, token, status.every_s)
+    return instructions(settings, token, status.every_s, status.grace_s)
 
 
-def instructions(settings: Settings, token: str, every_s: int) -> Issued:
+def instructions(settings: Settings, token: str, every_s: int, grace_s: int | None = None) -> Issued:
     """Return how to use a token. Without web.url the command tries each node, because any may be down."""
     sites = list(dict.fromkeys(site_url(settings, each) for each in settings.cluster.nodes))
     ca_file = CA_FILE if settings.security.client_tls and not settings.web.url else None
     urls = [f"{each}/push/{token}" for each in sites]
     curl = "curl -fsS -m 10 -o /dev/null" + (f" --cacert ~/{ca_file}" if ca_file else "")
-    command = f"{curl} --retry 3 {shlex.quote(urls[0])}"
+    command = f"{curl} --retry 4 --retry-connrefused {shlex.quote(urls[0])}"
     if len(sites) > 1:
         command = f'for n in {shlex.join(sites)}; do {curl} --retry 1 "$n/push/{token}" && break; done'
-    return Issued(token, urls, command, _cron(command, every_s, int(token, 16) % 50), ca_file)
+    cron = _cron(command, every_s, grace_s or default_grace_s(every_s), int(token, 16) % 50)
+    return Issued(token, urls, command, cron, ca_file)
 
 
-def _cron(command: str, every_s: int, delay_s: int) -> str | None:
-    """The job runs at least hourly, so daylight saving time cannot delay it. The delay keeps a fleet's jobs
-    from arriving in the same second."""
+def _cron(command: str, every_s: int, grace_s: int, delay_s: int) -> str | None:
+    """Return a line that runs twice while a push is valid, so that one lost push costs nothing.
+
+    It runs at least hourly, so daylight saving time cannot delay it. The delay keeps a fleet's jobs from
+    arriving in the same second."""
     if every_s < 60:
         return None
-    minutes = "0" if every_s >= 3600 else "*" if every_s < 120 else f"*/{every_s // 60}"
+    step = min(every_s, (every_s + grace_s) // 2) // 60
+    minutes = "0" if step >= 60 else "*" if step < 2 else f"*/{min(step, 30)}"
     return f"{minutes} * * * * sleep {delay_s}; " + command.replace("%", r"\%")

@@ -66,6 +66,11 @@ _UNMEASURED = {
         "a transfer or a restore has ended the push token",
         "Create a new token with `fleet push NAME`, and give the cron line to the owner",
     ),
+    unmeasured.INGRESS: (
+        "pushes do not reach the cluster",
+        "Check the reverse proxy, its certificate, DNS and the firewall. Every node must reach web.url; "
+        "the leader's log has the result of its test",
+    ),
     unmeasured.DARK: (
         "the nodes reach no service, so either the fleet or their own network is down",
         "Check both. Set checks.reference so that the nodes can tell the difference",

@@ -79,6 +79,8 @@ class Rules(IntEnum):
     PARTIAL_CHECKS = 11  # a service with several checks is judged by the checks that could run
 
     PUSH_OUTAGES = 11  # time is unmeasured while pushes cannot reach the cluster
+    PUSH_SETUP = 11  # a single push does not end the time for installing a token
+    PUSHED_FAILURES = 11  # a push can report that the service is down
 
     LASTING_REVOCATIONS = 11  # a revocation voids the login's open proposals, and survives a restore
 

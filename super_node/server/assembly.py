@@ -37,6 +37,7 @@ from super_node.server.advice import why_unreachable
 from super_node.server.monitor import Monitor, alert_ban
 from super_node.server.reload import CertificateWatch
 from super_node.settings import Member
+from super_node.web.ingress_watch import IngressWatch
 from super_node.web.metrics import Metrics
 from super_node.web.server import HttpServer
 from super_node.web.site import Site
@@ -232,6 +233,7 @@ class Assembly:
             board=lambda: node.fleet.board.latest,
             has_logins=lambda: node.parts.machine.ledger.logins.in_use,
         )
+        self.ingress_watch = IngressWatch(site, lambda: node.parts.machine.ledger.pushes)
         port = node.member.http_port
         return HttpServer(site, self._host, port, node.on_fatal, certificates=self._client_certificates)
 

@@ -61,6 +61,7 @@ SINCE = {
     "PayoutRecord": 3,
     **dict.fromkeys(("OwnClaim", "PaidClaim"), 9),
     "Verdict": 5,
+    "Ingress": 11,
     **dict.fromkeys(("Request", "Login", "Ticket", "Job", "Endpoint"), 10),
     "users.lines": 6,
     **dict.fromkeys(("Decided", "Findings", "Terms", "Check", "Away", "AwayRules", "Trail", "Why"), 8),

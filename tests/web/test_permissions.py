@@ -39,6 +39,7 @@ ADMITTED = {
     "own_money.account own_service.*": {"operator", "ann"},
     "payouts.* exports.* books.* plan.edit sheet.export sheet.example": STAFF,
     "sheet.upload services.* requests.decide plan.change announcements.* people.*": OPERATOR,
+    "push.test": ALL,
     "push.edit push.revoke": OPERATOR,
 }
 NAMES = {"owner": "ann", "typed": "ann", "follower": "roof", "request_id": "of-ann", "node": "1"}

@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shutil
+import socket
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -17,9 +18,12 @@ import pytest
 from super_node.cli.main import main
 from super_node.commands import RefusedError
 from super_node.operations import pushes
-from super_node.settings import Settings
+from super_node.settings import Settings, WebSettings
 from super_node.web.push_receiver import PushReceiver
 from tests.conftest import require_tool
+from tests.support.ports import free_port
+from tests.support.services import WELL, page, service
+from tests.support.waiting import eventually
 from tests.web.browsing import Network, network
 
 
@@ -94,9 +98,62 @@ def test_only_needed_pushes_are_logged_and_a_failed_push_stands_for_none() -> No
     assert logged == [0, 1, 7, 13]
 
 
-@pytest.mark.parametrize(("every_s", "minutes"), [(59, None), (90, "*"), (450, "*/7"), (86_400, "0")])
-def test_the_cron_line_runs_at_least_once_in_each_period(every_s: int, minutes: str | None) -> None:
+@pytest.mark.parametrize(
+    ("every_s", "minutes"), [(59, None), (90, "*"), (450, "*/4"), (3600, "*/30"), (86_400, "0")]
+)
+def test_the_cron_line_runs_twice_while_a_push_is_valid(every_s: int, minutes: str | None) -> None:
     web = msgspec.structs.replace(Settings().web, url="https://example.org/a%20b")
     line = pushes.instructions(msgspec.structs.replace(Settings(), web=web), "ab", every_s).cron
     assert (line and line.partition(" * * * * sleep")[0]) == minutes
     assert line is None or line.endswith(r" https://example.org/a\%20b/push/ab")
+
+
+def test_a_preview_does_not_count_and_each_change_of_status_does(net: Network) -> None:
+    def state_after(query: str, code: int = 200) -> str | None:
+        assert machine.get(url + query).code == code
+        status = pushes.read_service(net.cluster, "shed").push
+        return status and status.state
+
+    net.cluster.ask("FOLLOWER", "SET", "shed", "ENROLL")
+    url, machine = pushes.issue(net.cluster, net.settings, "shed", 3600).urls[0], net.visitor()
+    machine.headers = {"User-Agent": "Slackbot-LinkExpanding 1.0"}
+    assert state_after("", 403) == "waiting"
+    machine.headers = {}
+    queries = ("", "?status=down&msg=x", "?status=up&ping=", "?status=DOWN", "?status=ok")
+    assert list(map(state_after, queries)) == ["on_time", "overdue", "on_time", "overdue", "on_time"]
+    assert machine.get(url[:-1] + "?status=down").code == 404
+
+
+def test_the_line_repeats_a_refused_connection() -> None:
+    require_tool("curl")
+    with socket.socket() as proxy:
+        proxy.bind(("127.0.0.1", port := free_port()))
+        command = pushes.instructions(Settings(web=WebSettings(f"http://127.0.0.1:{port}")), "ab", 60).command
+        with subprocess.Popen(
+            command.split(), env={"PATH": os.environ["PATH"]}, stderr=subprocess.PIPE
+        ) as curl:
+            assert curl.stderr and b"(7)" in curl.stderr.readline()
+            proxy.listen()
+            proxy.settimeout(20)
+            with proxy.accept()[0] as connection:
+                connection.recv(4096)
+                connection.sendall(WELL)
+        assert curl.returncode == 0
+
+
+def test_the_leader_tests_the_web_url_and_alerts_the_operator(tmp_path: Path) -> None:
+    def forward(client: socket.socket) -> None:
+        reply = net.visitor().get(proxy.requests[-1].split()[1].decode())
+        client.sendall(page(reply.body, reply.code))
+
+    def unmeasured() -> str:
+        return json.loads(net.visitor().get("/status").body)["unmeasured"]
+
+    with service() as proxy, network(tmp_path, web={"url": proxy.url(path="/fleet")}) as net:
+        net.cluster.ask("FOLLOWER", "SET", "barn", "ENROLL")
+        assert not proxy.requests
+        pushes.issue(net.cluster, net.settings, "barn")
+        for proxy.answer in (page(b"a parked domain"), page(status=502)):
+            eventually(lambda: unmeasured() == "ingress=1/1", "the alert", 20)
+            proxy.answer = forward
+            eventually(lambda: not unmeasured(), "the end of the alert", 20)

@@ -185,7 +185,8 @@ def decide(
     if context.rules >= Rules.OUTAGE_NOTICES:
         undecided = unmeasured.by_cause(findings, cut_off, tested) | {unmeasured.SECRETS: secrets_lost}
         undecided[unmeasured.TOKENS] = [name for name, state in pushed.items() if state == pushes.NO_TOKEN]
-        probed += len(undecided[unmeasured.TOKENS])
+        undecided[unmeasured.INGRESS] = blocked = _blocked(ledger, interval, pushed)
+        probed += len(pushed if blocked else undecided[unmeasured.TOKENS])
         if context.rules >= Rules.PARTIAL_CHECKS:
             undecided |= unmeasured.partly_by_cause(findings, tested)
         ledger.notices.services_probed(context, interval, undecided, probed, in_maintenance, tested)
@@ -194,13 +195,22 @@ def decide(
     return Decided(outcomes, findings, cut_off, banned)
 
 
+def _blocked(ledger: Ledger, interval: OpenInterval, states: dict[str, str]) -> list[str]:
+    """Return the jobs that could not push during the interval, even if their last push is still valid."""
+    if ledger.pushes.blocked_at <= interval.opened_at:
+        return []
+    return [name for name, state in states.items() if state != pushes.NO_TOKEN]
+
+
 def _push_states(
     ledger: Ledger, context: Context, interval: OpenInterval, outcomes: dict[str, int]
 ) -> dict[str, str]:
     """Close the jobs' turns that no check, report or maintenance decides, and return the jobs' states."""
+    if context.rules >= Rules.PUSH_OUTAGES:
+        ledger.pushes.judge_ingress(context.at_ms, ledger.terms)
     turn_ms = interval.policy.interval_ms * interval.policy.turn_every
     return {
-        name: ledger.pushes.close_turn(name, context.at_ms, turn_ms, ledger.terms)
+        name: ledger.pushes.close_turn(name, context.at_ms, turn_ms, ledger.terms, context.rules)
         for name in (interval.turns if ledger.pushes.jobs else ())
         if ledger.is_pushing(name) and interval.turns[name] is None and outcomes.get(name) != EXCUSED
     }

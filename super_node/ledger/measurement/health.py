@@ -27,7 +27,16 @@ from super_node.ledger.measurement.findings import (
     split_skipped,
 )
 from super_node.ledger.measurement.intervals import PIECE, OpenInterval, Verdict
-from super_node.ledger.measurement.uptime import DOWN, NO_PUSH, NO_REPORT, UNKNOWN, UP, Measured, reason_of
+from super_node.ledger.measurement.uptime import (
+    DOWN,
+    NO_PUSH,
+    NO_REPORT,
+    REPORTED_DOWN,
+    UNKNOWN,
+    UP,
+    Measured,
+    reason_of,
+)
 from super_node.ledger.state import Ledger
 
 MAX_SWEPT = 10_000  # followers that one log entry looks at
@@ -55,6 +64,8 @@ def of_push(ledger: Ledger, follower: Follower, found: int, outcome: int) -> Mea
     if found != MISSED:
         return _REPORTED if found == HIT else _UNKNOWN
     job = ledger.pushes.jobs[follower.id]
+    if job.reported_down:
+        return Measured(DOWN, REPORTED_DOWN)
     got_through = ledger.pushes.received_at >= (job.pushed_at or 0) + 1000 * job.every_s
     is_down = outcome == MISSED or follower.state == BANNED or got_through
     return Measured(DOWN, NO_PUSH) if is_down else _UNKNOWN

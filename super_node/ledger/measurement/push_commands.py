@@ -7,7 +7,7 @@ from functools import partial
 
 from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.followers import LEFT, Follower
+from super_node.ledger.enrollment.followers import LEFT, MISSED, Follower
 from super_node.ledger.measurement import pushes
 from super_node.ledger.measurement.pushes import Job, default_grace_s
 from super_node.ledger.state import Context, Ledger
@@ -48,7 +48,8 @@ def set_push(ledger: Ledger, context: Context, words: Words) -> Reply:
     is_new = before is None or job.key != before.key
     if is_new:
         job.issued_at = context.at_ms
-    if before is None or ledger.pushes.state(name, context.at_ms, ledger.terms) != pushes.OVERDUE:
+    if before is None or pushes.OUTCOMES[ledger.pushes.state(name, context.at_ms, ledger.terms)] != MISSED:
+        job.steady_from = 0
         wait_ms = before.valid_ms if before and not is_new else max(1000 * pushes.SETUP_S, job.valid_ms)
         job.waits_until = max(job.waits_until, context.at_ms + wait_ms)
     _put(ledger, context, follower, job, pushes.NEW if is_new else pushes.KEPT)
@@ -113,12 +114,54 @@ def _job_of(ledger: Ledger, key: bytes) -> Job:
 @_command("~SPACING hash", READ, words=2, group="internal", help="Returns the ms between logged pushes")
 def spacing(ledger: Ledger, _context: Context, words: Words) -> Reply:
     job = _job_of(ledger, words[1])
-    return 0 if job.waits_until else job.spacing_ms
+    is_first = job.waits_until and not job.steady_from
+    return 0 if is_first or job.reported_down else job.spacing_ms
 
 
 @_command("~PUSH hash", WRITE, words=2, group="internal", help="Records a push")
 def push(ledger: Ledger, context: Context, words: Words) -> Reply:
-    job = _job_of(ledger, words[1])
+    _record(ledger, context, words[1], is_down=False)
+    return OK
+
+
+@_command(
+    "~PUSHDOWN hash",
+    WRITE,
+    words=2,
+    rules=Rules.PUSHED_FAILURES,
+    group="internal",
+    help="Records a push which reports that the service is down",
+)
+def push_down(ledger: Ledger, context: Context, words: Words) -> Reply:
+    _record(ledger, context, words[1], is_down=True)
+    return OK
+
+
+def _record(ledger: Ledger, context: Context, key: bytes, *, is_down: bool) -> None:
+    job = _job_of(ledger, key)
+    if context.rules >= Rules.PUSH_SETUP:
+        job.note_setup(context.at_ms)
+    else:
+        job.waits_until = 0
     job.pushed_at = ledger.pushes.received_at = context.at_ms
-    job.waits_until = job.silent_ms = 0
+    job.silent_ms = 0
+    job.was_overdue = False
+    job.reported_down = is_down
+
+
+@_command(
+    "~INGRESS url [failing_ms]",
+    WRITE,
+    words=(2, 3),
+    rules=Rules.PUSH_OUTAGES,
+    group="internal",
+    help="The leader's test of web.url passes, or has been failing for at most this long",
+)
+def ingress_tested(ledger: Ledger, context: Context, words: Words) -> Reply:
+    url = words[1].decode("latin-1")
+    if words[2:]:
+        since = context.at_ms - arguments.integer(words[2], "failing_ms", low=0)
+        ledger.pushes.test_failed(url, context.at_ms, since)
+    else:
+        ledger.pushes.test_passed(url, context.at_ms)
     return OK

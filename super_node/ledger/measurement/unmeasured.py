@@ -13,7 +13,7 @@ from super_node.ledger.measurement.findings import FINDING, SILENT, Findings, Sa
 
 FORBIDDEN, UNDIALABLE, UNUSABLE, SECRETS = "forbidden", "undialable", "unusable", "secrets"
 DARK, OVERLOADED, SPLIT = "dark", "overloaded", "split"
-TOKENS = "tokens"
+TOKENS, INGRESS = "tokens", "ingress"
 OFFLINE = "offline"
 PARTLY = "partly_"  # before a cause: the service is measured, but without some of its checks
 LASTING_TURNS = 3  # with a cause until it is announced, and without it until it is over

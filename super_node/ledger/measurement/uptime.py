@@ -29,12 +29,13 @@ MAINTENANCE: Final = 3
 HEALTH_NAMES = ("unknown", "up", "down", "maintenance")
 
 # Why a follower is down: a finding's code and number (see reason_of), or one of these.
-NO_REPORT, HAS_LEFT, IS_BANNED, NO_PUSH = 1, 2, 3, 4
+NO_REPORT, HAS_LEFT, IS_BANNED, NO_PUSH, REPORTED_DOWN = 1, 2, 3, 4, 5
 _REASONS = {
     NO_REPORT: ("no_report", "it did not report"),
     HAS_LEFT: ("left", "it left, or an admin removed it"),
     IS_BANNED: ("banned", "it cannot report while it is banned"),
     NO_PUSH: ("no_push", "no push arrived in time"),
+    REPORTED_DOWN: ("reported_down", "its push reported a failure"),
 }
 
 MAX_OUTAGES, MIN_OUTAGES = 100, 2  # kept for each follower

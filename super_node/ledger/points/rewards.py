@@ -94,7 +94,7 @@ def begin_term(ledger: Ledger, context: Context, words: Words) -> Reply:
     members = admission.decode_members(words[3])
     if ledger.intervals.open is not None:
         ledger.intervals.open.excuse = LEADER_CHANGED
-    ledger.pushes.interrupt(context.at_ms)
+    ledger.pushes.begin_term(context.at_ms)
     ledger.policy = policy
     admission.set_members(ledger, context, members)
     return OK

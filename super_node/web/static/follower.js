@@ -61,6 +61,7 @@ function drawPush({ push, check }) {
     `A push is expected every ${length(push.every_s)}, with a grace time of ${length(push.grace_s)}. `,
     push.state === "no_token" ? "The service needs a new token from the operator."
       : push.pushed_at ? `Last push: ${time(push.pushed_at)}.` : "No push has arrived yet.",
+    Boolean(push.reported_down) && " It reported that the service is down.",
     check && " Pushes do not count while the service has a health check.",
   ]);
 }
@@ -304,7 +305,7 @@ function reason(period, { kind, check, push }) {
   const from = newest === oldest ? "" : `${began(oldest)} to `;
   const lost = period.reduce((sum, turn) => sum + turn.delta, 0);
   const silence = kind === "member" ? "the node did not respond to pings"
-    : push && !check ? "no push arrived in time"
+    : push && !check ? "no push reported it up in time"
     : `no ${check ? "valid response" : "report"} arrived before the interval ended`;
   const why = newest.outcome === "missed"
     ? `missed${newest.why ? ` (${newest.why})` : `: ${silence}`}. ${change(lost)} points.`

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from flask import request, url_for
 from werkzeug import Response
 from wtforms import HiddenField, StringField
@@ -15,22 +17,53 @@ from super_node.runtime.asking import OldRulesError
 from super_node.security.users import hash_of
 from super_node.web import sessions
 from super_node.web.forms import Form, done, refusals, refuse, show
+from super_node.web.ingress_watch import TEST_PATH
 from super_node.web.pages import TEXT, Page, refusal
 from super_node.web.routes import PUBLIC, Needs, Routes
 from super_node.web.visit import visit
 
+FAILURES_A_MINUTE = 120  # of each token, on each node; all of them are logged
 _NEEDS = Needs("FOLLOWER PUSH", "FOLLOWER INFO")
+_DOWN = ("down", "fail", "failed", "error")
+_PREVIEW = re.compile(  # in the User-Agent of a chat's link preview
+    r"Slackbot-LinkExpanding|TelegramBot \(like|WhatsApp/|facebookexternalhit/|Discordbot/2|SkypeUriPreview"
+)
 
 pages = Routes("push")
 
 
 @pages.form("/push/<token>", PUBLIC, csrf=False)
 def receive(token: str) -> Page:
+    if _PREVIEW.search(request.headers.get("User-Agent", "")):
+        return refusal("NOPERM a link preview does not count as a push", 403)
     try:
-        visit.site.pushes.receive(hash_of(token), sessions.ask)
+        if _reports_failure():
+            _receive_failure(hash_of(token))
+        else:
+            visit.site.pushes.receive(hash_of(token), sessions.ask)
     except OldRulesError:
         return refusal(UNKNOWN_TOKEN)
     return Page(200, TEXT, b"OK\n")
+
+
+def _reports_failure() -> bool:
+    fields = request.values if request.mimetype == "application/x-www-form-urlencoded" else request.args
+    return any(each.strip().lower() in _DOWN for each in fields.getlist("status"))
+
+
+def _receive_failure(key: str) -> None:
+    sessions.ask("~SPACING", key)  # an unknown token must cost only a read
+    visit.site.limit.spend(("push", key), FAILURES_A_MINUTE)
+    try:
+        sessions.ask("~PUSHDOWN", key)
+    except OldRulesError:
+        raise RefusedError("ERR status=down is not recorded until every node runs release 0.11.0") from None
+
+
+@pages.get(TEST_PATH, PUBLIC, csrf=False)
+def test() -> Page:
+    sessions.ask("DBSIZE")  # like a push, a read requires a quorum
+    return Page(200, TEXT, visit.site.status().cluster_id.encode())
 
 
 class ScheduleForm(Form):

@@ -103,6 +103,8 @@ def test_only_a_stopped_job_is_down(tmp_path: Path) -> None:
         )
         with every_second(steady):
             assert push(stops)
+            first_at = page("stops")["push"]["pushed_at"]
+            eventually(lambda: push(stops) and page("stops")["push"]["pushed_at"] > first_at + 1000, "setup")
             stopped = time.monotonic()
             eventually(lambda: page("stops")["state"] == "banned", "a ban", 60)
             with every_second(stops):

@@ -36,10 +36,15 @@ def changed(followers: list[Follower], index: int, **fields: Any) -> list[Follow
     return [replace(each, applied_index=index, balance=index + each.ordinal, **fields) for each in followers]
 
 
+def by_field_name(documents: Any) -> list[dict[str, Any]]:
+    return [dict(sorted(each.items())) for each in documents]
+
+
 def assert_stored(database: Any, followers: list[Follower]) -> None:
+    """Compare values and types. The server chooses the order of the fields that $set adds."""
     for collection, document in (("rewards", reward_document), ("days", day_document)):
         found = database[collection].find({}, {"mine": 0}, sort=[("node", 1)])
-        assert encoded(found) == encoded(map(document, followers))
+        assert encoded(by_field_name(found)) == encoded(by_field_name(map(document, followers)))
 
 
 def test_no_document_takes_a_value_from_the_first(followers: list[Follower]) -> None:
@@ -68,10 +73,17 @@ def test_one_statement_updates_many_followers(client: Any, name: str, followers:
     updated = [each["nModified"] for each in database.system.profile.find({"op": {"$ne": "command"}})]
     assert updated == [STATEMENT_ROWS, STATEMENT_ROWS, 7] * 2
     assert_stored(database, later)
+    in_order = database.rewards.find({}, {"mine": 0}, sort=[("node", 1)])
+    assert encoded(in_order) == encoded(map(reward_document, later))
     assert database.rewards.count_documents({"mine": 1}) == len(later)
 
 
-def test_each_follower_has_its_own_fence(client: Any, name: str, followers: list[Follower]) -> None:
+@pytest.mark.parametrize("one_by_one", [False, True])
+def test_each_follower_has_its_own_fence(
+    client: Any, name: str, followers: list[Follower], one_by_one: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if one_by_one:  # as on a sharded cluster or a compatible server
+        monkeypatch.setattr(client, "server_info", dict)
     writer = LedgerWriter(client, name, "test", 1)
     older, newer, between, missing, untimed = ([each] for each in followers[:5])
     writer.write_rewards(changed(older, 1) + changed(newer + between, 20))

@@ -540,7 +540,7 @@ class RaftNode:
         # A node needs two peers to notice that its clock is wrong, so its standing does not prove the time.
         has_other_time = pong.wall_ms != 0 and abs(pong.wall_ms - self.clock.wall_ms()) > JUMP_MS
         self.parts.placement.note(
-            sender, None if has_other_time else pong.standing, pong.figures.fsync_p99_ms
+            sender, None if has_other_time else pong.standing, pong.figures.fsync_p99_ms, self.now
         )
         better_leader = self.parts.clock_check.check(self.now) or self.parts.placement.check(self.now)
         if better_leader is not None:

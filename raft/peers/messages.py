@@ -29,6 +29,7 @@ class Standing(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     priority: int
     majority_ms: int  # the round trip to the nearest majority of the voters
+    degraded: bool = False  # that round trip is much longer than usual
 
 
 class Pong(msgspec.Struct, frozen=True, array_like=True, tag="po", gc=False):

@@ -107,7 +107,11 @@ class PingBoard:
 
     def distance_ms(self, peer: int, samples: int = DISTANCE_SAMPLES) -> float:
         """Return the shortest of the latest round trips to a peer, or infinity if it does not answer."""
-        return min(list(self._peers[peer].samples_ms)[-samples:]) if self.responded(peer) else inf
+        return min(self.latest_ms(peer, samples))
+
+    def latest_ms(self, peer: int, samples: int) -> list[float]:
+        """Return the latest round trips to a peer, or only infinity if it does not answer."""
+        return list(self._peers[peer].samples_ms)[-samples:] if self.responded(peer) else [inf]
 
     def farthest_ms(self, peers: Iterable[int]) -> float | None:
         """Return the round trip that the timeouts must allow for, or None if no peer answers."""

@@ -5,6 +5,8 @@ Each node reports its own Standing in its pongs. All leaders therefore rank the 
 config.yaml files differ. These rules prevent flapping:
 
 - A nearer node must be nearer by a margin.
+- A node with a degraded link does not take over from a node without one. A leader with a degraded link hands
+  over to a nearer node, whatever the priorities are.
 - A node must have been better, and healthy, for SETTLE_MS without interruption.
 - After a transfer, or an attempt, the leadership stays for HOLD_MS. After RAFT TRANSFER it stays for the
   whole term, unless a node has a priority.
@@ -15,10 +17,12 @@ config.yaml files differ. These rules prevent flapping:
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from math import inf
 
 from super_node.raft.core.state import CoreState, Role
 from super_node.raft.peers.messages import Standing
+from super_node.raft.worker.link_history import LinkHistory, is_degraded
 from super_node.raft.worker.pings import PingBoard
 from super_node.status import entries_under_way
 from super_node.status.meter import SLOW_S, Meter
@@ -34,7 +38,9 @@ MARGIN_MS, MARGIN_SHARE = 20, 0.2  # both are required
 
 def is_better(other: Standing, own: Standing) -> bool:
     """Return whether the other node would be a better leader by enough to justify a transfer."""
-    if other.priority != own.priority:
+    if other.degraded and not own.degraded:
+        return False
+    if other.priority != own.priority and not own.degraded:
         return other.priority > own.priority
     return own.majority_ms - other.majority_ms >= max(MARGIN_MS, MARGIN_SHARE * own.majority_ms)
 
@@ -50,6 +56,7 @@ class Placement:
     def __init__(self, state: CoreState, pings: PingBoard, meter: Meter, priority: int) -> None:
         self._state = state
         self._pings = pings
+        self._links = LinkHistory(pings)
         self._meter = meter
         self._priority = priority
         self._standings: dict[int, Standing | None] = {}
@@ -64,14 +71,22 @@ class Placement:
 
     def standing(self) -> Standing | None:
         """Return this node's standing, or None if it does not reach a majority of the voters."""
-        state = self._state
-        voters = state.configuration.voters
-        if state.node_id not in voters:
+        if self._state.node_id not in self._state.configuration.voters:
             return None
-        # quorum_value finds the largest value that a majority reaches, so the distances are negated.
-        nearness = [0.0 if voter == state.node_id else -self._pings.distance_ms(voter) for voter in voters]
-        majority_ms = -state.configuration.quorum_value(nearness)
-        return None if majority_ms == inf else Standing(self._priority, round(majority_ms))
+        majority_ms = self._to_majority(self._pings.distance_ms)
+        if majority_ms == inf:
+            return None
+        current_ms = self._to_majority(self._links.current_ms)
+        usual_ms = self._to_majority(self._links.usual_ms)
+        return Standing(self._priority, round(majority_ms), is_degraded(current_ms, usual_ms))
+
+    def _to_majority(self, round_trip_ms: Callable[[int], float]) -> float:
+        """Return the round trip within which this node reaches a majority of the voters."""
+        configuration = self._state.configuration
+        own_id = self._state.node_id
+        # quorum_value finds the largest value that a majority reaches, so the round trips are negated.
+        nearness = [0.0 if voter == own_id else -round_trip_ms(voter) for voter in configuration.voters]
+        return -configuration.quorum_value(nearness)
 
     def hold(self, now: float) -> None:
         """Keep the leadership where it is for HOLD_MS."""
@@ -101,8 +116,14 @@ class Placement:
         if state.term != self._transferred_term or self._has_slow_disk(former):
             self._count_failure(former, now)
 
-    def note(self, peer: int, standing: Standing | None, fsync_ms: float | None) -> None:
+    def note(self, peer: int, standing: Standing | None, fsync_ms: float | None, now: float) -> None:
         """Record a peer's pong. standing is None if the peer is unfit to lead, or runs an older release."""
+        server = self._state.configuration.server(peer)
+        if standing is not None and server is not None:
+            self._links.note(peer, server.host, now)
+            # A peer that has restarted since its link degraded does not know its usual round trip.
+            if is_degraded(self._links.current_ms(peer), self._links.usual_ms(peer)):
+                standing = Standing(standing.priority, standing.majority_ms, degraded=True)
         self._standings[peer] = standing
         for node, ms in ((peer, fsync_ms), (self._state.node_id, self._meter.figures.fsync_p99_ms)):
             if ms is not None:

@@ -7,12 +7,14 @@ import pytest
 from super_node.raft.core.messages import AppendEntriesResponse, RequestVote, RequestVoteResponse, TimeoutNow
 from super_node.raft.core.state import Role
 from super_node.raft.peers.messages import Ping, Pong, Standing
+from super_node.raft.worker import link_history
 from super_node.raft.worker.pings import DISTANCE_SAMPLES
 from super_node.raft.worker.placement import BACKOFF_MS, FORGET_MS, HOLD_MS, SETTLE_MS
 from super_node.status import Figures
 from super_node.status.meter import SLOW_S
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading
 
+NEAR = {2: 1, 3: 1}
 FAR = {2: 160, 3: 220}
 SETTLE_S, HOLD_S = int(SETTLE_MS / 1000), int(HOLD_MS / 1000)
 
@@ -292,3 +294,41 @@ def test_a_node_that_would_hand_over_to_a_faster_disk_does_not_get_the_leadershi
     """Otherwise the leadership would circle: to node 3 and back to node 1 by priority, to node 2 by disk."""
     bench, standings = leading(), {2: Standing(-1, 160), 3: Standing(1, 160)}
     assert transfer_within(2 * SETTLE_S, bench, FAR, standings, fsync_ms={1: 90, 2: 40, 3: 150}) is None
+
+
+@pytest.mark.parametrize(
+    ("usual_ms", "now_ms", "target"),
+    [(1, 800, None), (1, 200, None), (220, 800, None), (220, 300, 3), (800, 800, 3)],
+)
+def test_a_priority_counts_only_at_the_usual_round_trip(
+    usual_ms: int, now_ms: int, target: int | None
+) -> None:
+    bench = leading()
+    assert transfer_within(4, bench, {2: 1, 3: usual_ms}, {3: Standing(1, usual_ms)}) is None
+    assert transfer_within(HOLD_S, bench, {2: 1, 3: now_ms}, {3: Standing(1, now_ms)}) == target
+    if target is None:
+        assert transfer_within(SETTLE_S + 5, bench, {2: 1, 3: usual_ms}, {3: Standing(1, usual_ms)}) == 3
+
+
+def test_a_longer_route_that_lasts_becomes_the_usual_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(link_history, "HOUR_MS", 1000)
+    bench, standings = leading(), {3: Standing(1, 200)}
+    assert transfer_within(4, bench, NEAR, standings) is None
+    assert (
+        transfer_within(link_history.REMEMBERED_HOURS + SETTLE_S - 2, bench, {2: 1, 3: 200}, standings)
+        is None
+    )
+    assert transfer_within(5, bench, {2: 1, 3: 200}, standings) == 3
+
+
+@pytest.mark.parametrize(("round_trips", "target"), [({2: 400, 3: 400}, 2), ({2: 1, 3: 400}, None)])
+def test_a_preferred_leader_hands_over_if_its_way_to_a_majority_degrades(
+    round_trips: dict[int, int], target: int | None
+) -> None:
+    bench, standings = leading(), {2: Standing(-1, 1), 3: Standing(-1, 1)}
+    assert transfer_within(4, bench, NEAR, standings) is None
+    assert transfer_within(DISTANCE_SAMPLES + SETTLE_S + 2, bench, round_trips, standings) == target
+
+
+def test_a_node_that_would_hand_over_because_of_another_link_does_not_get_the_leadership() -> None:
+    assert transfer_within(2 * SETTLE_S, leading(), FAR, {3: Standing(1, 220, degraded=True)}) is None

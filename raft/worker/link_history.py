@@ -1,0 +1,49 @@
+"""Tells a degraded link from a distant site, by comparing each peer's round trip with its usual one."""
+
+from __future__ import annotations
+
+from math import inf
+
+from super_node.raft.worker.pings import PingBoard
+
+HOUR_MS = 3_600_000
+REMEMBERED_HOURS = 24  # a longer route that lasts for so long becomes the usual one
+CURRENT_SAMPLES = 5
+DEGRADED_FACTOR = 1.5
+DEGRADED_MARGIN_MS = 100
+
+
+def is_degraded(current_ms: float, usual_ms: float) -> bool:
+    """Return whether a round trip is much longer than usual."""
+    return current_ms > DEGRADED_FACTOR * usual_ms + DEGRADED_MARGIN_MS
+
+
+class LinkHistory:
+    """Owned by the worker. Both round trips are infinite for a peer that does not answer."""
+
+    def __init__(self, pings: PingBoard) -> None:
+        self._pings = pings
+        self._hosts: dict[int, str] = {}
+        self._shortest_ms: dict[int, dict[int, float]] = {}  # by peer and hour
+
+    def note(self, peer: int, host: str, now: float) -> None:
+        """Record the round trip of a pong. A peer on a new host may be at another site, so it starts anew."""
+        if self._hosts.get(peer) != host:
+            self._hosts[peer] = host
+            self._shortest_ms[peer] = {}
+        by_hour = self._shortest_ms[peer]
+        hour = int(now // HOUR_MS)
+        by_hour[hour] = min(by_hour.get(hour, inf), self._pings.distance_ms(peer, 1))
+        if len(by_hour) > REMEMBERED_HOURS:
+            del by_hour[min(by_hour)]
+
+    def usual_ms(self, peer: int) -> float:
+        """Return the shortest round trip in the last REMEMBERED_HOURS in which the peer answered."""
+        if not self._pings.responded(peer):
+            return inf
+        return min(self._shortest_ms.get(peer, {}).values(), default=inf)
+
+    def current_ms(self, peer: int) -> float:
+        """Return the median of the latest round trips. Unlike the shortest, it shows heavy packet loss."""
+        latest = sorted(self._pings.latest_ms(peer, CURRENT_SAMPLES))
+        return latest[len(latest) // 2]

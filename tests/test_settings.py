@@ -11,6 +11,7 @@ import msgspec
 import pytest
 import yaml
 
+from super_node.remote.link import client_settings
 from super_node.settings import ConfigError, Settings, is_loopback, load_settings, redact_uri
 from tests.saved_files import SAVED
 
@@ -483,3 +484,22 @@ def test_names_may_begin_with_the_home_directory_unless_a_folder_is_called_so(
 @pytest.mark.parametrize("login", ["{secret:hunter2}", "{secret hunter2}", "hunter2", "{secret: [hunter2]}"])
 def test_a_secret_in_the_wrong_place_is_not_shown(tmp_path: Path, login: str) -> None:
     assert "hunter2" not in refused(tmp_path, f"security: {{login: {login}}}")
+
+
+def test_commands_find_a_file_in_the_working_directory_or_else_beside_the_configuration(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    etc, home = tmp_path / "etc[1]", tmp_path / "home"
+    for file in (etc / "ca.pem", home / "ca.pem", etc / "node-2.pem", etc / "data/node-2"):
+        file.parent.mkdir(exist_ok=True)
+        file.touch()
+    config = etc / "config.yaml"
+    config.write_text(
+        "security: {tls: {ca: ca.pem, cert: 'node-{id}.pem', key: missing.key}}\nstorage: {data_dir: data}"
+    )
+    monkeypatch.chdir(home)
+    settings = client_settings(config)
+    tls = settings.security.tls
+    assert (tls.ca, tls.cert, tls.key) == ("ca.pem", str(etc / "node-{id}.pem"), "missing.key")
+    assert settings.storage.data_dir == "data"
+    assert load_settings(config, check_security=False).security.tls.cert == "node-{id}.pem"

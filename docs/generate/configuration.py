@@ -33,7 +33,8 @@ A plain number counts in the unit that ends the key's name. A duration or size m
 separated as in `60,000` or `60_000`, but not with a comma inside brackets or braces. In a key that ends in
 `_s`, `8:00` means 8 minutes and causes a warning: write `8h` or `8m`.
 
-File names are relative to the working directory, unless they are absolute or begin with `~/`."""
+File names are relative to the working directory, unless they are absolute or begin with `~/`. A file that is
+not there is looked up beside the configuration file. `storage.data_dir` is not."""
 
 
 def page() -> Blocks:

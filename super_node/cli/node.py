@@ -68,7 +68,7 @@ def run(options: argparse.Namespace) -> int:
     first start, an address that it cannot listen on or data that lies elsewhere. Main thread only.
     """
     node_id, source = options.id, str(options.config)
-    settings = load_settings(options.config)
+    settings = load_settings(options.config, find_files=True)
     settings.member(node_id, source)
     try:
         check_uri(settings.database.uri)

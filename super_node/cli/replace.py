@@ -273,7 +273,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Prints how to start the node; 0, or 1 with one line on standard error. Raises ConfigError."""
-    settings = load_settings(options.config)
+    settings = load_settings(options.config, find_files=True)
     settings.member(options.node_id, str(options.config))
     try:
         with ended_by_sigterm():

@@ -111,7 +111,7 @@ def run(options: argparse.Namespace) -> int:
     config = options.config
     if config == Path("config.yaml") and not config.exists():  # installed, in an empty folder
         config = shipped_file()
-    base = load_settings(config, check_security=False)  # its `security` is of another cluster
+    base = load_settings(config, check_security=False, find_files=True)  # `security` is of another cluster
     demo = Demo(options, base, signals)
     signal.signal(signal.SIGUSR1, lambda *_: demo.ask_for_restart())
     try:

@@ -257,7 +257,7 @@ def client_settings(config: Path, *, needed: bool = True) -> Settings:
     """The settings as a client reads them: of `security` it needs the CA and a login alone. needed=False:
     without a config.yaml the environment says all. Raises ConfigError."""
     missing = not needed and config == Path("config.yaml") and not config.exists()
-    return load_settings(os.devnull if missing else config, check_security=False)
+    return load_settings(os.devnull if missing else config, check_security=False, find_files=True)
 
 
 def login_options(security: SecuritySettings) -> dict[str, Any]:

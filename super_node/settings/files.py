@@ -115,7 +115,10 @@ def read_yaml(path: Path) -> dict[str, Any]:
     except FileNotFoundError:
         cure = f"go to your cluster's folder, or create a cluster with `{PROGRAM} init`"
         if os.access(SERVICE_CONFIG, os.F_OK):
-            cure = f"go to {SERVICE_CONFIG.parent}, which has one, or create a cluster with `{PROGRAM} init`"
+            cure = (
+                f"go to {SERVICE_CONFIG.parent}, add --config {SERVICE_CONFIG}, "
+                f"or create a cluster with `{PROGRAM} init`"
+            )
         problem = f"there is no such file; {cure}"
         raise ConfigError("", problem, str(path)) from None
     except OSError as error:

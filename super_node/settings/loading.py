@@ -40,17 +40,23 @@ _OLD_KEYS: dict[str, tuple[Any, str, str]] = {
 
 
 def load_settings(
-    path: str | Path, environ: Mapping[str, str] | None = None, *, check_security: bool = True
+    path: str | Path,
+    environ: Mapping[str, str] | None = None,
+    *,
+    check_security: bool = True,
+    find_files: bool = False,
 ) -> Settings:
     """Read and validate a configuration file, and return its immutable settings.
 
     The `SUPER_NODE_SECTION__KEY` variables in `environ` (default: os.environ) override the file.
     `check_security=False` accepts an incomplete `security` section, for commands that complete it.
+    `find_files=True` looks beside `path` for a file that is not in the working directory, as the commands do.
 
     Raises ConfigError if the file is missing, unreadable or not valid YAML, or has an unknown key or an
     invalid value.
     """
-    tree, reading = read_yaml(Path(path)), Reading(str(path), Path(path).parent)
+    tree = read_yaml(Path(path))
+    reading = Reading(str(path), Path(path).parent, find_files=find_files)
     _add_environment(tree, os.environ if environ is None else environ, reading)
     _take_out_old_keys(tree, reading)
     return _checked(tree, reading, check_security)

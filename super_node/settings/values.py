@@ -45,13 +45,15 @@ _LISTS = (inspect.TupleType, inspect.VarTupleType)
 class Reading:
     """Goes through the values of one file, and gathers all that is wrong with them.
 
-    folder: where the file lies. variables: by key, the environment variable that has set it.
+    folder: where the file lies. variables: by key, the environment variable that has set it. find_files:
+    see load_settings.
     """
 
-    def __init__(self, source: str, folder: Path) -> None:
+    def __init__(self, source: str, folder: Path, *, find_files: bool = False) -> None:
         self.variables: dict[str, str] = {}
         self.errors: list[ConfigError] = []
         self._source, self._folder = source, folder
+        self._find_files = find_files
 
     def refuse(self, key: str, problem: str) -> Any:
         """Notes a mistake. Returns WRONG."""
@@ -142,7 +144,7 @@ class Reading:
 
     def _text(self, text: str, key: str) -> Any:
         if key in _PATHS:
-            return self._path(text, key)
+            return self._located(self._path(text, key), key)
         if key == "security.login.secret" and text != _trimmed(text):
             self.warn(
                 key,
@@ -152,6 +154,15 @@ class Reading:
         if key == "rewards.follower_version" and "," in text:
             self.warn(key, f"{text!r} is read as one version; put several versions in brackets: [{text}]")
         return text.removesuffix("/") if key == "web.url" else text
+
+    def _located(self, path: Any, key: str) -> Any:
+        """Return the file beside the configuration if the working directory, such as cron's, lacks it."""
+        if not self._find_files or path is WRONG or key == "storage.data_dir":
+            return path
+        pattern = glob.escape(path).replace("{id}", "*")
+        if glob.glob(pattern) or not glob.glob(pattern, root_dir=self._folder):  # noqa: PTH207
+            return path
+        return str(self._folder.absolute() / path)
 
     def _path(self, typed: str, key: str) -> Any:
         """What exists under the name as it is typed stays in use: a node's data may lie in a folder `~`."""

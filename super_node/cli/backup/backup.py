@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 from rich.markup import escape
 
-from super_node.cli.backup.retention import drop_oldest, new_name
+from super_node.cli.backup.retention import drop_oldest, new_name, of_other_clusters, set_aside
 from super_node.cli.backup.verify import ReadOnlyDisk
 from super_node.cli.options import Between, add_config, add_json
 from super_node.cli.output import (
@@ -52,6 +52,7 @@ from super_node.remote.link import (
 )
 from super_node.remote.reports import parse_info
 from super_node.runtime.asking import TRY_AGAIN
+from super_node.runtime.formatting import counted
 from super_node.runtime.program import PROGRAM
 from super_node.settings import SecuritySettings
 
@@ -82,6 +83,7 @@ class Backup(msgspec.Struct, frozen=True):
     address: str
     seconds: float
     dropped: tuple[str, ...] = ()  # the files that --keep has removed
+    of_other_clusters: tuple[str, ...] = ()  # backups beside it that were kept, newest first
 
 
 class Source:
@@ -200,19 +202,23 @@ def back_up(file: Path, cluster: ClusterClient, *, force: bool, stage: Stage, ad
         stage(f"snapshot on node {source.node}", None)
         index, term, size = source.take(floor)
         try:
-            header = _fetch(file, source, index, term, size, force, stage, advance)
+            header, kept = _fetch(file, source, index, term, size, force, stage, advance)
         finally:
             source.release(index)
     finally:
         source.close()
     host, port = source.address
     seconds = round(time.monotonic() - started, 3)
-    return Backup(str(file), header.cluster, index, term, size, source.node, f"{host}:{port}", seconds)
+    address = f"{host}:{port}"
+    return Backup(
+        str(file), header.cluster, index, term, size, source.node, address, seconds, of_other_clusters=kept
+    )
 
 
 def _fetch(
     file: Path, source: Source, index: int, term: int, size: int, force: bool, stage: Stage, advance: Advance
-) -> SnapshotHeader:
+) -> tuple[SnapshotHeader, tuple[str, ...]]:
+    """Write the file. Return its header, and the new name of a backup that it must not overwrite."""
     partial = file.with_name(file.name + ".partial")
     new: NewSnapshotFile | None = None
     try:
@@ -229,18 +235,19 @@ def _fetch(
                 f"{source}: sent a different snapshot from the one it announced; nothing was saved"
             )
         _check_target(file, force)
+        kept = set_aside(file, partial)
         new.put_in_place(file)
     except CorruptFileError as error:
         raise BackupError(
             f"{source}: the snapshot that it sent is damaged at byte {error.offset}: {error.reason}. "
             "Nothing was saved; `verify` its data directory, and back up from another node"
         ) from error
-    except (StorageError, DiskFullError) as error:
+    except (StorageError, DiskFullError, OSError) as error:
         raise BackupError(str(error)) from error
     finally:
         if new is not None:
             new.discard()
-    return header
+    return header, kept
 
 
 def _pieces(source: Source, opened: tuple[int, int, int]) -> Iterator[bytes]:
@@ -290,11 +297,13 @@ def _dated_file(directory: Path) -> Path:
     return directory / new_name()
 
 
-def _keep_newest(backup: Backup, keep: int) -> Backup:
+def _rotate(backup: Backup, keep: int | None) -> Backup:
+    new = Path(backup.file)
     try:
-        return msgspec.structs.replace(backup, dropped=drop_oldest(Path(backup.file), backup.cluster, keep))
+        dropped = () if keep is None else drop_oldest(new, keep)
+        return msgspec.structs.replace(backup, dropped=dropped, of_other_clusters=of_other_clusters(new))
     except OSError as error:
-        raise BackupError(f"{backup.file} is intact, but older backups cannot be removed: {error}") from error
+        raise BackupError(f"{backup.file} is intact, but older backups cannot be rotated: {error}") from error
 
 
 def _check_target(file: Path, force: bool) -> None:
@@ -329,7 +338,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--dir",
         type=Path,
         metavar="DIR",
-        help="write a timestamped file to DIR; outside a terminal, as in cron, print only errors",
+        help="write a timestamped file to DIR; outside a terminal, as in cron, print only problems",
     )
     parser.add_argument(
         "--keep",
@@ -364,15 +373,26 @@ def run(options: argparse.Namespace) -> int:
                 else connect(settings, 0, wait_for_nodes=False)
             ) as cluster:
                 backup = back_up(file, cluster, force=options.force, stage=stage, advance=advance)
-        if options.keep is not None:
-            backup = _keep_newest(backup, options.keep)
+        if options.dir is not None:
+            backup = _rotate(backup, options.keep)
     except BackupError as error:
         return failed("backup", error)
+    if backup.of_other_clusters:
+        print(_other_clusters_warning(backup), file=sys.stderr)
     if options.json:
         print_json(backup)
     elif options.dir is None or sys.stdout.isatty():  # cron mails whatever is printed
         console().print(to_text(backup, options.config))
     return 0
+
+
+def _other_clusters_warning(backup: Backup) -> str:
+    others = backup.of_other_clusters
+    return (
+        f"warning: kept {counted(len(others), 'backup')} of another cluster; the newest is {others[0]}. "
+        f"If {backup.cluster} has lost its data and started empty, stop it and restore that file. "
+        "Otherwise, for example after a restore, move those backups to another directory"
+    )
 
 
 def to_text(backup: Backup, config: Path) -> str:

@@ -45,9 +45,9 @@ class FilledMachine:
         return reply
 
 
-def write_snapshot(store: SnapshotStore, machine: Machine) -> Path:
+def write_snapshot(store: SnapshotStore, machine: Machine, cluster_id: str = "") -> Path:
     """As RAFT SNAPSHOT does; the path."""
-    configuration = encode_configuration(Configuration((1, 2, 3)))
+    configuration = encode_configuration(Configuration((1, 2, 3), cluster_id=cluster_id))
     writer = store.writer(machine.applied_index, machine.applied_term, configuration)
     for chunk in machine.dump():
         writer.write(chunk)
@@ -67,6 +67,7 @@ class SnapshotNode:
         self.store = SnapshotStore.open(directory, "old")
         self.backups = Backups(self.store)
         self.role = role
+        self.cluster_id = ""
         self.asked: list[tuple[str, ...]] = []
         self.before: Callable[[tuple[str, ...]], Any] = lambda words: ...
         self.node_id = node_id
@@ -96,7 +97,7 @@ class SnapshotNode:
             applied = self.data.machine.applied_index
             return f"node_id:{self.node_id}\r\nrole:{self.role}\r\nleader_id:1\r\napplied_index:{applied}\r\n"
         if words == ("RAFT", "SNAPSHOT"):
-            write_snapshot(self.store, self.data.machine)
+            write_snapshot(self.store, self.data.machine, self.cluster_id)
             self.store.prune()
             return "OK"
         if words[:2] == ("RAFT", "BACKUP"):

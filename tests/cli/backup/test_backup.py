@@ -378,3 +378,32 @@ def test_a_backup_that_fails_drops_nothing(node: SnapshotNode, file: Path) -> No
 def test_keep_goes_with_dir_alone(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert super_node.main(["backup", str(file), "--keep", "2", "--config", str(file)]) == 2
     assert "--dir" in capsys.readouterr().err
+
+
+def found_anew(node: SnapshotNode) -> None:
+    node.cluster_id = "b" * 32
+    node.data("SET", "next", "entry")
+
+
+def test_a_new_cluster_of_the_same_name_rotates_only_its_own_backups(
+    node: SnapshotNode, file: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    node.cluster_id = "a" * 32
+    assert [nightly(node, file.parent) for _ in range(2)] == [0, 0]
+    real = sorted(map(str, file.parent.iterdir()), reverse=True)
+    found_anew(node)
+    for _ in range(3):
+        assert nightly(node, file.parent, "--keep", "1", "--json") == 0
+        printed = capsys.readouterr()
+        assert json.loads(printed.out)["of_other_clusters"] == real and real[0] in printed.err
+        assert len(names_beside(file)) == 3
+
+
+def test_force_keeps_the_backup_of_another_cluster_of_the_same_name(node: SnapshotNode, file: Path) -> None:
+    node.cluster_id = "a" * 32
+    take(file, node.address)
+    real = file.read_bytes()
+    found_anew(node)
+    (kept,) = take(file, node.address, force=True).of_other_clusters
+    assert take(file, node.address, force=True).of_other_clusters == ()
+    assert Path(kept).read_bytes() == real != file.read_bytes()

@@ -197,3 +197,10 @@ def test_a_server_that_was_set_up_without_init_changes_over(machine: Machine) ->
     assert "super-node.service" in refusal(machine, "sh /etc/super-node/install.sh 1")
     machine.type("systemctl stop super-node; sh /etc/super-node/install.sh 1")
     assert machine.type("cat /var/lib/super-node/node-1/identity.json") == identity
+
+
+def test_the_manuals_cron_line_makes_a_backup(machine: Machine) -> None:
+    install_all(machine)
+    (line,) = re.findall(r"(?m)^0 3 \* \* \* (.*)", (ROOT / "docs/operating/backup.md").read_text())
+    assert machine.type(f"PATH=/usr/bin:/bin; {line}") == ""
+    machine.type("super-node verify /var/backups/super-node/*.backup")

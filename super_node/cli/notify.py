@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import signal
 import threading
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from super_node.cli.output import failed
 from super_node.notify.addresses import OPERATOR, Addresses, check_mail_server
 from super_node.notify.daemon import RETRY_S, AddressFile, serve
 from super_node.notify.delivery import AddressError, Message, send
+from super_node.notify.mail import Connections
 from super_node.notify.marks import converted, pages
 from super_node.notify.messages import FollowerState
 from super_node.remote.cluster import ClusterError, connect
@@ -99,7 +101,8 @@ def _test(settings: Settings, addresses: Addresses, who: str) -> int:
     exit_code = 0
     for address, source in found.items():
         try:
-            send(address, addresses.mail_server, message)
+            with closing(Connections(web_url=settings.web.url)) as connections:
+                send(address, addresses.mail_server, message, connections)
             print(f"{source}: sent")
         except AddressError as error:
             exit_code = failed("notify", f"{source}: {error}")

@@ -32,7 +32,11 @@ def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: t
         _say(f"alerts are not sent: add a row {OPERATOR} to an address file")
     if file.addresses.mail_server is None:
         _say("no email can be sent to owners: set SUPER_NODE_NOTIFY__MAIL_SERVER")
-    with connect(settings, RETRY_S) as cluster, DaemonThreads() as pool, closing(Connections()) as mail:
+    with (
+        connect(settings, RETRY_S) as cluster,
+        DaemonThreads() as pool,
+        closing(Connections(web_url=settings.web.url)) as mail,
+    ):
         marks, alerts, poll_at = Marks(cluster.ask, time.monotonic), AlertTracker(alert_after_s), 0.0
         title = settings.web.title or settings.cluster.name
         notifier = Notifier(title, marks, alerts, pool, partial(send, connections=mail), _say)

@@ -6,7 +6,9 @@ Apprise reads the URL and composes the mail; smtplib sends it, so that errors ar
 from __future__ import annotations
 
 import base64
+import re
 import smtplib
+import socket
 import ssl
 import threading
 import time
@@ -15,6 +17,7 @@ from contextlib import closing, suppress
 from email.header import Header
 from functools import cache
 from typing import Any, NamedTuple
+from urllib.parse import urlsplit
 
 from apprise import NotifyFormat
 from apprise.conversion import convert_between
@@ -27,6 +30,7 @@ IDLE_S = 10.0  # an unused connection stays open for so long
 TOO_LARGE = 552
 _CLOSING, _TOO_MANY_RECIPIENTS, _LOGIN_REQUIRED = 421, 452, 530
 _QUIT_S = 2.0
+_DOMAIN = re.compile(r"([a-z0-9-]+\.)+[a-z][a-z0-9-]*")
 _REPLY_CHARACTERS = 200
 
 
@@ -58,7 +62,8 @@ class _Interrupted(OSError):
 class Connections:
     """Keeps logged-in connections between mails. The caller limits how many mails are in flight."""
 
-    def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, clock: Callable[[], float] = time.monotonic, *, web_url: str | None = None) -> None:
+        self.web_url = web_url
         self._clock = clock
         self._idle: list[tuple[Account, smtplib.SMTP, float]] = []  # the longest idle first
         self._lock = threading.Lock()
@@ -117,7 +122,7 @@ def _deliver(connections: Connections, account: Account, sender: str, mail: Any)
     """Send one mail. A server may end a connection when it is idle or has carried enough mails. That shows
     before the mail is accepted, so it is safe to repeat the mail on a new connection."""
     reused = connections.take(account)
-    server, is_usable = reused or _connect(account), False
+    server, is_usable = reused or _connect(account, _own_name(connections.web_url)), False
     try:
         _send_envelope(server, sender, mail)
         _transmit(server, mail.body)
@@ -135,14 +140,21 @@ def _deliver(connections: Connections, account: Account, sender: str, mail: Any)
         _deliver(connections, account, sender, mail)
 
 
-def _connect(account: Account) -> smtplib.SMTP:
+def _own_name(web_url: str | None) -> str | None:
+    """Return the name for EHLO, or None for smtplib's choice. On a machine without a domain, smtplib sends an
+    address such as [127.0.0.1], which some relays refuse."""
+    host = urlsplit(web_url or "").hostname or ""
+    return host if _DOMAIN.fullmatch(host) and "." not in socket.getfqdn() else None
+
+
+def _connect(account: Account, own_name: str | None) -> smtplib.SMTP:
     """Return a connection that is logged in. Raises NoMailAccepted."""
     context, server = tls_context(verify=account.verify), None
     try:
         server = (
-            smtplib.SMTP_SSL(account.host, account.port, timeout=STEP_S, context=context)
+            smtplib.SMTP_SSL(account.host, account.port, own_name, timeout=STEP_S, context=context)
             if account.secure_mode == "ssl"
-            else smtplib.SMTP(account.host, account.port, timeout=STEP_S)
+            else smtplib.SMTP(account.host, account.port, own_name, timeout=STEP_S)
         )
         if account.secure_mode == "starttls":
             server.starttls(context=context)

@@ -30,6 +30,7 @@ class Inbox(socketserver.ThreadingTCPServer):
         super().__init__(("127.0.0.1", 0), handler)
         self.at = f"127.0.0.1:{self.server_address[1]}"
         self.got: list[Got] = []
+        self.greetings: list[str] = []  # the names in EHLO
         self.statuses: dict[str, int] = {}
 
     def text(self, to: str) -> str:
@@ -62,7 +63,9 @@ class MailServer(socketserver.StreamRequestHandler):
         self.wfile.write(b"220 here\r\n")
         recipients = []
         for line in self.rfile:
-            if line.upper().startswith(b"RCPT"):
+            if line.upper().startswith(b"EHLO"):
+                self.server.greetings.append(line.decode().split()[1])
+            elif line.upper().startswith(b"RCPT"):
                 recipients.append(line.decode().partition("<")[2].partition(">")[0])
             elif line.upper().startswith(b"DATA"):
                 self.wfile.write(b"354 go on\r\n")

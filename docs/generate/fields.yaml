@@ -1195,7 +1195,8 @@ commands:
         `url`), `state` (`open`, `accepted`, `rejected` or `withdrawn`), `owner`, `owner_name`, `at`, `user`, the service's
         `name`, the `obstacle` to accepting it, the spans of `downtime` to excuse, and `probes` as in `FOLLOWER OUTAGES`.
         If they are set, it also has `follower`, `note`, `from`, `until`, the proposed `value` and `holder`, `old`,
-        `old_holder`, `closed_at`, `closed_by` and `reason`
+        `old_holder`, `closed_at`, `closed_by` and `reason`. An open request has `email_replaced` if the owner's address
+        was replaced after it or up to 60 days before it
     errors: *invalid
   NOTICE CONTEXT:
     reply: "[zone, pays_for_time, operators, names]"

@@ -17,6 +17,7 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment.logins import OWNER, OWNER_PREFIX, ROLES, Login, Ticket
 from super_node.ledger.enrollment.owner_commands import parse_email
 from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.request_commands import void_proposals
 from super_node.ledger.notification import notices
 from super_node.ledger.outbox import DAY_MS
 from super_node.ledger.state import Context, Ledger
@@ -80,6 +81,13 @@ class Directory(NamedTuple):
             new = Ticket(key.decode(), now + 1000 * seconds, value.decode())
             tickets[:] = [*(each for each in tickets if now < each.until), new][-most:]
 
+    def issue_link(self, login: Login, key: bytes, seconds: int, *, mailed: bool) -> None:
+        """Add a link. Each retry of a mail adds one, so mailed links displace only each other."""
+        kind = "mailed" if mailed and self.context.rules >= Rules.MAILED_LINKS else ""
+        same = [each for each in login.links if each.value == kind]
+        self.issue(same, MOST_LINKS, key, seconds, kind.encode())
+        login.links = [each for each in login.links if each.value != kind] + same
+
     def change_user(self, user: str, rules: Words) -> None:
         """Do what ACL SETUSER does. Raises RefusedError."""
         before = self.users.lines.get(user)
@@ -101,29 +109,9 @@ class Directory(NamedTuple):
             logins.of(user).deleted = True
         if self.is_revoked(user):
             self.login(user).email = ""
+        if after is None or after.startswith("off"):
+            void_proposals(self.ledger, self.context, user)
         logins.log_out(user)
-
-    def remember_deleted_owners(self) -> None:
-        """At the upgrade, find the owners whose users were deleted under older rules."""
-        for entry in self.ledger.audit_trail.entries:
-            if entry.action == "user" and entry.new == b"null":
-                user = msgspec.json.decode(entry.old)["name"]
-                if user.startswith(OWNER_PREFIX) and user not in self.users.lines:
-                    self.ledger.logins.of(user).deleted = True
-
-    def after_restore(self, serial: int) -> None:
-        """Log everybody out. Repeat the revocations that the audit trail has after this serial number, and
-        drop the addresses that have changed since."""
-        logins = self.ledger.logins
-        for login in logins.by_user.values():
-            login.log_out()
-        for entry in self.ledger.audit_trail.entries if self.context.rules >= Rules.LOGINS else ():
-            if entry.serial > serial and entry.action in ("user", "user.email", "user.logout"):
-                new = msgspec.json.decode(entry.new)
-                user = (new or msgspec.json.decode(entry.old))["name"]
-                self.login(user).email = ""
-                if entry.action == "user" and (user in logins.by_user or user.startswith(OWNER_PREFIX)):
-                    logins.of(user).deleted = new is None or new["rules"].startswith("off")
 
     def mail(self, kind: str, user: str) -> bool:
         """Have `notify` mail a link, unless the user has no address or has had too many lately."""
@@ -190,9 +178,9 @@ def invite(directory: Directory, words: Words) -> Reply:
 def link(directory: Directory, words: Words) -> Reply:
     user, key = _user(words[2]), arguments.secret_hash(words[3])
     seconds = arguments.integer(words[4], "seconds", 1, LONGEST_LINK_S)
-    links = directory.admitted(user).links
-    if directory.find(links, key) is None:
-        directory.issue(links, MOST_LINKS, key, seconds)
+    login = directory.admitted(user)
+    if directory.find(login.links, key) is None:
+        directory.issue_link(login, key, seconds, mailed=False)
         directory.ledger.audit(directory.context, "user.link", None, {"name": user})
     return OK
 
@@ -206,6 +194,7 @@ def revoke(directory: Directory, words: Words) -> Reply:
     elif not directory.is_revoked(user) and user in directory.ledger.logins.by_user:
         del directory.ledger.logins.by_user[user]
         directory.ledger.audit(directory.context, "user.logout", None, {"name": user})
+    void_proposals(directory.ledger, directory.context, user)
     return OK
 
 
@@ -264,7 +253,7 @@ def mailed_link(directory: Directory, words: Words) -> Reply:
     login, since = directory.login(user), directory.context.at_ms - DAY_MS
     if max(login.mailed_at, default=since) <= since or directory.email(user).encode() != words[4]:
         return 0
-    directory.issue(login.links, MOST_LINKS, key, LINK_S)
+    directory.issue_link(login, key, LINK_S, mailed=True)
     return 1
 
 

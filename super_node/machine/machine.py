@@ -44,6 +44,7 @@ from super_node.ledger.state import InvariantError as InvariantError  # Machine.
 from super_node.ledger.views import pages  # noqa: F401
 from super_node.machine import keyspace, script_table, snapshot  # noqa: F401  # keyspace describes commands
 from super_node.machine.logins import Directory
+from super_node.machine.revocations import complete_revocations, remember_deleted_owners
 from super_node.machine.sessions import (
     SessionTable,
     batch_fingerprint,
@@ -460,7 +461,9 @@ def raise_rules(machine: Machine, words: Words) -> Reply:
     if before < Rules.BOOKS <= version:
         booking.catch_up(machine.ledger, machine.context())
     if before < Rules.LOGINS <= version:
-        machine.directory().remember_deleted_owners()
+        remember_deleted_owners(machine.directory())
+    if before < Rules.LASTING_REVOCATIONS <= version:
+        complete_revocations(machine.directory())
     return OK
 
 

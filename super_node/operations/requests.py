@@ -60,6 +60,7 @@ class Request(requests.Request, frozen=True, kw_only=True):
     obstacle: str
     downtime: list[tuple[int, int]]
     probes: list[Probe]
+    email_replaced: bool = False
 
 
 class Requests(Paged):

@@ -83,6 +83,7 @@ class Rules(IntEnum):
     PUSHED_FAILURES = 11  # a push can report that the service is down
 
     LASTING_REVOCATIONS = 11  # a revocation voids the login's open proposals, and survives a restore
+    MAILED_LINKS = 11  # a mailed login link does not displace a link that an operator has created
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import smtplib
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -10,8 +12,10 @@ import pytest
 from super_node.commands import INTERNAL, WRITE, Error, lookup
 from super_node.machine import logins
 from super_node.machine.machine import Machine
+from super_node.machine.revocations import after_restore
 from super_node.notify.addresses import Addresses
 from super_node.notify.delivery import Message, send
+from super_node.notify.mail import Connections
 from super_node.notify.marks import LEASE_S
 from super_node.operations import people
 from super_node.runtime.asking import ClusterError, NoPermissionError
@@ -155,7 +159,7 @@ def test_a_restore_revives_neither_a_session_nor_a_revoked_owner(office: Office)
     office.ask("LOGIN", "REVOKE", USER)
     office.machine, serial, backup.ledger.audit_trail = backup, backup.ledger.audit_trail.newest, trail
     assert office.has_session()
-    backup.directory().after_restore(serial)
+    after_restore(backup.directory(), serial)
     assert not office.has_session() and office.ask("~USERSOF", ANN) == []
 
 
@@ -171,3 +175,30 @@ def test_a_notifier_that_may_not_make_links_still_sends_other_mail() -> None:
     office.request_link()
     office.ask("OWNER", "SET", "ann", "ACCOUNT", "pay@example.org")
     assert not office.secrets() and office.got and "+notice|link" in "".join(office.log)
+
+
+def test_retries_of_a_mail_do_not_displace_the_operators_link(office: Office) -> None:
+    link = people.make_link(office, "", USER)
+    office.request_link()
+    for attempt in range(logins.MOST_LINKS + 1):
+        assert office.ask("NOTICE", "LINK", USER, hash_of(str(attempt)), ANN) == 1
+    assert not office.log_in("0")
+    assert office.log_in(link.rpartition("/")[2]) and office.log_in("1", "another")
+
+
+@pytest.mark.parametrize(
+    ("machine", "site", "name"),
+    [
+        ("box", "https://fleet.example.org/a", "fleet.example.org"),
+        ("box.example.net", "https://fleet.example.org", None),
+        ("box", "http://192.0.2.1:7301", None),
+        ("box", None, None),
+    ],
+)
+def test_a_machine_without_a_domain_greets_with_the_name_of_the_pages(
+    machine: str, site: str | None, name: str | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("socket.getfqdn", lambda: machine)
+    with inbox(MailServer) as server, closing(Connections(web_url=site)) as connections:
+        send(ANN, f"mailto://{server.at}?from=fleet@example.org", Message("a", "b"), connections)
+        assert server.greetings == [name or smtplib.SMTP().local_hostname]

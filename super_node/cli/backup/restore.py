@@ -46,6 +46,7 @@ from super_node.cli.output import (
 from super_node.database.documents import to_date
 from super_node.database.successors import successor_of
 from super_node.machine.machine import Machine
+from super_node.machine.revocations import after_restore
 from super_node.machine.snapshot import SnapshotFormatError, row_count
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.effects import HardState
@@ -118,7 +119,7 @@ def restore(
         later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
     except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
-    machine.directory().after_restore(audited)
+    after_restore(machine.directory(), audited)
     backup_of, machine.cluster_name = machine.cluster_name, settings.cluster.name
     configuration = new_configuration(settings, later.predecessor if later else "")
     try:
@@ -354,12 +355,7 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
     ]
     if restored.users:
         users = escape(command_line(config, "cli", "ACL", "USERS"))
-        lines.append(
-            f"5. The cluster's {restored.users:,} users are as in the backup: deleted users and old "
-            "passwords work again, and newer users are gone. Repeat those changes; `audit` lists them. The "
-            "names:\n"
-            f"   {users}"
-        )
+        lines.append(f"5. {_users_advice(restored)} The names:\n   {users}")
     if restored.addresses:
         listing = escape(command_line(config, "cli", "NOTICE", "FOLLOWERS", "0"))
         lines.append(
@@ -378,6 +374,19 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
             f"An earlier restore was interrupted: remove {escape(', '.join(restored.leftovers))}",
         ]
     return lines
+
+
+def _users_advice(restored: Restored) -> str:
+    later = restored.later
+    if later is not None and later.database == "continued" and not later.warning:
+        return (
+            "Revocations and changed permissions that MongoDB has recorded are in force. Newer users and "
+            "passwords are gone: create them again; `audit` lists them."
+        )
+    return (
+        f"The cluster's {restored.users:,} users are as in the backup: deleted users and old passwords work "
+        "again, replaced email addresses get login links, and newer users are gone. Repeat those changes."
+    )
 
 
 def _database_advice(restored: Restored, name: str) -> str:

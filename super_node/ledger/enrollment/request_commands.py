@@ -34,6 +34,7 @@ MAX_NOTE_BYTES = 1000
 REQUESTS_A_PAGE = 100
 _ID = re.compile(rb"[A-Za-z0-9_-]{1,64}")
 _BY_HAND = "an operator must first change the URL in the service's settings"
+_REVOKED = "The login that made this proposal was revoked."
 
 _asked = attrgetter("kind", "owner", "follower", "begins_at", "until", "value", "holder", "note")
 _command = partial(command, on=Ledger, rules=Rules.REQUESTS, nested=False)
@@ -191,6 +192,15 @@ def reject(ledger: Ledger, context: Context, words: Words) -> Reply:
     return _close(ledger, context, request, requests.REJECTED, arguments.reason(words[3]))
 
 
+def void_proposals(ledger: Ledger, context: Context, user: str) -> None:
+    """Reject the open proposals of a revoked user. Disputes stay open, because their evidence decides."""
+    if context.rules < Rules.LASTING_REVOCATIONS:
+        return
+    for request in [each for each in ledger.requests.open.values() if each.user == user]:
+        if request.kind != DISPUTE:
+            _close(ledger, context, request, requests.REJECTED, _REVOKED)
+
+
 def _known(ledger: Ledger, context: Context, raw_id: bytes) -> Request:
     request = ledger.requests.by_id.get(_parse_id(raw_id))
     if request is None or context.actor.owner not in ("", request.owner):
@@ -309,10 +319,23 @@ def _selected(ledger: Ledger, context: Context, given: dict[str, bytes]) -> list
     return [each for each in found if ("closed" if each.state == OPEN else "open") not in given]
 
 
+def _may_be_from_former_address(ledger: Ledger, request: Request) -> bool:
+    """The owner's record dates only the first of the changes within EARLIER_EMAIL_MS."""
+    changed_at = ledger.owners[request.owner].email_changed_at
+    return changed_at is not None and request.at < changed_at + owner_commands.EARLIER_EMAIL_MS
+
+
 def _listed(ledger: Ledger, context: Context, request: Request) -> dict[str, Any]:
     terms, is_open = ledger.terms.of(request.follower), request.state == OPEN
     name = terms.name if context.actor.owner in ("", terms.owner) else ""  # a new owner may have renamed it
-    return request.shown() | {
+    shown = request.shown()
+    if (
+        is_open
+        and context.rules >= Rules.LASTING_REVOCATIONS
+        and _may_be_from_former_address(ledger, request)
+    ):
+        shown["email_replaced"] = True
+    return shown | {
         "owner_name": ledger.owners[request.owner].name or request.owner,
         "name": name or request.follower,
         "obstacle": obstacle(ledger, request) if is_open else "",

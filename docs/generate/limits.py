@@ -452,15 +452,24 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "Request another. `login-link --valid` extends it",
         ),
         ("Length of a session", _time(logins.SESSION_S), "Log in again"),
-        ("Unused links of a user", logins.MOST_LINKS, "The oldest stops working"),
+        (
+            "Unused links of a user",
+            f"{logins.MOST_LINKS} mailed, and as many created",
+            "The oldest stops working",
+        ),
         ("Sessions of a user", logins.MOST_SESSIONS, "The oldest ends"),
         (f"Mailed links for a user in {_time(logins.LINK_S)}", logins.MOST_MAILS, "No mail is sent"),
         (
-            "Wrong passwords on the login page, or requests for a link, in a minute on one node",
+            "Wrong passwords on the login page, in a minute on one node",
             f"{login.OF_CLIENT} from a client, and {login.OF_PEER} through one proxy",
             "Status 429",
         ),
-        ("Requests for a link from all clients, in a minute on one node", login.MAILS_OF_ALL, "Status 429"),
+        (
+            "Requests for a link, in a minute on one node",
+            f"{login.MAILS_OF_CLIENT} from a client, {login.MAILS_OF_PEER} through one proxy, "
+            f"and {login.MAILS_OF_ALL} in all",
+            "Status 429",
+        ),
         ("Forms of a user in a minute on one node", gate.FORMS_A_MINUTE, "Status 429"),
         ("Completed forms that are remembered for a user", logins.MOST_FORMS, "The oldest is forgotten"),
     ],
@@ -468,12 +477,12 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         (
             "Connections to one node",
             f"{server.MAX_CONNECTIONS}, or fewer with [few open files](../operating/capacity.md#open-files)",
-            "The connection that has been without a response for longest is closed",
+            "The connection that has been without a response for longest is closed; uploads go last",
         ),
         (
             f"Time for a request, between two requests, or for {_size(server.PROGRESS_BYTES)} of a file",
             _time(server.DEADLINE_S),
-            "The connection is closed",
+            "The connection is closed; an incomplete body gets status 408",
         ),
         ("Request line and headers", _size(server.MAX_HEAD_BYTES), "Status 431 if they are still incomplete"),
         (

@@ -232,6 +232,7 @@ class Assembly:
             self.clients.asker_for,
             board=lambda: node.fleet.board.latest,
             has_logins=lambda: node.parts.machine.ledger.logins.in_use,
+            has_owner_logins=lambda: node.parts.machine.ledger.logins.has_owners(),
         )
         self.ingress_watch = IngressWatch(site, lambda: node.parts.machine.ledger.pushes)
         port = node.member.http_port

@@ -209,19 +209,19 @@ class _Reader:
         if max(text.count("\n"), text.count("\r")) > _MAX_LINES:
             raise too_large(_MAX_LINES, "lines")
         found: list[tuple[_Header, str]] = []
-        failures: list[TableError] = []
+        failures: list[str] = []  # an exception would keep the file in memory through its traceback
         for separator in separators_of(text):
             lines: list[Line] = []
             try:
                 lines.extend(islice(Delimited(text[:MB], separator).lines(), _HEADER_WITHIN))
             except TableError as problem:
-                failures.append(problem)
+                failures.append(str(problem))
             header = self._header(lines)
             if separator not in ": " or len(header.places) > 1:  # both also occur in titles
                 found.append((header, separator))
         header, separator = max(found, key=lambda each: self._rank(each[0]))
         if failures and not header.places:
-            raise failures[0]
+            raise TableError(failures[0])
         self._check(header)
         source = Delimited(text, separator)
         rows = source.lines([header.places[name][0] for name in self._required])

@@ -165,7 +165,7 @@ class Application:
         its = Visit(self._site, http, job or Job())
         try:
             environ = environ_of(http, self._site.root, self._path_of(http)) | {ENVIRON_KEY: its}
-            with self._app.request_context(environ):
+            with environ["wsgi.input"], self._app.request_context(environ):
                 response = self._app.full_dispatch_request()
                 headers = [it for it in response.headers if it[0] not in ("Content-Type", "Content-Length")]
                 # An invalid header must raise here, because on the HTTP thread it would stop the node.

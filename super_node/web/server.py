@@ -38,7 +38,7 @@ MAX_CONNECTIONS = 128
 DEADLINE_S = 10.0  # for a request and the reading of its answer, and between two requests
 MAX_HEAD_BYTES = 8 << 10  # request line and headers
 MAX_UPLOADS = 4  # at a time
-PROGRESS_BYTES = 64 << 10  # of a large request or response, which renew the deadline
+PROGRESS_BYTES = 16 << 10  # of a large request or response, which renew the deadline
 LEAST_CHUNK_BYTES = 64  # what a shorter chunk of a body counts as, because parsing it takes as long
 MAX_UNSENT_BYTES = 1 << 20  # answers to pipelined requests that the client does not read
 _BACKLOG = 64
@@ -47,6 +47,8 @@ _SEND_BYTES = 64 << 10
 _JOINED = {"cookie": "; ", "x-forwarded-for": ","}  # a proxy may repeat these headers
 _ABSOLUTE_URL = re.compile(r"https?://(?P<host>[^/?#]+)/?(?P<rest>.*)", re.IGNORECASE)
 _CONTINUE = h11.InformationalResponse(status_code=100, headers=[], reason="Continue")
+
+_new_protocol = partial(h11.Connection, h11.SERVER, max_incomplete_event_size=MAX_HEAD_BYTES)
 
 Respond = Callable[[HttpRequest], Page | Later]
 log = logging.getLogger(__name__)
@@ -63,7 +65,7 @@ class Exchange:
 
     def __init__(self, respond: Respond) -> None:
         self._respond = respond
-        self._protocol = h11.Connection(h11.SERVER, max_incomplete_event_size=MAX_HEAD_BYTES)
+        self._protocol = _new_protocol()
         self._request: h11.Request | None = None
         self._body, self._body_bytes = bytearray(), 0
         self.is_uploading = False  # the site has admitted a large body
@@ -103,13 +105,18 @@ class Exchange:
 
     def _advance(self) -> bool:
         """Take the next event; False when more bytes are needed first."""
+        if self._protocol.their_state is h11.IDLE:
+            self._skip_empty_lines()
         event = self._protocol.next_event()
         if event is h11.NEED_DATA:
             return False
         if isinstance(event, h11.Request):
             self._request, self._body_bytes = event, 0
-            if self._protocol.they_are_waiting_for_100_continue:
-                self.unsent += self._protocol.send(_CONTINUE) or b""
+            is_large = int(self._header(b"content-length") or 0) > MAX_BODY_BYTES
+            if is_large and self._protocol.they_are_waiting_for_100_continue:
+                self._answer(None)
+            else:
+                self._invite_body()
         elif isinstance(event, h11.Data):
             self._body_bytes += max(len(event.data), LEAST_CHUNK_BYTES * event.chunk_start)
             self._body += event.data
@@ -124,6 +131,25 @@ class Exchange:
             self.closing = True
         return True
 
+    def _skip_empty_lines(self) -> None:
+        """Ignore empty lines before a request (RFC 9112, 2.2), which h11 refuses."""
+        data, is_closed = self._protocol.trailing_data
+        if data.startswith((b"\r", b"\n")):
+            self._protocol = _new_protocol()
+            if rest := data.lstrip(b"\r\n"):
+                self._protocol.receive_data(rest)
+            if is_closed:
+                self._protocol.receive_data(b"")
+
+    def _invite_body(self) -> None:
+        if self._protocol.they_are_waiting_for_100_continue:
+            self.unsent += self._protocol.send(_CONTINUE) or b""
+
+    @property
+    def awaits_body(self) -> bool:
+        """Whether the client has yet to send the rest of a request's body."""
+        return self._protocol.their_state is h11.SEND_BODY and not self.closing and self.later is None
+
     def _answer(self, body: bytes | None) -> None:
         request = self._request
         assert request is not None  # h11: a message begins with its Request
@@ -136,7 +162,8 @@ class Exchange:
             headers.setdefault(name, text)
         if url := _ABSOLUTE_URL.fullmatch(target):  # its host replaces Host (RFC 9112, 3.2.2)
             target, headers["host"] = f"/{url['rest']}", url["host"]
-        self._give(self._respond(HttpRequest(method, target, headers, body)))
+        version = request.http_version.decode("ascii")
+        self._give(self._respond(HttpRequest(method, target, headers, body, version=version)))
 
     def _give(self, page: Page | Later) -> None:
         if isinstance(page, Later):
@@ -144,15 +171,19 @@ class Exchange:
             return
         if self._protocol.their_state is h11.SEND_BODY:
             self.is_uploading = page.code == HTTPStatus.CONTINUE
-            if not self.is_uploading:
+            if self.is_uploading:
+                self._invite_body()
+            else:
                 self._end_with(page)
             return
         self.is_uploading = False
         assert self._request is not None
         if page.code == 401 and self._header(b"authorization"):
             self._wrong_secrets += 1
-            if self._wrong_secrets == MOST_WRONG_SECRETS:
-                page = page._replace(headers=(*page.headers, ("Connection", "close")))
+        # A proxy may disagree on where a request with both headers ends (RFC 9112, 6.1).
+        is_ambiguous = self._header(b"content-length") and self._header(b"transfer-encoding")
+        if is_ambiguous or self._wrong_secrets == MOST_WRONG_SECRETS:
+            page = page._replace(headers=(*page.headers, ("Connection", "close")))
         self._send(page)
         self._request = None
         self.answered += 1
@@ -167,6 +198,8 @@ class Exchange:
 
     def _end_with(self, page: Page) -> None:
         self.closing = self.refused = True
+        self.is_uploading = False
+        self._body = bytearray()
         if self._protocol.our_state in (h11.IDLE, h11.SEND_RESPONSE):
             self._send(page._replace(headers=(*page.headers, ("Connection", "close"))))
 
@@ -206,8 +239,8 @@ class HttpServer:
     """Serves a site on host:port (0: any free one).
 
     At MAX_CONNECTIONS the one that has been without an answer for longest gives way to a new one, so that
-    clients that never finish keep no monitor out. certificates: for TLS, None is without. start and stop may
-    be called by any thread. on_fatal(thread name, exception): the thread died.
+    clients that never finish keep no monitor out. Admitted uploads give way last. certificates: for TLS, None
+    is without. start and stop may be called by any thread. on_fatal(thread name, exception): the thread died.
     """
 
     def __init__(
@@ -305,7 +338,7 @@ class HttpServer:
             return
         sock, (host, _) = accepted
         while len(self._clients) >= min(self._max_connections, ports.share()):
-            self._close(next(iter(self._clients.values())))
+            self._close(min(self._clients.values(), key=lambda each: each.exchange.is_uploading))
         sock.setblocking(False)
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)  # a response is several TLS records
         exchange = Exchange(partial(self._respond, sock.fileno()))
@@ -421,7 +454,12 @@ class HttpServer:
             client = next(iter(self._clients.values()))
             if client.deadline_s > now:
                 return
-            self._close(client)
+            if client.exchange.awaits_body:
+                client.exchange.refuse(408, "the request arrived too slowly, so nothing was changed")
+                self._renew_deadline(client)
+                self._go_on(client)
+            else:
+                self._close(client)
 
     def _close(self, client: _Client) -> None:
         del self._clients[client.sock.fileno()]

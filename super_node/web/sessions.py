@@ -13,6 +13,7 @@ import secrets
 import time
 from contextlib import suppress
 from typing import Any
+from urllib.parse import urlsplit
 
 from flask import Flask, Request, Response, g, request
 from flask.sessions import SecureCookieSession, SessionInterface, SessionMixin
@@ -39,7 +40,9 @@ class Cookies(SessionInterface):
 
     def open_session(self, _app: Flask, request: Request) -> SecureCookieSession:
         its: Visit = request.environ[ENVIRON_KEY]
-        token = request.cookies.get(_cookie(its, "login")["key"], "")
+        key = _cookie(its, "login")["key"]
+        # The cookie of 0.10.0 has no port in its name.
+        token = request.cookies.get(key) or request.cookies.get(key.partition(".")[0], "")
         its.token = token if _TOKEN.fullmatch(token) else secrets.token_hex(32)
         content = {"csrf_token": hash_of(f"csrf {its.token}")}
         if messages := request.cookies.get(_cookie(its, "messages")["key"]):
@@ -66,6 +69,8 @@ def _cookie(its: Visit, name: str) -> dict[str, Any]:
     secure = url.lower().startswith("https:") if url else its.http.secure
     prefix = "" if not secure else "__Secure-" if root else "__Host-"
     key = f"{prefix}super-node-{name}"
+    if port := re.search(r":([0-9]+)$", urlsplit(url or "").netloc):
+        key += f".{port[1]}"  # all ports of a host share their cookies, but may serve different clusters
     return {"key": key, "path": root or "/", "secure": secure, "httponly": True, "samesite": "Lax"}
 
 
@@ -106,6 +111,7 @@ def identify(route: Route | None = None) -> None:
     is_optional = (
         route
         and route.dashboard
+        and not visit.must_log_in
         and (has_other or not route.needs.denial(users.default, request.view_args or {}))
     )
     is_urgent = route and route.needs is WHOLE_FLEET and why_no_quorum(visit.site.status())

@@ -35,7 +35,8 @@ from super_node.web.reader import WorkerAsker
 class Site:
     """status(): the newest published snapshot. metrics(): the page /metrics. records: what MongoDB has.
     submit(request): has the worker answer a request; False if too many are pending. board(): see Boards.
-    has_logins(): whether anybody has used a login link or the login page. Any thread may call these."""
+    has_logins(): whether anybody has used a login link or the login page. has_owner_logins(): whether an
+    owner has been invited. Any thread may call these."""
 
     status: Callable[[], NodeStatus]
     meter: Meter = field(default_factory=Meter)
@@ -47,6 +48,7 @@ class Site:
     asker_for: AskerFor = lambda user, _address, _retry_s: UserAsker(user, socket.close)
     board: Callable[[], Board | None] = lambda: None
     has_logins: Callable[[], bool] = lambda: False
+    has_owner_logins: Callable[[], bool] = lambda: False
 
     def __post_init__(self) -> None:
         settings, status = self.settings, self.status

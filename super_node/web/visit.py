@@ -19,6 +19,7 @@ from super_node.clients.attribution import wrapped
 from super_node.runtime.zones import zone_named
 from super_node.security.users import User
 from super_node.web.jobs import Job
+from super_node.web.proxy import is_proxied
 from super_node.web.site import Site
 from super_node.web.wsgi import HttpRequest
 
@@ -66,6 +67,14 @@ class Visit:
         )
 
     @property
+    def must_log_in(self) -> bool:
+        """Whether the dashboard requires a login although there is no users file to restrict `default`."""
+        site = self.site
+        if site.users.digest or self.is_logged_in:
+            return False
+        return is_proxied(self.http, self.settings.web.url, site.status().members) and site.has_owner_logins()
+
+    @property
     def url(self) -> str:
         """This page's path and query, as the browser has them."""
         query = self.http.target.partition("?")[2]
@@ -101,7 +110,10 @@ class Visit:
         return hashed.hexdigest()[:32]
 
     def close(self) -> None:
-        """Close the connection to the cluster, if there is one."""
+        """Close the connection to the cluster, if there is one, and free the body.
+
+        A template's context refers to the request in a cycle, which lasts until a garbage collection."""
+        self.http = self.http._replace(body=b"")
         if "cluster" in vars(self):
             self.cluster.close()
 

@@ -1,4 +1,7 @@
-"""Connects the node's HTTP server to a WSGI application (PEP 3333)."""
+"""Turns a request of the node's HTTP server into the WSGI environment that Flask reads.
+
+web/app.py dispatches the request itself, so WSGI middleware has no effect.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +28,7 @@ class HttpRequest(NamedTuple):
     address: str = ""
     certificate_user: str = ""
     secure: bool = False
+    version: str = "1.1"
 
 
 class Segment(BaseConverter):

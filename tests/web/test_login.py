@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import re
 import threading
+import tracemalloc
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -130,8 +132,9 @@ def test_attempts_are_limited_for_each_client(net: Network, button: str) -> None
     one, other = net.visitor(), net.visitor()
     one.headers["X-Forwarded-For"] = "192.0.2.1"
     values = {"user": "admin", "password": "guess"} if button == "Log in" else {"email": "a@example.org"}
-    codes = [one.send("/login", button, **values).code for _ in range(2 * login.OF_CLIENT + 1)]
-    assert 429 in codes and 429 not in codes[: login.OF_CLIENT]
+    most = login.OF_CLIENT if button == "Log in" else login.MAILS_OF_CLIENT
+    codes = [one.send("/login", button, **values).code for _ in range(2 * most + 1)]
+    assert 429 in codes and 429 not in codes[:most]
     assert other.send("/login", button, **values).code == 422
 
 
@@ -308,3 +311,27 @@ def test_a_restricted_admin_can_open_the_sheet(net: Network, denied: str, code: 
     editor = net.visitor()
     editor.headers["Authorization"] = basic("editor")
     assert editor.get("/sheet").code == code
+
+
+def test_two_clusters_on_one_host_name_have_their_own_cookies() -> None:
+    names = set()
+    for url in ("https://example.org", "https://example.org:8443"):
+        page = answer(Site(status, settings=Settings(web=WebSettings(url=url))), "/login")
+        names.add(dict(page.headers)["Set-Cookie"].partition("=")[0])
+    assert len(names) == 2 and "__Host-super-node-login" in names
+
+
+@pytest.mark.parametrize("path", ["/sheet", "/payouts/bank"])
+def test_a_refused_upload_is_freed_without_the_garbage_collector(net: Network, path: str) -> None:
+    operator, content = net.visitor("operator"), bytes(4 << 20)
+    form = operator.get("/people").form("Send").values
+    operator.request("POST", path, form | {"file": ("a", b"\0")})  # loads the modules and templates
+    gc.disable()
+    tracemalloc.start()
+    try:
+        for _ in range(3):
+            assert operator.request("POST", path, form | {"file": ("a", content)}).code == 422
+        eventually(lambda: tracemalloc.get_traced_memory()[0] < len(content), "the memory to be freed", 10)
+    finally:
+        tracemalloc.stop()
+        gc.enable()

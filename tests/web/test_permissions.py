@@ -10,12 +10,16 @@ from typing import Any
 
 import pytest
 
+from super_node.clients.request import Request
 from super_node.operations import people
 from super_node.operations.requests import propose_account
+from super_node.settings import Settings, WebSettings
 from super_node.web import app
 from super_node.web.site import Site
 from super_node.web.views import ROUTES
+from super_node.web.wsgi import HttpRequest
 from tests.web.browsing import Network, Visitor, network
+from tests.web.test_site import basic
 from tests.web.web_support import answer, status
 
 OPERATOR, STAFF = {"operator"}, {"operator", "treasurer"}
@@ -117,6 +121,50 @@ def test_without_users_only_the_dashboard_needs_no_login(tmp_path: Path) -> None
                 and (method == "POST" or "viewer" not in admitted(endpoint))
             ):
                 assert visitor.request(method, url, token).code == 401 or endpoint == "api.audit", url
+
+
+def test_without_users_a_proxys_visitors_need_a_login_once_an_owner_has_one(tmp_path: Path) -> None:
+    with network(tmp_path) as net:
+        visitor, _ = logged_in(with_owners(net), "nobody")
+        proxied = {"X-Forwarded-For": "192.0.2.7"}
+        visitor.headers = proxied
+        net.link("operator")
+        assert visitor.get("/o/ann").code == 200
+        ann = net.visitor(owner="ann")
+        for method, url, endpoint in requests():
+            if endpoint and method == "GET":
+                assert (visitor.get(url).code == 401) == (admitted(endpoint) != ALL), url
+        visitor.headers = proxied | {"Authorization": basic("default")}
+        assert visitor.get("/o/ann").code == 401
+        visitor.headers = ann.headers = ann.headers | proxied
+        assert (visitor.get("/o/ann").url, ann.get("/o/ann").url) == ("/login?next=/o/ann", "/o/ann")
+        visitor.headers = {}
+        assert visitor.get("/o/ann").code == visitor.get("/metrics").code == 200
+
+
+@pytest.mark.parametrize(
+    ("url", "version", "headers", "code"),
+    [
+        ("https://fleet.test", "1.1", {"host": "Fleet.test:443"}, 401),
+        ("https://fleet.test", "1.1", {"host": "localhost:3", "forwarded": "for=192.0.2.7"}, 401),
+        ("https://fleet.test", "1.0", {"host": "localhost:3", "connection": "close"}, 401),
+        ("https://fleet.test", "1.1", {"host": "localhost:3", "connection": "close"}, 200),
+        ("https://fleet.test", "1.0", {"connection": "close"}, 200),
+        ("https://fleet.test", "1.1", {"host": "fleet.test:3"}, 200),
+        ("http://localhost:3", "1.1", {"host": "localhost:3"}, 200),
+    ],
+)
+def test_a_proxy_is_told_from_a_direct_request(
+    url: str, version: str, headers: dict[str, str], code: int
+) -> None:
+    site = Site(status, settings=Settings(web=WebSettings(url=url)), has_owner_logins=lambda: True)
+    assert app.Application(site).answer(HttpRequest("GET", "/status", headers, version=version)).code == code
+
+
+def test_a_node_that_learns_of_the_logins_during_a_request_withholds_the_page() -> None:
+    reads: list[Request] = []
+    site = Site(status, submit=lambda read: bool(reads.append(read)), has_owner_logins=lambda: bool(reads))
+    assert answer(site, "/api/v1/overview", x_forwarded_for="192.0.2.7").code == 401
 
 
 def test_a_route_that_declares_no_permission_is_not_served(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -472,3 +472,43 @@ def test_a_client_that_sends_its_whole_body_first_gets_the_response(
         sock.sendall(b"POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n")
         sock.sendall(b"%x\r\n%b\r\n" % (size, b"x" * size) * chunks + b"0\r\n\r\n")
         assert sock.recv(12) == b"HTTP/1.1 %d" % code
+
+
+def test_empty_lines_before_a_request_are_ignored(server: HttpServer) -> None:
+    with dial(server) as sock:
+        sock.sendall(b"\r\nGET /status HTTP/1.1\r\nHost: [::1]\r\n\r\n\r\nGET /status HTTP/1.0\r\n\r\n")
+        assert b"".join(iter(lambda: sock.recv(65536), b"")).count(b"HTTP/1.1 200 ") == 2
+
+
+def test_a_request_with_two_lengths_is_the_last_on_its_connection(server: HttpServer) -> None:
+    response = said(
+        server, "GET /status HTTP/1.1\nHost: [::1]\nContent-Length: 5\nTransfer-Encoding: chunked\n\n0\n\n"
+    )
+    assert (response.status, response.getheader("Connection")) == (200, "close")
+
+
+def test_a_body_that_stalls_gets_an_explanation(serve: Serve) -> None:
+    assert (
+        said(serve(deadline_s=0.5), "POST /login HTTP/1.1\nHost: [::1]\nContent-Length: 9\n\na").status == 408
+    )
+
+
+UPLOAD = b"POST /sheet HTTP/1.1\r\nHost: [::1]\r\nExpect: 100-continue\r\nContent-Length: 100000\r\n"
+
+
+def test_a_large_body_is_not_invited_without_a_login(server: HttpServer) -> None:
+    with dial(server) as sock:
+        sock.sendall(UPLOAD + b"\r\n")
+        assert sock.recv(12) == b"HTTP/1.1 401"
+
+
+def test_idle_connections_give_way_before_an_upload(serve: Serve, tmp_path: Path) -> None:
+    (tmp_path / "users").write_text(f"user admin on >{SECRET} ~* +@all\n")
+    server = serve(users=Users(str(tmp_path / "users")), max_connections=2)
+    with dial(server) as upload:
+        upload.sendall(UPLOAD + b"Authorization: Basic %b\r\n\r\n" % b64encode(f"admin:{SECRET}".encode()))
+        assert upload.recv(1000) == b"HTTP/1.1 100 Continue\r\n\r\n"
+        with dial(server) as idle:
+            assert get(server)[0] == 200 and ended(idle)
+        upload.sendall(bytes(100_000))
+        assert upload.recv(12) == b"HTTP/1.1 400"  # it has no CSRF token

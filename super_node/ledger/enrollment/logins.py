@@ -52,6 +52,10 @@ class Logins:
         if user in self.by_user:
             self.by_user[user].log_out()
 
+    def has_owners(self) -> bool:
+        """Whether any owner has a login, even a revoked one. The copy lets any thread call this."""
+        return any(user.startswith(OWNER_PREFIX) for user in list(self.by_user))
+
     def operator_emails(self) -> list[str]:
         """Return the addresses of the operators."""
         return sorted({each.email for each in self.by_user.values() if each.role == OPERATOR and each.email})

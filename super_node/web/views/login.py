@@ -18,7 +18,8 @@ from super_node.web.views.dashboard import OWN_FLEET
 from super_node.web.visit import visit
 
 # A minute, on each node. A proxy is one peer, and names each of its clients in X-Forwarded-For.
-OF_CLIENT, OF_PEER, MAILS_OF_ALL = 10, 60, 120
+OF_CLIENT, OF_PEER = 10, 60  # wrong passwords
+MAILS_OF_CLIENT, MAILS_OF_PEER, MAILS_OF_ALL = 60, 200, 300  # the people at a meeting share one address
 
 pages = Routes("login")
 
@@ -58,13 +59,13 @@ def log_in() -> Response:
     return show("login.html", mail=mail, password=password)
 
 
-def _attempt(kind: str) -> list[tuple[str, ...]]:
+def _attempt(kind: str, of_client: int, of_peer: int) -> list[tuple[str, ...]]:
     """Count an attempt, and return its keys. Raises PageError if there have been too many."""
     peer = visit.http.address
     client = kind, peer, request.headers.get("X-Forwarded-For", "").rpartition(",")[2][:64]
-    visit.site.limit.spend(client, OF_CLIENT)
+    visit.site.limit.spend(client, of_client)
     try:
-        visit.site.limit.spend((kind, peer), OF_PEER)
+        visit.site.limit.spend((kind, peer), of_peer)
     except PageError:
         visit.site.limit.refund(client)  # invented clients must not fill the table
         raise
@@ -73,7 +74,7 @@ def _attempt(kind: str) -> list[tuple[str, ...]]:
 
 def _verified(form: PasswordForm) -> User | None:
     """Attempts are not counted by user, so nobody can lock another person out."""
-    keys = _attempt("password")
+    keys = _attempt("password", OF_CLIENT, OF_PEER)
     user = sessions.with_password((form.user.data or "").strip(), form.password.data or "")
     if user is None or user.open:
         return None
@@ -85,7 +86,7 @@ def _verified(form: PasswordForm) -> User | None:
 
 def _mail_links(email: str) -> bool:
     """An unknown address takes the same steps, so neither the page nor its timing reveals who has a login."""
-    _attempt("mail")
+    _attempt("mail", MAILS_OF_CLIENT, MAILS_OF_PEER)
     visit.site.limit.spend("mail", MAILS_OF_ALL)
     return bool(sessions.ask("~MAILLINKS", *sessions.ask("~USERSOF", email)))
 

@@ -22,7 +22,12 @@ EXCUSE_SETUP = (
     "This service was down before it had a token. Its pushes end any ban after the cooldown, and "
     "REWARD ADJUST can refund penalties. To excuse the downtime, run:"
 )
-_STATES = {ON_TIME: "on time", OVERDUE: "overdue", **EXCUSES, WAITING: "waiting for regular pushes"}
+_STATES = {
+    ON_TIME: "on time",
+    OVERDUE: "overdue, or the last push had status=down",
+    **EXCUSES,
+    WAITING: "waiting for regular pushes",
+}
 
 
 class Status(msgspec.Struct, frozen=True):
@@ -33,14 +38,12 @@ class Status(msgspec.Struct, frozen=True):
     grace_s: int
     issued_at: int | None
     pushed_at: int | None
-    reported_down: int = 0
 
     def describe(self, moment: Callable[[int], str] = utc_minute) -> str:
         """Return the schedule and the state as sentences."""
         last = "" if self.pushed_at is None else f" The last push arrived at {moment(self.pushed_at)}."
         schedule = f"every {as_typed(self.every_s)}, with a grace time of {as_typed(self.grace_s)}"
-        state = "down, as that push reported" if self.reported_down else _STATES[self.state]
-        return f"A push is expected {schedule}.{last} State: {state}."
+        return f"A push is expected {schedule}.{last} State: {_STATES[self.state]}."
 
 
 class Service(NamedTuple):

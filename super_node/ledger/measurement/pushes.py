@@ -208,14 +208,13 @@ class Pushes:
             self.jobs[name].was_overdue = True
         return state
 
-    def shown(self, name: str, at_ms: int, terms: AllTerms, rules: int) -> dict[str, Any] | None:
+    def shown(self, name: str, at_ms: int, terms: AllTerms) -> dict[str, Any] | None:
         """Return a follower's job as FOLLOWER INFO has it."""
         if (job := self.jobs.get(name)) is None:
             return None
         times = {"issued_at": job.issued_at, "pushed_at": job.pushed_at}
         state = self.state(name, at_ms, terms)
-        report = {"reported_down": int(job.reported_down)} if rules >= Rules.PUSHED_FAILURES else {}
-        return {"state": _SHOWN.get(state, state), **job.schedule(), **times, **report}
+        return {"state": _SHOWN.get(state, state), **job.schedule(), **times}
 
     def recover(self, name: str, audited: bytes) -> None:
         """Repeat a change from after a backup. The audit trail has no hashes, so a new token is lost."""

@@ -47,7 +47,7 @@ def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
     names = versioned.type_at(FollowerRow, context.rules).__struct_fields__
     fields: dict[str, Reply] = {name: getattr(follower, name) for name in names if name != "id"}
     tenure = readable(ledger, context, follower.id)
-    push = ledger.pushes.shown(follower.id, context.at_ms, ledger.terms, context.rules)
+    push = ledger.pushes.shown(follower.id, context.at_ms, ledger.terms)
     if tenure != ALWAYS:
         fields["pardon_reason"] = None  # it has no time, so it can be from a former owner's time
     return {

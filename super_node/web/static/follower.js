@@ -61,7 +61,6 @@ function drawPush({ push, check }) {
     `A push is expected every ${length(push.every_s)}, with a grace time of ${length(push.grace_s)}. `,
     push.state === "no_token" ? "The service needs a new token from the operator."
       : push.pushed_at ? `Last push: ${time(push.pushed_at)}.` : "No push has arrived yet.",
-    Boolean(push.reported_down) && " It reported that the service is down.",
     check && " Pushes do not count while the service has a health check.",
   ]);
 }

@@ -49,8 +49,8 @@ _PUSH = """\
 
 GET, HEAD or POST to `/push/TOKEN` on any node [reports](../guides/self-reporting.md#push-from-cron) that a
 service is up. It needs no login. With `status=down` (or `fail`, `failed`, `error`) in the query or in a
-URL-encoded body, it reports that the service is down. All other data is ignored. `GET /push/-/test` returns the
-cluster's id if the node could accept a push.
+URL-encoded body, it reports that the service is down. All other data is ignored. `GET /push/-/test` returns
+the cluster's id if the node could accept a push.
 
 | Status | Meaning |
 | --- | --- |

@@ -15,6 +15,13 @@ def verify(account: str) -> None:
         _verify_ethereum(account[2:])
 
 
+def email_warning(address: str) -> str:
+    """Return a warning for a dot that RFC 5321 forbids, or "". A few providers have issued such addresses."""
+    if address.startswith(".") or ".." in address or ".@" in address:
+        return f"the address {address} has a misplaced dot, so most mail servers reject it: {_CHECK}"
+    return ""
+
+
 def _verify_iban(account: str) -> None:
     from stdnum import iban
     from stdnum.exceptions import InvalidChecksum, ValidationError

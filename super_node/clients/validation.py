@@ -6,20 +6,25 @@ valid depends on the release of a library. Any other fault is left to the state 
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
 
 from super_node.checks.jsonpath import compile_path
 from super_node.clients import accounts
 from super_node.clients.connection import Connection
 from super_node.commands import COMMANDS, Command, Error, Reach, RefusedError, Words, lookup
+from super_node.ledger import arguments
 from super_node.ledger.enrollment import owner_commands, roster
 from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.check_parser import MOST_WORDS_8, SCHEMES_9, parse_check, parse_check_8
+from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.versioned import rules_needed
 from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
 from super_node.security.users import checked_rule
+
+log = logging.getLogger(__name__)
 
 _NO_PAYEE_DETAILS = Error(
     "ERR an account holder or a postal address requires release 0.10.0 on every node: "
@@ -43,11 +48,15 @@ def why_not_logged(connection: Connection, found: Command, words: Words) -> Erro
 
 
 def _follower_check(connection: Connection, words: Words) -> Error | None:
+    if connection.server.backend.known_rules() >= Rules.TYPED_CHECKS:
+        words = [*words[:3], *words_as_meant(words[3:])]
     check = parse_check(words[3], words[4:])
     if error := _unusable(connection, check):
         return error
     if connection.server.backend.known_rules() < Rules.CHECK_OPTIONS and not _fits_version_8(words):
         return _not_upgraded("0.9.0")
+    for warning in check_warnings(check):  # programs expect the reply OK
+        log.warning("FOLLOWER CHECK %s: %s", arguments.follower_id(words[2]), warning)
     return None
 
 

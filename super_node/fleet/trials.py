@@ -21,6 +21,7 @@ from super_node.ledger.enrollment.roster import split_settings
 from super_node.ledger.enrollment.services import checked_id
 from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.check_spelling import words_as_meant
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Saw, pack
 from super_node.ledger.measurement.why import Why
@@ -155,7 +156,8 @@ class Trials:
     def _check_of(self, words: Words) -> tuple[str, Check]:
         """Return the follower's id, or "" for a URL, and the check. Raises RefusedError."""
         if b":/" in words[2]:
-            return "", parse_check(words[2], words[3:])
+            url, *options = words_as_meant(words[2:])
+            return "", parse_check(url, options)
         try:
             name = arguments.follower_id(words[2])
         except RefusedError:  # its text would repeat a mistyped URL, which can hold a secret

@@ -11,6 +11,7 @@ from super_node.checks.guard import Guard, address_of
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment import requests
 from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.check_spelling import url_as_meant
 from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
 from super_node.runtime.asking import Asker, ClusterError, OldRulesError, Paged, ask_json
 
@@ -127,6 +128,7 @@ def propose_url(
     """Propose a URL for a service's check. networks: the setting checks.networks.
 
     A host name is not resolved here, because the result would tell an owner about the nodes' network."""
+    url = url_as_meant(url)
     with suppress(ValueError, RefusedError):  # a name; or an invalid URL, which the ledger explains
         if not Guard(networks).allows(address_of(parse_check(url.encode(), []).target.host)):
             raise ClusterError("the nodes may not probe this address: give the service's public address")

@@ -81,6 +81,8 @@ class Rules(IntEnum):
     PUSH_OUTAGES = 11  # time is unmeasured while pushes cannot reach the cluster
     PUSH_SETUP = 11  # a single push does not end the time for installing a token
     PUSHED_FAILURES = 11  # a push can report that the service is down
+    TYPED_CHECKS = 11  # FOLLOWER CHECK rewrites spellings such as !== 'error'
+    LABELED_IBANS = 11  # an account may begin with IBAN:
 
     LASTING_REVOCATIONS = 11  # a revocation voids the login's open proposals, and survives a restore
     MAILED_LINKS = 11  # a mailed login link does not displace a link that an operator has created

@@ -20,6 +20,7 @@ from super_node.settings.keys import ConfigError, PayoutSettings
 _AMOUNTS = ("pool", "rate", "minimum", "cap")
 _DIGITS = r"(?P<number>[-+0-9.,'’_ ]*[0-9])"
 _SYMBOL = r"[A-Za-z0-9._-]{0,15}"
+_SIGNS = str.maketrans({"€": " EUR ", "£": " GBP ", "₹": " INR "})
 _WITH_CURRENCY = (
     re.compile(rf"{_DIGITS} (?P<currency>[0-9]?[A-Za-z]{_SYMBOL})"),
     re.compile(rf"{_DIGITS}(?P<currency>[A-Za-z]{{3,16}})"),
@@ -40,7 +41,9 @@ def iso_currency(name: str) -> tuple[str, int | None] | None:
 
 def read_amount(typed: str) -> str:
     """Return the amount, followed by its currency if one was typed. Raises ValueError."""
-    number, currency = " ".join(typed.split())[:200], ""
+    if "$" in typed or "¥" in typed:
+        raise ValueError("has a sign that several currencies use: omit it, or type a code, as in 25 USD")
+    number, currency = " ".join(typed.translate(_SIGNS).split())[:200], ""
     if found := next(filter(None, (each.fullmatch(number) for each in _WITH_CURRENCY)), None):
         number, currency = found["number"], found["currency"]
     number = number.removeprefix("+").strip()

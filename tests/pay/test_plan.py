@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from super_node.pay.money import display, to_money, to_units
-from super_node.pay.plan import Plan, Step, in_words, plan_of
+from super_node.pay.plan import Plan, Step, in_words, plan_of, typed_amount
 from super_node.settings import ConfigError, Settings, load_settings, settings_from
 from tests.pay.figures import plan
 
@@ -247,3 +247,10 @@ def test_money_is_converted_and_shown_exactly() -> None:
             to_units(wrong, 2)
     with pytest.raises(ValueError, match="negative"):
         to_money(-1, 2)
+
+
+@pytest.mark.parametrize("typed", ["25 €", "€25", "25,00€"])
+def test_a_currency_sign_stands_for_its_code(typed: str) -> None:
+    assert typed_amount(typed, "EUR", 2, "AMOUNT") == "25.00"
+    with pytest.raises(ConfigError, match="EUR"):
+        typed_amount(typed, "USD", 2, "AMOUNT")

@@ -69,7 +69,7 @@ def print_trial(follower: str, status: pushes.Status, *, as_json: bool) -> int:
     """Print the result of `fleet test` for a service that pushes, and return the exit code."""
     result = {ON_TIME: "passed", OVERDUE: "failed"}.get(status.state, "undecided")
     if as_json:
-        print_json({"follower": follower, "result": result, "nodes": [], "push": status})
+        print_json({"follower": follower, "result": result, "nodes": [], "warnings": [], "push": status})
     else:
         print(f"{result.capitalize()}: this service pushes, so no node probes it.\n{status.describe()}")
     return 0 if result == "passed" else 1

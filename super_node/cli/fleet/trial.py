@@ -9,10 +9,11 @@ from collections.abc import Sequence
 
 from super_node.cli.fleet.push import print_trial
 from super_node.cli.options import add_json
-from super_node.cli.output import failed, print_json, print_table, progress_bar
+from super_node.cli.output import failed, print_json, print_table, printable, progress_bar
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.operations.fleet.roster import RETRY_S
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, decide, tested_follower
@@ -47,15 +48,17 @@ def run(options: argparse.Namespace) -> int:
     """Probe from all nodes and print the results. Raises ConfigError and ClusterError."""
     settings, words, follower = client_settings(options.config), [options.service, *options.check], None
     if "://" in options.service or options.check:
+        meant = words_as_meant([os.fsencode(each) for each in words])
+        words = [os.fsdecode(each) for each in meant]
         try:
-            parse_check(os.fsencode(options.service), [os.fsencode(each) for each in options.check])
+            warnings = list(check_warnings(parse_check(meant[0], meant[1:])))
         except RefusedError as refused:
             hint = "" if "://" in options.service else "; quote a name that has spaces; options require a URL"
             failed("fleet test", refused.error.removeprefix("ERR ") + hint)
             return 2
     if "://" not in options.service:
         with connect(settings, RETRY_S) as cluster:
-            follower, push = tested_follower(cluster, options.service)
+            follower, push, warnings = tested_follower(cluster, options.service)
         if push:
             return print_trial(follower, push, as_json=options.json)
     with progress_bar() as (stage, _advance):
@@ -67,9 +70,11 @@ def run(options: argparse.Namespace) -> int:
         print("note: this URL or option requires release 0.10.0: upgrade any older node", file=sys.stderr)
     result = decide(seen)
     if options.json:
-        print_json({"follower": follower, "result": result, "nodes": seen})
+        print_json({"follower": follower, "result": result, "nodes": seen, "warnings": warnings})
     else:
         _print(seen, result)
+        for warning in warnings:
+            print(printable(f"warning: {warning}"), file=sys.stderr)
     return 0 if result == "passed" else 1
 
 

@@ -56,6 +56,8 @@ def parse_account(raw: bytes, rules: int = NEWEST) -> str:
     if not text or ETHEREUM.fullmatch(text) or (len(text) <= MAX_EMAIL_BYTES and MAIL.fullmatch(text)):
         return text
     compact = raw.replace(b"\xc2\xa0", b"").translate(None, b" -").upper().decode("latin-1")
+    if rules >= Rules.LABELED_IBANS:
+        compact = re.sub("^IBAN:?", "", compact)
     if IBAN.fullmatch(compact) is None:
         raise RefusedError(
             "ERR invalid account: give an IBAN, an Ethereum address (0x and 40 hexadecimal digits), "

@@ -16,6 +16,7 @@ from super_node.ledger.enrollment.terms import MAX_CHECKS, MOST_POINTS, Terms
 from super_node.ledger.measurement import pushes, unmeasured
 from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import MOST_WORDS_8, USE_8, parse_check, parse_check_8
+from super_node.ledger.measurement.check_spelling import words_as_meant
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Findings
 from super_node.ledger.measurement.intervals import Decided, OpenInterval
@@ -62,6 +63,8 @@ def _parse(words: Words, rules: int) -> Check:
     """Return the check of FOLLOWER CHECK under a rules version. Raises RefusedError."""
     if rules < Rules.CHECK_OPTIONS:
         return parse_check_8(words[3], words[4:])
+    if rules >= Rules.TYPED_CHECKS:
+        words = [*words[:3], *words_as_meant(words[3:])]
     try:
         return parse_check(words[3], words[4:], rules)
     except RefusedError:

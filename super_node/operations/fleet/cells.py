@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 from super_node.ledger.measurement.check_options import OPTIONS, uses_of
+from super_node.ledger.measurement.check_spelling import OTHER_OPERATORS
 from super_node.ledger.measurement.check_types import Endpoint
 
 _OPTION_SYNONYMS = {
@@ -96,7 +97,9 @@ _NOTATION = re.compile(_REFERENCE)
 _SEND_NOTATION = re.compile(rf"{_REFERENCE}|\\[rnt\\]")
 _LITERALS = {"$${": "${", r"\r": "\r", r"\n": "\n", r"\t": "\t", "\\\\": "\\"}
 _SEND_ESCAPES = str.maketrans({text: escape for escape, text in _LITERALS.items() if escape != "$${"})
-_JSON_TOKEN = re.compile(rf"""{_STRING}?|'(?:\\.|[^'\\])*'?|[\[\]]|[=!<>]=|[=<>]""")
+_JSON_TOKEN = re.compile(rf"""{_STRING}?|'(?:\\.|[^'\\])*'?|[\[\]]|[=!]==|<>|[=!<>]=|[=<>]""")
+_ZERO_DECIMALS = re.compile(r"([0-9]+)[.,]00?")  # as pandas writes a column of integers that has gaps
+_SPACED_AGE = re.compile(r"(\$.{0,255}?)((?: [0-9.]{1,15} ?[A-Za-z]{1,7}){1,4})")  # $.time 1 h 30 min
 # Persian and emoji need the joiners, which are not printable. U+FFFD is, but readers take it for damage.
 _EXCEPTIONS = str.maketrans("\u200c\u200d\ufffd", "xx\0")
 
@@ -174,6 +177,10 @@ def split_option(column: str, cell: str) -> list[Values]:
         return [(cell.strip(),)]
     if column in ("text", "send"):
         return [(line,) for line in _lines(cell)]
+    if column in ("status", "within", "cert", "redirects") and (found := _ZERO_DECIMALS.fullmatch(cell)):
+        cell = found[1]
+    if column == "age" and (found := _SPACED_AGE.fullmatch(cell)):
+        return [(found[1].strip(), found[2].strip())]
     if column == "status":
         return [(_status_codes(cell),)]
     if not (names := OPTION_COLUMNS[column].values):
@@ -201,7 +208,8 @@ def _split_comparison(cell: str) -> Values:
     for token in _JSON_TOKEN.finditer(cell):
         depth += {"[": 1, "]": -1}.get(token[0], 0)
         if depth <= 0 and token[0][0] in "=!<>":
-            return cell[: token.start()].strip(), token[0], cell[token.end() :].strip()
+            operator = OTHER_OPERATORS.get(token[0], token[0])
+            return cell[: token.start()].strip(), operator, cell[token.end() :].strip()
     raise ValueError("write a path, an operator and a value, as in $.status == ok")
 
 

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import combinations
 from typing import Any, NamedTuple
+
+import msgspec
 
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.roster import own_digest
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS, SCHEMES_9, parse_change, parse_check
+from super_node.ledger.measurement.check_spelling import condition_warning, conditions_as_meant, url_warning
 from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, TYPES, Check, Endpoint
 from super_node.operations.fleet.cells import (
     AMBIGUOUS_COLUMNS,
@@ -64,7 +67,7 @@ def check_change(entry: Entry, current: Follower, *, is_upgraded: bool = True) -
     """Return how a follower's rows change its checks. is_upgraded: see Roster. Raises CheckError."""
     if is_upgraded and (plain := _plain_change(entry, current)):
         return plain
-    rows, stored = entry.rows, stored_checks(current)
+    rows, stored = _rows_as_meant(entry, current), stored_checks(current)
     if len(stored) >= max(2, len(rows)) and all("url" not in each.fields for each in rows):
         _refuse_changes_without_url(rows, stored)
         return CheckChange(Check.from_shown(current.check or {}), [], {})
@@ -90,6 +93,29 @@ def check_change(entry: Entry, current: Follower, *, is_upgraded: bool = True) -
     if not is_upgraded:
         _refuse_newer_features(wanted)
     return CheckChange(check, ["KEEPSECRETS"] * bool(wanted[0].source) + ["CHECK", *words], fields)
+
+
+def _rows_as_meant(entry: Entry, current: Follower) -> Sequence[Entry]:
+    """Rewrite the conditions that are new, so that an export applies without a change."""
+    if not any(row.options.get("json") for row in entry.rows):
+        return entry.rows
+    endpoints = Check.from_shown(current.check).endpoints if current.check else ()
+    stored = {condition for each in endpoints for condition in each.comparisons}
+    rows = []
+    for row in entry.rows:
+        typed = row.options.get("json")
+        meant = {"json": conditions_as_meant(typed, stored)} if typed else {}
+        rows.append(msgspec.structs.replace(row, options=row.options | meant))
+    return rows
+
+
+def spelling_warnings(entry: Entry, current: Follower) -> Iterator[Problem]:
+    """Yield the warnings about the URLs and conditions in a follower's rows."""
+    for row in _rows_as_meant(entry, current):
+        if warning := url_warning(row.url):
+            yield Problem(row.row, "url", warning)
+        for warning in filter(None, map(condition_warning, row.options.get("json", ()))):
+            yield Problem(row.row, "json", warning)
 
 
 def _plain_change(entry: Entry, current: Follower) -> CheckChange | None:

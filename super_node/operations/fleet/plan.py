@@ -21,7 +21,13 @@ from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations.fleet.ambiguous import ignored_columns, without
-from super_node.operations.fleet.check_change import HIDDEN, CheckError, Fields, check_change
+from super_node.operations.fleet.check_change import (
+    HIDDEN,
+    CheckError,
+    Fields,
+    check_change,
+    spelling_warnings,
+)
 from super_node.operations.fleet.comparisons import Compared, comparison_warnings
 from super_node.operations.fleet.conflicts import Conflict, Conflicts, Overwrite, keep_all, replaced
 from super_node.operations.fleet.handover import (
@@ -473,6 +479,7 @@ def _plan_follower(plan: Plan, row: _Row, roster: Roster, is_upgraded: bool = Tr
     try:
         if not any(each.has_invalid_url for each in entry.rows):
             check, words, check_fields = check_change(entry, old, is_upgraded=is_upgraded)
+            plan.warnings += spelling_warnings(entry, old)
             command += words
             fields |= check_fields
             change.check = check if words else None

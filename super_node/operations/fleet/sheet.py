@@ -19,13 +19,14 @@ from urllib.parse import quote
 import msgspec
 
 from super_node.checks.jsonpath import compile_path
-from super_node.clients.accounts import verify
+from super_node.clients.accounts import email_warning, verify
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.owner_commands import parse_account, parse_email, parse_payee_field
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.check_spelling import url_as_meant
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations.fleet import yaml_table
 from super_node.operations.fleet.cells import (
@@ -314,12 +315,13 @@ class _RowReader:
                 if column in OPTION_COLUMNS:
                     self._read_option(entry, row, column)
                 elif column == "url":
-                    self._read_url(entry, cell)
+                    self._read_url(entry, url_as_meant(cell))
                 elif column != "weight":
                     entry.fields[column] = cell and self._parsers[column](as_bytes(decode(column, cell)))
             except (RefusedError, ValueError) as error:
                 self._reject(entry, column, reason(error))
                 entry.has_invalid_url |= column == "url"
+        self._warn_of_emails(entry)
         cells = row.cells
         if not cells.get("name") and not cells.get("id"):
             self._reject(entry, "name", f"is empty: give the {follower_noun()}'s name, or delete the row")
@@ -331,6 +333,11 @@ class _RowReader:
             for column in filter(cells.get, ("email", "account")):
                 self._reject(entry, column, "belongs to an owner: enter the row's owner, or clear this cell")
         return entry
+
+    def _warn_of_emails(self, entry: Entry) -> None:
+        for column in ("email", "account"):
+            if warning := email_warning(entry.fields.get(column, "")):
+                self._sheet.warnings.append(Problem(entry.row, column, warning))
 
     def _reject(self, entry: Entry, column: str, message: str) -> None:
         self._sheet.errors.append(Problem(entry.row, column, message))

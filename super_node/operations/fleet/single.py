@@ -16,7 +16,7 @@ from super_node.ledger.enrollment.followers import ACTIVE
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.operations.fleet.cells import OPTION_COLUMNS, PAYEE_COLUMNS
-from super_node.operations.fleet.check_change import CheckError, check_change
+from super_node.operations.fleet.check_change import CheckError, check_change, spelling_warnings
 from super_node.operations.fleet.export import cells_of, check_cells
 from super_node.operations.fleet.handover import newly_shared
 from super_node.operations.fleet.ids import new_ids
@@ -106,11 +106,12 @@ def plan_service(roster: Roster, service_id: str, changed: Cells, *, new_owner: 
 def plan_owner(roster: Roster, owner_id: str, changed: Cells) -> Plan:
     """Return the plan that changes only these cells of an owner. Raises CellsError."""
     sheet = _sheet({"id": _DRAFT.id, "owner id": owner_id, **changed})
+    of_cells = list(sheet.warnings)
     plan = Plan(errors=sheet.errors, warnings=sheet.warnings)
     (owner,) = plan_owners(plan, sheet.entries, roster, (), lambda _conflict: True)
     if problems := plan.errors + [each for each in plan.warnings if each.column in PAYEE_COLUMNS]:
         raise CellsError(*problems)
-    plan.warnings = list(newly_shared([(1, None, owner)], roster, ()))
+    plan.warnings = [*of_cells, *newly_shared([(1, None, owner)], roster, ())]
     return plan
 
 
@@ -120,8 +121,10 @@ def save(cluster: BatchAsker, plan: Plan) -> None:
         lease.hold(lambda: [cluster.ask(*each.command) for each in plan.changes], lambda: None)
 
 
-def probe_service(cluster: Asker, current: Follower | None, changed: Cells) -> list[Seen]:
-    """Probe a service from every node as if the cells were saved. Raises CellsError."""
+def probe_service(
+    cluster: Asker, current: Follower | None, changed: Cells
+) -> tuple[list[Seen], list[Problem]]:
+    """Return every node's probe and the warnings, as if the cells were saved. Raises CellsError."""
     service = current or _DRAFT
     cells = {column: changed.get(column, cell) for column, cell in _check_cells(service).items()}
     sheet = _sheet({"id": service.id, **cells})
@@ -130,11 +133,12 @@ def probe_service(cluster: Asker, current: Follower | None, changed: Cells) -> l
     first, *others = sheet.entries
     if not first.url:
         raise CellsError(Problem(1, "url", "is empty: enter the URL to test"))
+    entry = msgspec.structs.replace(first, also=tuple(others))
     try:
-        words = check_change(msgspec.structs.replace(first, also=tuple(others)), service).words
+        words = check_change(entry, service).words
     except CheckError as error:
         raise CellsError(error.problem) from None
-    return probe_from_all(cluster, service.id, words)
+    return probe_from_all(cluster, service.id, words), list(spelling_warnings(entry, service))
 
 
 def retire_service(cluster: Asker, service_id: str) -> None:

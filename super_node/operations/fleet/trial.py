@@ -12,6 +12,8 @@ from typing import Any
 import msgspec
 
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
+from super_node.ledger.measurement.check_spelling import check_warnings
+from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import FAILED, PASSED, Findings, Saw, pack
 from super_node.operations.fleet.cells import ADD_SCHEME
 from super_node.operations.fleet.roster import NotFoundError, read_roster
@@ -34,8 +36,10 @@ class Seen(msgspec.Struct):
     passed: bool | None = None
 
 
-def tested_follower(cluster: Asker, name: str) -> tuple[str, Status | None]:
-    """Return a follower's id, and the status of its pushes unless it has a check. Raises ClusterError."""
+def tested_follower(cluster: Asker, name: str) -> tuple[str, Status | None, list[str]]:
+    """Return a follower's id, the status of its pushes unless it has a check, and its check's warnings.
+
+    Raises ClusterError."""
     try:
         follower = read_roster(cluster).follower(name)
     except NotFoundError as error:
@@ -43,7 +47,8 @@ def tested_follower(cluster: Asker, name: str) -> tuple[str, Status | None]:
     push = None if follower.check else read_service(cluster, follower.id).push
     if follower.check is None and push is None:
         raise ClusterError(f"{follower.name!r} has no health check: specify a URL instead")
-    return follower.id, push
+    warnings = list(check_warnings(Check.from_shown(follower.check))) if follower.check else []
+    return follower.id, push, warnings
 
 
 def probe_from_all(cluster: Asker, follower_id: str, check: Sequence[str] = ()) -> list[Seen]:

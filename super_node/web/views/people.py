@@ -7,6 +7,7 @@ from werkzeug import Response
 from wtforms import EmailField, SelectChoice, SelectField, StringField
 from wtforms.validators import DataRequired
 
+from super_node.clients.accounts import email_warning
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.logins import OPERATOR, OWNER, OWNER_PREFIX, TREASURER
 from super_node.ledger.enrollment.owner_commands import parse_email
@@ -52,6 +53,8 @@ def index() -> Response:
                 if not (email and staff.mailing):
                     return _done(f"{user} has access, but no mail was sent. Create a link and pass it on.")
                 visit.cluster.ask("LOGIN", "INVITE", user)
+                if warning := email_warning(email):
+                    return _done(f"{user} has access, but {warning}.")
                 return _done(f"An invitation is on its way to {email}.")
     owners, wanted = (
         people.read_people(visit.cluster, owners=True).persons,

@@ -20,8 +20,9 @@ from super_node.operations.fleet.apply import warn_of_addresses
 from super_node.operations.fleet.cells import OPTION_COLUMNS
 from super_node.operations.fleet.plan import Plan
 from super_node.operations.fleet.roster import Follower, Roster, read_roster
+from super_node.operations.fleet.sheet import Problem
 from super_node.operations.fleet.single import CHECK_COLUMNS, CHECK_NUMBERS, Cells, CellsError, numbered
-from super_node.operations.fleet.trial import decide
+from super_node.operations.fleet.trial import Seen, decide
 from super_node.web.forms import Form, done, refusals, refuse, sentence, show
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
@@ -188,13 +189,15 @@ def edit(follower: str) -> Response:
 
 
 def _service_form(roster: Roster, service: Follower | None) -> Response:
-    form, seen = ServiceForm(), []
+    form = ServiceForm()
+    seen: list[Seen] = []
+    warnings: list[Problem] = []
     changed = form.merge(single.service_cells(service or Follower(""), roster))
     if form.is_submitted() and not form.errors:
         with form.refusals():
             if request.form.get("action") == "test":
                 visit.progress("probing from every node", 0, 0)
-                seen = single.probe_service(visit.cluster, service, changed)
+                seen, warnings = single.probe_service(visit.cluster, service, changed)
             else:
                 its_id = service.id if service else single.new_service_id(roster, changed.get("name", ""))
                 plan = single.plan_service(roster, its_id, changed, new_owner=form.new_owner.data)
@@ -209,6 +212,7 @@ def _service_form(roster: Roster, service: Follower | None) -> Response:
         owners=sorted(each.name for each in roster.owners.values())[:_SUGGESTED],
         groups=roster.groups()[:_SUGGESTED],
         seen=seen,
+        warnings=[sentence(each.message) for each in warnings],
         verdict=seen and decide(seen),
     )
 

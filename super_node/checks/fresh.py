@@ -3,6 +3,11 @@
 A number such as a block height grows with time. So a probe is compared with the latest number of each peer
 whose probe started no later, and was answered soon enough to stand for that moment. Peers on different hosts
 are probed at the same moment (checks/moments.py), which keeps those numbers recent.
+
+Peers on one host are probed one after another, so most of their numbers can be too old to show a lag. The
+group's rate of growth therefore gives an estimate of each service's lag. A service that seems stale is a
+*suspect*: it is probed after the rest of its batch, and is also compared with the peers that were probed just
+before it, its *witnesses*. The estimate alone fails no service, because a number can stall or jump.
 """
 
 from __future__ import annotations
@@ -14,7 +19,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import lru_cache
 from heapq import heappop, heappush
-from itertools import count
+from itertools import count, islice
+from statistics import median_low
+from typing import NamedTuple
 
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Number, Result
@@ -22,6 +29,9 @@ from super_node.ledger.measurement.check_types import TYPES, Endpoint
 from super_node.ledger.measurement.findings import LARGEST_NUMBER, Saw
 
 Peers = tuple[str, str, str]  # see Endpoint.peer_group
+WITNESSES = 3  # all of them must be ahead of a suspect
+_CANDIDATES = 30  # the latest numbers, among which witnesses are sought
+_LARGEST = 10**100  # in an estimate, so that no float overflows
 
 
 def peers_of(endpoint: Endpoint) -> Peers:
@@ -39,34 +49,82 @@ def _normalized(path: str) -> str:
 
 @dataclass(slots=True)
 class Comparison:
-    """That of one probe. median: of the group, if the service is in its lower half."""
+    """That of one probe. allowed: the lag that FRESH allows.
+
+    median: what the group has reached at least, if the service is in its lower half."""
 
     peers: Peers
     name: str
     began: float
+    allowed: int
     median: Number | None = None
 
     def judge(self, result: Result, endpoint: Endpoint) -> None:
         """Change the result to a failure if its number is further behind than FRESH allows."""
-        if self.median is None or result.value is None or endpoint.fresh is None:
+        if self.median is None or result.value is None:
             return
-        if (lag := self.median - result.value) > endpoint.fresh[1]:
+        if (lag := self.median - result.value) > self.allowed:
             is_http = TYPES[endpoint.target.scheme].module == "http"
             result.saw, largest = (Saw.STALE, 0xFFFF) if is_http else (Saw.BEHIND, LARGEST_NUMBER)
             result.number = min(math.ceil(lag), largest)
 
 
+class _Reading(NamedTuple):
+    """A service's number at a moment. rate: its growth per second since the service's previous number."""
+
+    interval: int
+    value: Number
+    moment: float
+    rate: float | None
+
+
+def _rough(value: Number) -> float:
+    return float(min(max(value, -_LARGEST), _LARGEST))
+
+
 @dataclass(slots=True)
 class _Group:
-    latest: dict[str, tuple[int, Number]] = field(default_factory=dict)  # by service, with the interval
+    latest: dict[str, _Reading] = field(default_factory=dict)  # by service, oldest first
     ordered: list[Number] = field(default_factory=list)
+    lags: dict[str, int] = field(default_factory=dict)  # estimated; negative for a service that is ahead
+    changes: int = 0  # since that estimate
 
-    def set(self, name: str, interval: int, value: Number | None) -> None:
-        if name in self.latest:
-            del self.ordered[bisect_left(self.ordered, self.latest.pop(name)[1])]
+    def drop(self, name: str) -> _Reading | None:
+        if before := self.latest.pop(name, None):
+            del self.ordered[bisect_left(self.ordered, before.value)]
+        return before
+
+    def set(self, name: str, interval: int, value: Number | None, moment: float) -> None:
+        before, rate = self.drop(name), None
+        self.changes += 1
         if value is not None:
-            self.latest[name] = interval, value
+            if before and moment > before.moment:
+                rate = _rough(value - before.value) / (moment - before.moment)
+            self.latest[name] = _Reading(interval, value, moment, rate)
             insort(self.ordered, value)
+
+    def estimate_lags(self) -> None:
+        """Compare the numbers as if they were from one moment, once half of them are new."""
+        if not self.latest or 2 * self.changes < len(self.latest):
+            return
+        rate = median_low([each.rate for each in self.latest.values() if each.rate is not None] or [0.0])
+        levels = {name: _rough(each.value) - rate * each.moment for name, each in self.latest.items()}
+        median = median_low(levels.values())
+        self.lags = {name: round(median - level) for name, level in levels.items()}
+        self.changes = 0
+
+    def suspects(self, name: str, allowed: int) -> bool:
+        return self.lags.get(name, 0) > allowed
+
+    def witnessed(self, allowed: int) -> Number | None:
+        """Return the number that all witnesses have reached, less what each is ahead of the median."""
+        numbers = (
+            reading.value + min(self.lags[name], 0)
+            for name, reading in islice(reversed(self.latest.items()), _CANDIDATES)
+            if abs(self.lags.get(name, math.inf)) <= allowed
+        )
+        found = list(islice(numbers, WITNESSES))
+        return min(found) if len(found) == WITNESSES else None
 
     def median_for(self, name: str) -> Number | None:
         """Return the low median, with this service's number as the lowest. So of two services, one that
@@ -75,7 +133,7 @@ class _Group:
         place = (len(self.ordered) - (own is not None)) // 2 - 1
         if place < 0:
             return None
-        return self.ordered[place + (own is not None and own[1] <= self.ordered[place])]
+        return self.ordered[place + (own is not None and own.value <= self.ordered[place])]
 
 
 class Freshness:
@@ -93,13 +151,21 @@ class Freshness:
     def forget_before(self, interval: int) -> None:
         """Drop the numbers of services that have not been probed since, such as removed ones."""
         for group in self._groups.values():
-            for name in [name for name, each in group.latest.items() if each[0] < interval]:
-                group.set(name, interval, None)
+            for name in [name for name, each in group.latest.items() if each.interval < interval]:
+                group.drop(name)
         self._groups = {peers: group for peers, group in self._groups.items() if group.latest}
+
+    def is_suspect(self, name: str, endpoint: Endpoint) -> bool:
+        """Whether the service's latest number seems to be further behind than FRESH allows."""
+        if endpoint.fresh is None or (group := self._groups.get(peers_of(endpoint))) is None:
+            return False
+        group.estimate_lags()
+        return group.suspects(name, endpoint.fresh[1])
 
     def compare(self, name: str, endpoint: Endpoint, now: float) -> Comparison:
         """Return the comparison for a probe that starts now. Its median is final after prompt_s."""
-        comparison = Comparison(peers_of(endpoint), name, now)
+        assert endpoint.fresh is not None
+        comparison = Comparison(peers_of(endpoint), name, now, endpoint.fresh[1])
         self._fill(comparison)
         self._comparisons.append(comparison)
         return comparison
@@ -117,9 +183,13 @@ class Freshness:
 
     def _apply_until(self, moment: float) -> None:
         while self._numbers and self._numbers[0][0] <= moment:
-            _, _, of, interval, value = heappop(self._numbers)
-            self._groups.setdefault(of.peers, _Group()).set(of.name, interval, value)
+            at, _, of, interval, value = heappop(self._numbers)
+            self._groups.setdefault(of.peers, _Group()).set(of.name, interval, value, at)
 
     def _fill(self, comparison: Comparison) -> None:
         if group := self._groups.get(comparison.peers):
             comparison.median = group.median_for(comparison.name)
+            if comparison.median is not None and group.suspects(comparison.name, comparison.allowed):
+                witnessed = group.witnessed(comparison.allowed)
+                if witnessed is not None:
+                    comparison.median = max(comparison.median, witnessed)

@@ -13,23 +13,25 @@ from __future__ import annotations
 import hashlib
 import math
 import os
-from collections import Counter
 from collections.abc import Container, Iterator, Mapping
 
-from super_node.checks.fresh import Peers, peers_of
+from super_node.checks.fresh import WITNESSES, Peers, peers_of
 from super_node.checks.hosts import STEP_S, longest_gap_s, name_of
 from super_node.checks.rounds import Round, back_by_s
 from super_node.ledger.measurement.check_types import Check, Endpoint
 
 WAIT_S = 5.0
+MAIL_WAIT_S = 11.0  # Postfix's postscreen delays its greeting by 6 s
 BESIDES_WITHIN_S = 1.0  # for the handshakes and round trips, which WITHIN does not count
 BATCH = 100  # about so many services with the same FRESH request are probed at one moment, at most
+RUN = WITNESSES + 1  # peers on one host that are probed in a row: at least so many, and fewer than twice that
 QUEUE_SHARE = 0.2  # of the time in which probes can start: reserved for those that wait for their hosts
 
 
 def wait_s(check: Endpoint, length_s: float) -> float:
     """Return the probe's timeout."""
-    return min(max(WAIT_S, (check.within_ms or 0) / 1000 + BESIDES_WITHIN_S), length_s / 2)
+    least_s = MAIL_WAIT_S if check.url.lower().startswith("starttls:") else WAIT_S
+    return min(max(least_s, (check.within_ms or 0) / 1000 + BESIDES_WITHIN_S), length_s / 2)
 
 
 def slack_s(length_s: float) -> float:
@@ -81,19 +83,22 @@ def in_tail(tests: Round) -> Iterator[tuple[float, list[str]]]:
 def _batches(checks: Mapping[str, Check], seed: bytes) -> Iterator[tuple[str, list[str]]]:
     """Yield the services that share a moment, with a label that is the same on all nodes.
 
-    They are peers for FRESH that dial different names. Their order is random, as some may have to wait."""
+    They are peers for FRESH, with one run from each name. Their order is random, as some may have to wait."""
     layers: dict[tuple[Peers, int], list[str]] = {}
-    on_host: Counter[tuple[Peers, str]] = Counter()
+    on_host: dict[tuple[Peers, str], list[str]] = {}
     fresh = {name: first for name, check in checks.items() if (first := leading(check)).fresh}
     yield from ((name, [name]) for name in checks if name not in fresh)
     for name in sorted(fresh):
-        peers, host = peers_of(fresh[name]), name_of(fresh[name])
-        layers.setdefault((peers, on_host[peers, host]), []).append(name)
-        on_host[peers, host] += 1
+        on_host.setdefault((peers_of(fresh[name]), name_of(fresh[name])), []).append(name)
+    for (peers, _), names in on_host.items():
+        runs = max(len(names) // RUN, 1)
+        for layer in range(runs):
+            layers.setdefault((peers, layer), []).extend(names[layer::runs])
     for (peers, layer), names in layers.items():
         batches: dict[int, list[str]] = {}
         for name in sorted(names, key=lambda name: _draw(seed, name)):
-            batches.setdefault(int(_draw(b"", name) * math.ceil(len(names) / BATCH)), []).append(name)
+            number = int(_draw(b"", name_of(fresh[name])) * math.ceil(len(names) / BATCH))
+            batches.setdefault(number, []).append(name)
         for number, batch in batches.items():
             yield " ".join((str(layer), str(number), *peers)), batch
 

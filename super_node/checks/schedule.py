@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections import OrderedDict
+from collections import Counter, OrderedDict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
@@ -23,7 +23,16 @@ from msgspec.structs import replace
 from super_node.checks.clock import JITTER_S, Clock
 from super_node.checks.fresh import Comparison, Freshness, peers_of
 from super_node.checks.hosts import STEP_S, Hosts, name_of
-from super_node.checks.moments import BESIDES_WITHIN_S, WAIT_S, in_body, in_tail, leading, slack_s, wait_s
+from super_node.checks.moments import (
+    BESIDES_WITHIN_S,
+    RUN,
+    WAIT_S,
+    in_body,
+    in_tail,
+    leading,
+    slack_s,
+    wait_s,
+)
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result, combine
 from super_node.checks.rounds import Order, Report, Round, Trial, Tried, back_by_s
@@ -49,7 +58,8 @@ _DELAYED = "its probe was delayed: this machine is short of CPU time, or many na
 @dataclass(slots=True, eq=False)
 class _Job:
     """The probes of one service for one turn or trial. Times are monotonic. ends: its windows must fit in
-    before. unsettled: the number of its probes whose windows are not over."""
+    before. unsettled: the number of its probes whose windows are not over. defer_s: how long it waits for
+    its batch if it is a suspect (checks/fresh.py)."""
 
     name: str
     check: Check
@@ -62,6 +72,7 @@ class _Job:
     began: float | None = None
     probes: Sequence[_Probe] = ()
     unsettled: int = 0
+    defer_s: float = 0.0
     result: Result | None = None
 
 
@@ -202,9 +213,16 @@ class Schedule:
             moment += phase * max(hosts.gap_s(hosts.of(leading(checks[name]))) for name in names)
         rules = self._order.tests.rules
         jobs = [_Job(name, checks[name], interval, self._length_s, moment, ends, rules) for name in names]
+        defer_s = self._run_s(jobs) if len(jobs) > 1 else 0.0
         for job in jobs:
+            job.defer_s = defer_s
             heappush(self._planned, (moment, next(self._serial), job))
         return jobs
+
+    def _run_s(self, batch: list[_Job]) -> float:
+        """Return the time from the first probe of a batch to the last one of its longest run."""
+        counts = Counter(self._hosts.of(leading(job.check)) for job in batch)
+        return max((min(jobs, 2 * RUN) - 1) * self._hosts.gap_s(host) for host, jobs in counts.items())
 
     def _tick(self) -> None:
         until = time.monotonic() + PLANNING_S
@@ -220,9 +238,7 @@ class Schedule:
                 self._cancel(job, _TOO_LATE)
         self._following = self._start_admitted(self._following, now)
         while self._planned and self._planned[0][0] <= now:
-            job = heappop(self._planned)[2]
-            queue = self._queued.setdefault(self._hosts.of(leading(job.check)), [])
-            heappush(queue, (job.interval, next(self._serial), job))
+            self._enqueue(heappop(self._planned)[2])
         has_backlog = self._start_queued(now)
         self._to_try = self._start_admitted(self._to_try, now)
         pause_s = 0 if self._ends == math.inf else _between(self._length_s / 100, *REPORT_S)
@@ -235,6 +251,16 @@ class Schedule:
         self._clock.tick_at(now if is_planning or has_backlog else tick)
 
     # --- starting ---
+
+    def _enqueue(self, job: _Job) -> None:
+        first = leading(job.check)
+        if self._freshness.is_suspect(job.name, first) and job.defer_s:
+            latest = job.ends - wait_s(job.check, job.length_s) - slack_s(job.length_s)
+            heappush(self._planned, (min(job.moment + job.defer_s, latest), next(self._serial), job))
+            job.defer_s = 0.0
+        else:
+            queue = self._queued.setdefault(self._hosts.of(first), [])
+            heappush(queue, (job.interval, next(self._serial), job))
 
     def _start_queued(self, now: float) -> bool:
         """Start the jobs that hosts and slots allow, taking the hosts in turns. Return whether more could."""

@@ -512,6 +512,36 @@ def test_fresh_on_one_host_fails_only_the_stale_service(world: World) -> None:
         assert [*stale(world.run(steady(interval, checks)))] == ["0"]
 
 
+def on_one_host(lags: list[int]) -> dict[str, Check]:
+    return named([taking(0.01, status=lag, fresh=("height", 5), connect="one") for lag in lags])
+
+
+@pytest.mark.parametrize(("peers", "host"), [(2, "one"), (4, "one"), (4, "own"), (11, "one"), (119, "one")])
+def test_a_lag_of_less_than_a_turn_fails_among_peers_on_one_host(world: World, peers: int, host: str) -> None:
+    world.answer = lambda check: Result(Saw.STATUS, 200, value=int(world.now / 5) - check.status)
+    checks = on_one_host([8] + [0] * peers)
+    checks["0"] = replace(checks["0"], connect=host)
+    found = [[*stale(world.run(steady(interval, checks)))] for interval in range(10)]
+    assert found[2:] == [["0"]] * 8 and {*found[0], *found[1]} <= {"0"}
+
+
+@pytest.mark.parametrize(
+    "height",
+    [lambda now: min(int(now), 200), lambda now: int(now / 100) * 32, lambda now: int(now) * 10**400],
+    ids=["halts", "jumps", "huge"],
+)
+def test_an_uneven_chain_and_a_minority_that_is_ahead_fail_no_healthy_peer(
+    world: World, height: Callable[[float], int]
+) -> None:
+    world.answer = lambda check: Result(Saw.STATUS, 200, value=height(world.now) - check.status)
+    checks = on_one_host([0, 0, 0, 5, -1000] * 4)
+    assert not any(stale(world.run(steady(interval, checks))) for interval in range(10))
+
+
+def test_a_mail_server_has_time_for_a_delayed_greeting(world: World) -> None:
+    assert saws(world.round([Check("STARTTLS://host/8"), taking(8)], 60)) == [Saw.STATUS, Saw.TIMEOUT]
+
+
 def test_peers_that_respond_later_fail_no_quick_service(world: World) -> None:
     chain(world, [])
     checks = named([taking(seconds, status=0, fresh=("height", 2)) for seconds in (0.01, 4, 4)])
@@ -545,6 +575,13 @@ def test_several_checks_make_one_finding_in_rounds_and_trials(world: World) -> N
     ]
     for found in (world.round(checks, 60), tried(world, *checks)):
         assert [(each.saw, each.number, each.took_ms) for each in found] == expected
+
+
+@pytest.mark.parametrize(("rules", "saw"), [(10, Saw.UNUSABLE), (11, Saw.PARTLY_PASSED)])
+def test_a_check_is_skipped_only_once_all_nodes_know_that_finding(world: World, rules: int, saw: Saw) -> None:
+    world.answer = lambda check: Result(Saw(check.status))
+    checks = named([taking(0, status=Saw.STATUS, also=(taking(0, status=Saw.UNUSABLE),))])
+    assert world.run(replace(steady(1, checks), rules=rules))["0"].saw == saw
 
 
 def test_a_service_s_checks_start_together_and_each_takes_a_slot(world: World) -> None:

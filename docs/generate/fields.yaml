@@ -1822,7 +1822,7 @@ collections:
       check.fresh:
       check.fresh.lag: (int64)
       check.redirects: (int32)
-      check.send: (string or null) The text that a tcp or WebSocket probe sends, or null
+      check.send: (string or null) The text that a tcp, tls or WebSocket probe sends, or null
       check.secrets_index: >-
         (int64) The index of the log entry that last changed the header values or the password; 0 if there are none.
         `restore` uses it to decide whether a backup's secrets are current

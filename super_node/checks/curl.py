@@ -22,7 +22,8 @@ from super_node.checks.dial import Attempt, Line
 from super_node.checks.guard import MOST_CACHED
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
-from super_node.checks.trust import Trust
+from super_node.checks.trust import Trust, fingerprint
+from super_node.checks.tunnels import Tunnels
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
 from super_node.ledger.measurement.findings import CERTIFICATE_NOTICE_DAYS, PASSED, Fault, Saw
 from super_node.runtime.program import VERSION
@@ -47,6 +48,7 @@ class Client:
         self.judging = asyncio.Lock()
         self.unread: dict[object, int] = {}  # by the origins of the URL and of CONNECT
         self.trust = Trust(setup.ca)
+        self.tunnels = Tunnels()
         self.multi = pycurl.AsyncCurlMulti()
         self.multi.setopt(pycurl.M_PIPELINING, pycurl.PIPE_NOTHING)
         self.options: Options = {
@@ -132,6 +134,12 @@ class Transfer:
 
     def start(self, options: Options) -> asyncio.Future[pycurl.Curl]:
         """Start the transfer. The future raises pycurl.error."""
+        self.configure(options)
+        self._done = self.client.multi.add_handle(self.curl)
+        return self._done
+
+    def configure(self, options: Options) -> None:
+        """Set these options, and those that all transfers have."""
         _, host, port, path = self.target
         origin = f"{self.protocol}{'s' * self._has_tls}://{f'[{host}]' if ':' in host else host}:{port}"
         options = self.client.options | options
@@ -149,8 +157,6 @@ class Transfer:
                 options[pycurl.PINNEDPUBLICKEY] = self.client.trust.pinned_keys[self.check.pin]
         for option, value in options.items():
             self.curl.setopt(option, value)
-        self._done = self.client.multi.add_handle(self.curl)
-        return self._done
 
     def stop(self) -> None:
         """End the transfer, if it has not ended."""
@@ -196,11 +202,16 @@ class Transfer:
             note = "this node has no usable CA certificates; install the system's, or set checks.ca"
             return ProbeError(Saw.UNUSABLE, note=note)
         if code == pycurl.E_SSL_PINNEDPUBKEYNOTMATCH:
-            return ProbeError(Saw.WRONG_PIN)
+            return self._wrong_pin()
         if code == pycurl.E_PEER_FAILED_VERIFICATION:
             verified = self.curl.getinfo(pycurl.SSL_VERIFYRESULT)
             return ProbeError(Saw.BAD_CERTIFICATE, verified if verified > 1 else _OTHER_NAME)
         return ProbeError(Saw.GARBLED, Fault.TLS) if self.in_handshake() else None
+
+    def _wrong_pin(self) -> ProbeError:
+        chain = self.curl.getinfo_raw(pycurl.INFO_CERTINFO)
+        note = f"the served certificate has the fingerprint {fingerprint(dict(chain[0]))}" if chain else ""
+        return ProbeError(Saw.WRONG_PIN, note=note)
 
     def days_left(self) -> int | None:
         """Return the whole days until a certificate expires; None if that does not matter to the check.
@@ -211,7 +222,7 @@ class Transfer:
         chain = [dict(each) for each in self.curl.getinfo_raw(pycurl.INFO_CERTINFO)]
         if not self._verifies:
             if self.check.pin and not self.client.trust.matches(self.check.pin, chain[0]):
-                raise ProbeError(Saw.WRONG_PIN)
+                raise self._wrong_pin()
             if self.check.certificate_days is None:
                 return None
             del chain[1:]
@@ -233,7 +244,7 @@ def judge_expiry(result: Result, check: Endpoint, days_left: int | None) -> Resu
 
 
 class Handshake(Transfer):
-    """A TLS handshake, after which nothing is sent."""
+    """A TLS handshake without a request."""
 
     async def perform(self) -> Result:
         """The service's time excludes two round trips, which TLS 1.2 needs. Raises ProbeError."""

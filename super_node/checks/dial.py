@@ -98,6 +98,10 @@ class Line(socket.socket):
             raise OSError(code, os.strerror(code))
         self.round_trip_s = self._info()[1] / 1e6
 
+    async def transmit(self, data: bytes) -> None:
+        """Send all of the bytes. Raises OSError."""
+        await asyncio.get_running_loop().sock_sendall(self, data)
+
     async def receive(self, most: int = 65_536) -> bytes:
         """Return the next bytes, or none at the end of the stream. Raises OSError."""
         while True:

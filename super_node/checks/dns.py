@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import os
 import socket
 from functools import lru_cache
@@ -10,6 +9,7 @@ from ipaddress import ip_address
 
 import dns.exception
 import dns.message
+from dns.rcode import FORMERR, NOTIMP
 from dns.rdata import Rdata
 from dns.rdatatype import AAAA, SOA, A
 from dns.rdtypes.txtbase import TXTBase
@@ -27,11 +27,28 @@ from super_node.ledger.measurement.findings import Fault, Saw, join_condition
 UDP_BYTES = 1232  # the usual limit, with which no packet is fragmented
 _ID = slice(0, 2)
 _TRUNCATED = 0x02  # in a message's third byte
+_RESPONSE_CODE = 0x0F  # in the fourth
 
 
 async def probe(check: Endpoint, target: Target, attempt: Attempt, _client: Client) -> Result:
     """See probe.TypeProbe. The service's time is the round trip over UDP."""
-    query, wire = _query(target.path)
+    query, wire = _query(target.path, with_edns=True)
+    reply = await _over_udp(wire, target, attempt)
+    if int.from_bytes(reply.data[3:4]) & _RESPONSE_CODE in (
+        FORMERR,
+        NOTIMP,
+    ):  # it may lack EDNS (RFC 6891, 7)
+        query, wire = _query(target.path, with_edns=False)
+        reply = await _over_udp(wire, target, attempt)
+    request, data, round_trip_s = reply
+    if int.from_bytes(data[2:3]) & _TRUNCATED:
+        data = await _over_tcp(request, target, attempt)
+    result = judge(check, query, data)
+    result.service_s = round_trip_s
+    return result
+
+
+async def _over_udp(wire: bytes, target: Target, attempt: Attempt) -> Reply:
     requests = [os.urandom(1) + bytes([number]) + wire[2:] for number in range(TRIES)]
 
     async def ask(address: Address, port: int) -> Reply:
@@ -43,25 +60,20 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, _client: Clie
             raise failure(error, address, started=False) from None
         return await exchange(sock, address, port, requests, _ID, attempt.wait_s)
 
-    request, data, round_trip_s = await attempt.reach(target.host, target.port, ask, Saw.NO_REPLY)
-    if int.from_bytes(data[2:3]) & _TRUNCATED:
-        data = await _over_tcp(request, target, attempt)
-    result = judge(check, query, data)
-    result.service_s = round_trip_s
-    return result
+    return await attempt.reach(target.host, target.port, ask, Saw.NO_REPLY)
 
 
 @lru_cache(maxsize=1000)
-def _query(path: str) -> tuple[dns.message.Message, bytes]:
+def _query(path: str, *, with_edns: bool) -> tuple[dns.message.Message, bytes]:
     """Return the query for /NAME?type=TYPE, and its bytes. Raises ProbeError."""
     name, _, kind = path[1:].partition("?")
     try:
         name = name if name == "." else ascii_host(name)
-        query = dns.message.make_query(
-            name, kind.partition("=")[2] or "A", use_edns=0, payload=UDP_BYTES, id=0
-        )
+        query = dns.message.make_query(name, kind.partition("=")[2] or "A", id=0)
     except (ValueError, dns.exception.DNSException):
         raise ProbeError(Saw.UNUSABLE, note="its check asks for an invalid name; set it again") from None
+    if with_edns:
+        query.use_edns(0, payload=UDP_BYTES)
     return query, query.to_wire()
 
 
@@ -70,7 +82,7 @@ async def _over_tcp(request: bytes, target: Target, attempt: Attempt) -> bytes:
     with await attempt.connect(target.host, target.port) as line:
         attempt.if_late, data = Result(Saw.STALLED, Fault.DNS), bytearray()
         try:
-            await asyncio.get_running_loop().sock_sendall(line, len(request).to_bytes(2) + request)
+            await line.transmit(len(request).to_bytes(2) + request)
             while len(data) < 2 + int.from_bytes(data[:2]) and (piece := await line.receive()):
                 data += piece
         except OSError:

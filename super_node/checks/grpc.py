@@ -9,10 +9,11 @@ from __future__ import annotations
 
 import re
 import struct
+import zlib
 
 import pycurl
 
-from super_node.checks.content import Body, judge
+from super_node.checks.content import MOST_BYTES, Body, judge
 from super_node.checks.curl import Client, Transfer, header_lines, judge_expiry
 from super_node.checks.dial import Attempt
 from super_node.checks.result import ProbeError, Result
@@ -21,7 +22,7 @@ from super_node.ledger.measurement.findings import Fault, Saw
 
 MOST_PIECES = 65_536  # of a reply, so that a reply in single bytes costs little
 _HEALTH = "/grpc.health.v1.Health/Check"
-_PREFIX = struct.Struct(">xI")  # of a message: not compressed, and its length
+_PREFIX = struct.Struct(">?I")  # of a message: whether it is compressed, and its length
 _SERVICE_FIELD, _SERVING = b"\x0a", b"\x08\x01"  # of health.proto's request and response, in protobuf
 _HEADERS = {"Content-Type": "application/grpc", "TE": "trailers", "Accept": ""}
 _STATUS = re.compile(rb"grpc-status:\s*(\d{1,3})\s*")
@@ -39,6 +40,20 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
         return await call.perform(request)
 
 
+def _decompressed(reply: Body) -> Body:
+    """Return a reply with its first message decompressed, if that has gzip or deflate. Servers compress
+    even for a client that has not asked for it."""
+    if not reply.data.startswith(b"\1"):
+        return reply
+    decoder, plain = zlib.decompressobj(32 + zlib.MAX_WBITS), Body(keep=True)  # 32: detect the format
+    try:
+        message = decoder.decompress(reply.data[_PREFIX.size :], MOST_BYTES)
+    except zlib.error:
+        return reply
+    plain.add(_PREFIX.pack(False, len(message)) + message + decoder.unused_data)
+    return plain
+
+
 class _Call(Transfer):
     _code: int | None = None
     _pieces = 0
@@ -51,7 +66,7 @@ class _Call(Transfer):
                 {
                     pycurl.HTTP_VERSION: pycurl.CURL_HTTP_VERSION_2_PRIOR_KNOWLEDGE,
                     pycurl.HTTPHEADER: header_lines(self.check, _HEADERS),
-                    pycurl.COPYPOSTFIELDS: _PREFIX.pack(len(request)) + request,
+                    pycurl.COPYPOSTFIELDS: _PREFIX.pack(False, len(request)) + request,
                 }
             )
         except pycurl.error as error:  # an error after the status does not matter
@@ -64,9 +79,10 @@ class _Call(Transfer):
             )
         if self._code:
             return Result(Saw.GRPC_STATUS, self._code)
-        if self.target.path.endswith(_HEALTH) and not self._reply.data.startswith(_SERVING, _PREFIX.size):
+        reply = _decompressed(self._reply)
+        if self.target.path.endswith(_HEALTH) and not reply.data.startswith(_SERVING, _PREFIX.size):
             return Result(Saw.NOT_SERVING)
-        result, info = judge(self.check, 0, self._reply), self.curl.getinfo
+        result, info = judge(self.check, 0, reply), self.curl.getinfo
         took_s = info(pycurl.TOTAL_TIME) - info(pycurl.PRETRANSFER_TIME)
         result.service_s = self.line.service_s(took_s, self.read_at, info(pycurl.SIZE_DOWNLOAD_T))
         return judge_expiry(result, self.check, self.days_left())

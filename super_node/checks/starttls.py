@@ -1,4 +1,4 @@
-"""The check type starttls: ask a mail server to start TLS, and continue as the type tls does.
+"""The check type starttls: ask a mail server to start TLS, judge the certificate, and log out.
 
 The greeting shows whether the server speaks SMTP (RFC 3207), IMAP or POP3 (RFC 2595).
 """
@@ -7,19 +7,33 @@ from __future__ import annotations
 
 import asyncio
 import re
+from contextlib import suppress
+from typing import NamedTuple
 
-from super_node.checks.curl import Client, Handshake
+from super_node.checks.curl import Client
 from super_node.checks.dial import Attempt, Line
-from super_node.checks.result import ProbeError, Result
+from super_node.checks.result import Result
+from super_node.checks.tcp import Stream
+from super_node.checks.tls import Tunnel
 from super_node.ledger.measurement.check_types import Endpoint, Target
 from super_node.ledger.measurement.findings import Fault, Saw
 
 MOST_REPLY_BYTES = 8192
-# By the start of the greeting: each command, and the start of its reply's last line.
+LOGOUT_S = 1.0  # the longest wait for the reply to the last command
+
+
+class _Dialogue(NamedTuple):
+    """steps: each command up to the handshake, and the start of its reply's last line."""
+
+    steps: tuple[tuple[str, bytes], ...]
+    logout: bytes
+
+
+# By the start of the greeting.
 _DIALOGUES = {
-    b"220": (("EHLO [{}]", b"250"), ("STARTTLS", b"220")),
-    b"* OK": (("A STARTTLS", b"A OK"),),
-    b"+OK": (("STLS", b"+OK"),),
+    b"220": _Dialogue((("EHLO [{}]", b"250"), ("STARTTLS", b"220")), b"QUIT\r\n"),
+    b"* OK": _Dialogue((("A STARTTLS", b"A OK"),), b"B LOGOUT\r\n"),
+    b"+OK": _Dialogue((("STLS", b"+OK"),), b"QUIT\r\n"),
 }
 _GREETING_GOES_ON = re.compile(rb"\d{3}-")
 _REPLY_GOES_ON = re.compile(rb"\d{3}-|\* ")
@@ -29,31 +43,45 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
     """See probe.TypeProbe. Only the handshake is the service's time: servers delay greetings on purpose."""
     with await attempt.connect(target.host, target.port) as line:
         attempt.if_late = Result(Saw.STALLED, Fault.STARTTLS)
+        refused = Result(Saw.GARBLED, Fault.STARTTLS)
         try:
-            is_ready = await _request_tls(line)
+            greeting = await _last_line(line, _GREETING_GOES_ON)
+            dialogue = next((each for start, each in _DIALOGUES.items() if greeting.startswith(start)), None)
+            if dialogue is None:
+                return refused
+            if not await _request_tls(line, dialogue):
+                attempt.if_late = refused
+                await _log_out(line, dialogue)
+                return refused
         except OSError:
-            is_ready = False
-        if not is_ready:
-            raise ProbeError(Saw.GARBLED, Fault.STARTTLS)
-        with Handshake(client, line, check, target, attempt) as handshake:
-            return await handshake.perform()
+            return refused
+        with Tunnel(client, line, check, target, attempt) as tunnel:
+            attempt.if_late = result = await tunnel.perform()
+            await _log_out(tunnel, dialogue)
+            return result
 
 
-async def _request_tls(line: Line) -> bool:
-    greeting, own = await _last_line(line, _GREETING_GOES_ON), line.getsockname()[0]
-    dialogue = next((each for start, each in _DIALOGUES.items() if greeting.startswith(start)), ())
-    for command, wanted in dialogue:
-        text = command.format(f"IPv6:{own}" if ":" in own else own) + "\r\n"
-        await asyncio.get_running_loop().sock_sendall(line, text.encode())
+async def _request_tls(line: Line, dialogue: _Dialogue) -> bool:
+    own = line.getsockname()[0]
+    for command, wanted in dialogue.steps:
+        await line.transmit(command.format(f"IPv6:{own}" if ":" in own else own).encode() + b"\r\n")
         if not (await _last_line(line, _REPLY_GOES_ON)).startswith(wanted):
             return False
-    return bool(dialogue)
+    return True
 
 
-async def _last_line(line: Line, goes_on: re.Pattern[bytes]) -> bytes:
+async def _log_out(stream: Stream, dialogue: _Dialogue) -> None:
+    """Servers ban clients that keep hanging up (RFC 5321, 4.1.1.10). The reply does not affect the result."""
+    with suppress(OSError, TimeoutError):
+        async with asyncio.timeout(LOGOUT_S):
+            await stream.transmit(dialogue.logout)
+            await _last_line(stream, _REPLY_GOES_ON)
+
+
+async def _last_line(stream: Stream, goes_on: re.Pattern[bytes]) -> bytes:
     """Return the last line of a reply in upper case, or nothing if the reply breaks off or is too long."""
     rest, left = b"", MOST_REPLY_BYTES
-    while left and (piece := await line.receive(left)):
+    while left and (piece := await stream.receive(left)):
         left -= len(piece)
         *lines, rest = (rest + piece).split(b"\n")
         for each in lines:

@@ -1,15 +1,66 @@
-"""The check type tls: complete a TLS handshake, and judge the certificate."""
+"""The check type tls: complete a TLS handshake, judge the certificate, and continue as the type tcp does."""
 
 from __future__ import annotations
 
-from super_node.checks.curl import Client, Handshake
-from super_node.checks.dial import Attempt
+import asyncio
+import time
+
+import pycurl
+
+from super_node.checks.curl import Client, Handshake, Options
+from super_node.checks.dial import Attempt, readable
 from super_node.checks.result import Result
+from super_node.checks.tcp import converse
 from super_node.ledger.measurement.check_types import Endpoint, Target
+from super_node.ledger.measurement.findings import Saw
+
+_FULL_BUFFER_S = 0.01  # the pause before sending again
 
 
 async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
-    """See probe.TypeProbe."""
+    """See probe.TypeProbe. The service's time is that of the text, or without TEXT that of the handshake."""
     line = await attempt.connect(target.host, target.port)
-    with Handshake(client, line, check, target, attempt) as handshake:
-        return await handshake.perform()
+    if not (check.send or check.text):
+        with Handshake(client, line, check, target, attempt) as handshake:
+            return await handshake.perform()
+    with Tunnel(client, line, check, target, attempt) as tunnel:
+        result = await tunnel.perform()
+        if result.saw is Saw.PASSED:
+            began = time.monotonic()
+            await converse(tunnel, check, attempt)
+            if check.text:
+                ended = time.monotonic()
+                result.service_s = line.service_s(ended - began, ended)
+        return result
+
+
+class Tunnel(Handshake):
+    """A TLS connection that stays open after perform(), as a tcp.Stream."""
+
+    def start(self, options: Options) -> asyncio.Future[pycurl.Curl]:
+        self.configure(options | {pycurl.FORBID_REUSE: 0})  # or libcurl closes it after the handshake
+        return self.client.tunnels.add(self.curl, self.line)
+
+    def stop(self) -> None:
+        self.client.tunnels.remove(self.curl)
+
+    async def transmit(self, data: bytes) -> None:
+        """See Line.transmit."""
+        while data:
+            try:
+                data = data[self.curl.send(data) :]
+            except BlockingIOError:
+                await asyncio.sleep(_FULL_BUFFER_S)
+            except pycurl.error as error:
+                raise ConnectionError from error
+
+    async def receive(self, most: int = 65_536) -> bytes:
+        """See Line.receive."""
+        await asyncio.sleep(0)  # a service that never pauses must not stall the other probes
+        while True:
+            try:
+                return bytes(self.curl.recv(most))
+            except BlockingIOError:
+                await readable(self.line)
+            except pycurl.error as error:
+                raise ConnectionError from error

@@ -91,6 +91,11 @@ class Trust:
         return {each.subject: _end(each) for each in sorted(filter(None, map(_parsed, self._cas)), key=_end)}
 
 
+def fingerprint(served: Served) -> str:
+    """Return a certificate's SHA-256 fingerprint as OpenSSL prints it."""
+    return hashlib.sha256(ssl.PEM_cert_to_DER_cert(served[b"Cert"].decode())).digest().hex(":").upper()
+
+
 @lru_cache(maxsize=1000)
 def _seconds(date: bytes) -> float:
     """Return the Unix time of a certificate's date. An unverified certificate can have an invalid date."""

@@ -7,6 +7,7 @@ the confirmation of a subscription, so a probe with an unmet condition reads unt
 from __future__ import annotations
 
 import asyncio
+import json
 import time
 from contextlib import suppress
 
@@ -15,7 +16,7 @@ from wsproto.connection import Connection, ConnectionState, ConnectionType
 from wsproto.events import CloseConnection, Event, Message, Ping, TextMessage
 from wsproto.utilities import generate_accept_token, generate_nonce
 
-from super_node.checks.content import Body, Conditions, take_turn
+from super_node.checks.content import LARGE_BODY, Body, Conditions, take_turn
 from super_node.checks.curl import Client, Transfer, header_lines, judge_expiry
 from super_node.checks.dial import Attempt, Line
 from super_node.checks.result import ProbeError, Result
@@ -28,6 +29,11 @@ _OLDEST_LIBCURL = 0x081000  # 8.16, the first that sends on a WebSocket from a r
 _CLOSED = (pycurl.E_GOT_NOTHING, pycurl.E_SEND_ERROR, pycurl.E_RECV_ERROR)
 _KEY = "Sec-WebSocket-Key"
 _SWITCHING, _NORMAL_CLOSURE = 101, 1000
+# A gateway upgrades before it contacts its backend. So a probe without messages and conditions listens for
+# this long, or for this many messages. It sends no ping: a gateway would answer it, and some servers cannot.
+LISTEN_S, LISTEN_MESSAGES = 0.5, 3
+_SERVER_ERRORS = range(1011, 1015)  # close codes: internal error, restart, try again later, bad gateway
+_WRONG_REQUEST = (-32700, -32600, -32601, -32602)  # JSON-RPC errors that the check's own message causes
 
 
 async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
@@ -38,6 +44,16 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
         )
     with _Session(client, await client.connect(check, target, attempt), check, target, attempt) as session:
         return await session.perform()
+
+
+def _is_rpc_failure(message: Body) -> bool:
+    """Whether a reply is a JSON-RPC error that is the server's fault."""
+    if len(message.data) < LARGE_BODY:
+        with suppress(ValueError, RecursionError):
+            match json.loads(message.data):
+                case {"jsonrpc": "2.0", "error": {"code": code}}:
+                    return code not in _WRONG_REQUEST
+    return False
 
 
 class _Session(Transfer):
@@ -55,6 +71,7 @@ class _Session(Transfer):
         self._is_switching = self._is_accepted = False
         self._upgraded_at = self._last_byte_at = 0.0
         self._parsed = self._frame_count = 0
+        self._close_code: int | None = None
 
     async def perform(self) -> Result:
         """The service's time is that of the replies, or else that of the upgrade. Raises ProbeError."""
@@ -66,6 +83,9 @@ class _Session(Transfer):
         else:
             took_s = info(pycurl.STARTTRANSFER_TIME) - info(pycurl.PRETRANSFER_TIME)
             result = Result(Saw.PASSED, service_s=self.line.service_s(took_s, self._upgraded_at))
+            self.attempt.if_late = judge_expiry(result, check, days_left)
+            if await self._breaks_off():
+                result = Result(Saw.GARBLED, Fault.CLOSED_AT_ONCE)
         self.attempt.if_late = judge_expiry(result, check, days_left)
         self._send(CloseConnection(_NORMAL_CLOSURE))
         await asyncio.sleep(0)  # libcurl sends it in the next iteration
@@ -93,6 +113,17 @@ class _Session(Transfer):
         fault = Fault.NO_RESPONSE if error and error.args[0] in _CLOSED else Fault.WEBSOCKET
         raise self.setup_failure(error) or ProbeError(Saw.GARBLED, fault)
 
+    async def _breaks_off(self) -> bool:
+        """Whether the service at once reports an error of its own, or hangs up without a word.
+
+        Any other closure passes, because a healthy service may turn away a client that has not logged in."""
+        with suppress(TimeoutError, ProbeError):
+            async with asyncio.timeout(LISTEN_S):
+                for received in range(LISTEN_MESSAGES):
+                    if await self._next_message() is None:
+                        return self._close_code in _SERVER_ERRORS if self._close_code else not received
+        return False
+
     async def _converse(self) -> Result:
         conditions, result = (
             Conditions(self.check, self.attempt.asked_at),
@@ -106,6 +137,8 @@ class _Session(Transfer):
             await take_turn(message, self.attempt, self.client.judging)
             conditions.apply(message, also_listed=True)
             self.attempt.if_late = result = conditions.result()
+            if not (self.check.text or self.check.paths) and _is_rpc_failure(message):
+                self.attempt.if_late = result = Result(Saw.GARBLED, Fault.RPC_ERROR)
             if result.saw is Saw.PASSED:
                 result.service_s = service_s
                 break
@@ -118,6 +151,7 @@ class _Session(Transfer):
             if isinstance(event, CloseConnection):
                 if self._frames.state is ConnectionState.OPEN:  # wsproto reports an invalid frame this way
                     raise ProbeError(Saw.GARBLED, Fault.WEBSOCKET)
+                self._close_code = event.code
                 break
             if isinstance(event, Ping):
                 self._send(event.response())

@@ -77,7 +77,7 @@ def _fits_version_8(words: Words) -> bool:
 
 def _follower_set(connection: Connection, words: Words) -> Error | None:
     has_paths = not {b"JSON", b"FRESH", b"AGE"}.isdisjoint(map(bytes.upper, words))
-    if not has_paths and connection.server.backend.known_rules() >= Rules.CHECK_TYPES:
+    if not has_paths and connection.server.backend.known_rules() >= Rules.TLS_TEXT:
         return None
     settings = roster.split_settings(words)
     has_url = settings.check and b"/" in settings.check[0]
@@ -94,6 +94,10 @@ def _unusable(connection: Connection, check: Check) -> Error | None:
         rules_needed(check) >= Rules.CHECK_TYPES or check.target.scheme not in SCHEMES_9
     ):
         return _not_upgraded("0.10.0")
+    if connection.server.backend.known_rules() < Rules.TLS_TEXT and any(
+        (each.send or each.text) and each.target.scheme == "tls" for each in check.endpoints
+    ):
+        return _not_upgraded("0.11.0")
     return None
 
 

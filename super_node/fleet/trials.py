@@ -13,6 +13,7 @@ from functools import partial
 from itertools import count
 from typing import NamedTuple
 
+from super_node.checks.moments import WAIT_S, wait_s
 from super_node.checks.rounds import MOST_TRIALS, Tester, Trial, Tried
 from super_node.clients.request import NEVER, Request
 from super_node.commands import ANY, NODE, Error, RefusedError, Reply, Words, command
@@ -94,7 +95,9 @@ class Trials:
             raise RefusedError(_FULL)
         policy = self._machine.ledger.policy
         length_ms = self._interval_ms if policy is None else policy.interval_ms
-        limit_s = LIMIT_S + max(each.within_ms or 0 for each in check.endpoints) / 1000
+        within_s = max(each.within_ms or 0 for each in check.endpoints) / 1000
+        longest_s = max(wait_s(each, length_ms / 1000) for each in check.endpoints)
+        limit_s = LIMIT_S + max(within_s, longest_s - WAIT_S)
         ends = time.monotonic() + limit_s
         trial = Trial(next(self._numbers), name, check, length_ms, ends, self._machine.rules)
         self._waiting.append(

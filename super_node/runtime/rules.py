@@ -77,6 +77,7 @@ class Rules(IntEnum):
     IMPORTED_PAYMENTS = 11  # marking a payout from before the books as paid covers all of its payments
 
     PARTIAL_CHECKS = 11  # a service with several checks is judged by the checks that could run
+    TLS_TEXT = 11  # tls:// takes SEND and TEXT
 
     PUSH_OUTAGES = 11  # time is unmeasured while pushes cannot reach the cluster
     PUSH_SETUP = 11  # a single push does not end the time for installing a token

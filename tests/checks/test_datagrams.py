@@ -58,6 +58,14 @@ def alias(query: bytes, *, is_dangling: bool) -> bytes:
     return reply.to_wire()
 
 
+def format_error(query: bytes) -> list[bytes]:
+    return [query[:2] + b"\x81\x01" + bytes(8)]
+
+
+def without_edns(query: bytes) -> list[bytes]:
+    return format_error(query) if dns.message.from_wire(query).edns >= 0 else [answer(query)]
+
+
 # The datagrams that a server sends for each query in turn.
 SCRIPTS = {
     "a lost packet": ([lambda _: [], lambda query: [answer(query)]], PASSED),
@@ -67,6 +75,8 @@ SCRIPTS = {
     "half a reply": ([lambda query: [answer(query)[:20]]], (Saw.GARBLED, Fault.DNS)),
     "an alias into another zone": ([lambda query: [alias(query, is_dangling=False)]], PASSED),
     "an alias without the record": ([lambda query: [alias(query, is_dangling=True)]], (Saw.DNS_ERROR, 0)),
+    "no EDNS": ([without_edns] * 2, PASSED),
+    "only format errors": ([format_error] * 2, (Saw.DNS_ERROR, 1)),
     "silence": ([], (Saw.NO_REPLY, 0)),
 }
 

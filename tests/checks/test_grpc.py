@@ -54,6 +54,18 @@ def test_a_server_that_is_not_serving_fails_even_if_the_url_names_the_health_met
             assert seen(parsed(f"grpc://localhost:{port}{path}")) == (Saw.NOT_SERVING, 0)
 
 
+@pytest.mark.parametrize("algorithm", ["Gzip", "Deflate"])
+def test_text_is_found_in_a_compressed_reply(algorithm: str) -> None:
+    import grpc
+
+    def compressed(_request: bytes, call: Any) -> bytes:
+        call.set_compression(grpc.Compression[algorithm])
+        return b"cosmoshub-4" * 500
+
+    with servers.grpcio(methods={"a/b": compressed}) as port:
+        assert seen(parsed(f"grpc://127.0.0.1:{port}/a/b TEXT cosmoshub-4")) == PASSED
+
+
 def test_a_call_that_hangs_times_out() -> None:
     over = threading.Event()
     with servers.grpcio(methods={"a/b": lambda *_: bytes(over.wait(60))}) as port:

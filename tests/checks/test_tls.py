@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import hashlib
 import socket
@@ -17,11 +18,12 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
+from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.ledger.measurement.findings import PASSED, Fault, Saw
 from super_node.security.tls import Files
-from tests.checks.support import parsed, results, saw, seen
+from tests.checks.support import parsed, results, saw, seen, setup
 from tests.support import servers
 from tests.support.services import page, service, silence
 
@@ -175,6 +177,7 @@ DIALOGUES = {
         [b"220-a\r\n220 b\r\n", b"EHLO [127.0.0.1]\r\n", b"250\n", b"STARTTLS\r\n", b"220\n"],
         "passed",
     ),
+    "no TLS": ([b"+OK ready\r\n", b"STLS\r\n", b"-ERR\r\n"], "garbled"),
     "out of service": ([b"421 busy\r\n"], "garbled"),
     "endless greeting": ([b"220-\r\n" * 2000], "garbled"),
 }
@@ -184,15 +187,51 @@ DIALOGUES = {
 def test_the_greeting_selects_the_dialogue(name: str, tls: Files) -> None:
     (greeting, *rest), expected = DIALOGUES[name]
 
-    def serve() -> None:
+    def serve() -> bytes:
         with listener.accept()[0] as sock:
             sock.sendall(greeting)
             for command, reply in zip(rest[::2], rest[1::2], strict=True):
                 assert sock.recv(100) == command
                 sock.sendall(reply)
-            servers.server_context(tls).wrap_socket(sock, server_side=True).close()
+            if expected != "passed":
+                return sock.recv(100)
+            with servers.server_context(tls).wrap_socket(sock, server_side=True) as secured:
+                return secured.recv(100)
 
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as threads:
         listener.settimeout(30)
-        threads.submit(serve)
+        last_words = threads.submit(serve)
         assert saw(f"starttls://127.0.0.1:{listener.getsockname()[1]}", ca=tls.ca) == [expected]
+    if rest:
+        assert last_words.result() == (b"B LOGOUT\r\n" if name == "IMAP" else b"QUIT\r\n")
+
+
+def test_tls_sends_and_finds_text_only_behind_a_trusted_certificate(tls: Files) -> None:
+    with service(b"." * 100_000 + b"+PONG", tls) as it, service(silence, tls) as silent:
+        check = f"{it.url('tls')} SEND PING"
+        assert saw(check, f"{check} PIN {'ab' * 32}") == ["bad_certificate"] * 2 and not any(it.requests)
+        found = results(parsed(f"{check} TEXT PONG"), parsed(f"{check} TEXT other"), ca=tls.ca)
+        assert [each.saw in PASSED for each in found] == [True, False] and b"PING" in it.requests
+        assert saw(f"{silent.url('tls')} TEXT a", ca=tls.ca, wait_s=0.3) == ["stalled"]
+    with service(silence) as plain:
+        assert seen(parsed(f"{plain.url('tls')} TEXT a"), wait_s=0.3) == (Saw.STALLED, Fault.TLS)
+
+
+def test_many_tls_dialogues_run_at_once(tls: Files) -> None:
+    async def probe() -> list[Result]:
+        prober = Prober(setup(ca=tls.ca.read_text()))
+        return await asyncio.gather(*(prober.probe(check, 20) for _ in range(40)))
+
+    with service(b"+PONG", tls) as it:
+        check = parsed(f"{it.url('tls')} SEND PING TEXT PONG")
+        assert {each.saw for each in asyncio.run(probe())} == {Saw.PASSED}
+
+
+def test_a_wrong_pin_shows_the_served_fingerprint(tls: Files, tmp_path: Path) -> None:
+    def digest(files: Files) -> str:
+        return x509.load_pem_x509_certificate(files.cert.read_bytes()).fingerprint(hashes.SHA256()).hex(":")
+
+    pinned = shop(tmp_path)
+    with service(tls=pinned) as right, service(tls=tls) as wrong:
+        found = results(*(parsed(f"{it.url('https')} PIN {digest(pinned)}") for it in (wrong, right, wrong)))
+    assert [digest(tls) in each.note.lower() for each in found] == [True, False, True]

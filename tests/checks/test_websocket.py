@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import socket
 import time
 from pathlib import Path
 from queue import SimpleQueue
@@ -11,6 +12,7 @@ from queue import SimpleQueue
 import pytest
 from websockets.sync.server import ServerConnection
 
+from super_node.checks import websocket
 from super_node.checks.content import Conditions
 from super_node.ledger.measurement.findings import Fault, Saw
 from super_node.security.tls import Files
@@ -80,6 +82,34 @@ def test_whatever_a_service_sends_has_a_result(name: str) -> None:
     handler, expected = BEHAVIORS[name]
     with servers.websockets(handler) as port:
         assert seen(parsed(f"ws://localhost:{port} TEXT ready")) == expected
+
+
+AFTER_THE_UPGRADE = {
+    "dead backend": (lambda it: it.close(1011), "garbled"),
+    "an apology first": (lambda it: (it.send("sorry"), it.close(1013)), "garbled"),
+    "hangs up": (lambda it: it.socket.shutdown(socket.SHUT_RDWR), "garbled"),
+    "one message": (lambda it: (it.send("ok"), it.socket.shutdown(socket.SHUT_RDWR)), "passed"),
+    "normal closure": (lambda it: it.close(), "passed"),
+    "requires a login": (lambda it: it.close(1008), "passed"),
+    "a large feed": (flood(b"." * 2_000_000), "passed"),
+}
+
+
+@pytest.mark.parametrize("name", AFTER_THE_UPGRADE)
+def test_without_options_only_a_broken_server_fails(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(websocket, "LISTEN_S", 20)
+    handler, expected = AFTER_THE_UPGRADE[name]
+    with servers.websockets(handler) as port:
+        assert saw(f"ws://localhost:{port}") == [expected]
+
+
+def test_a_json_rpc_error_fails_unless_the_check_causes_or_expects_it() -> None:
+    def refuse(connection: ServerConnection) -> None:
+        connection.send(json.dumps({"jsonrpc": "2.0", "error": {"code": int(connection.recv())}}))
+
+    with servers.websockets(refuse) as port:
+        checks = [f"ws://localhost:{port} SEND {each}" for each in ("-32603", "-32601", "-32603 TEXT error")]
+        assert saw(*checks) == ["garbled", "passed", "passed"]
 
 
 def test_at_the_timeout_the_result_is_the_unmet_condition_or_else_the_silence() -> None:

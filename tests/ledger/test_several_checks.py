@@ -10,7 +10,7 @@ import pytest
 from super_node.checks.result import Result, combine
 from super_node.commands import RefusedError
 from super_node.database import documents, later
-from super_node.ledger.measurement.check_parser import words_keeping_secrets
+from super_node.ledger.measurement.check_parser import parse_check, words_keeping_secrets
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Fault, Findings, Saw, join_condition, pack
 from tests.ledger.ledger_driver import Driver, under_rules
@@ -161,3 +161,10 @@ def test_a_large_lag_is_not_taken_for_a_position(book: Driver) -> None:
 )
 def test_version_9_keeps_its_errors(book: Driver, line: str, error: str) -> None:
     assert set_check(book, f"CHECK {line}") == book.do(f"FOLLOWER CHECK svc {line}") == f"ERR {error}"
+
+
+def test_tls_takes_send_and_text_since_rules_11() -> None:
+    words = [b"SEND", b"a", b"TEXT", b"b"]
+    assert parse_check(b"tls://a", words, 11) == Check("tls://a", send="a", text="b")
+    with pytest.raises(RefusedError, match=r"tls takes CERT, CONNECT, INSECURE, PIN, WITHIN$"):
+        parse_check(b"tls://a", words, 10)

@@ -60,7 +60,7 @@ def dispute(ledger: Ledger, context: Context, words: Words) -> Reply:
     tenure = Tenure.of(ledger.terms.of(request.follower), request.owner)
     if not any(first <= begin and end <= last for first, last in tenure.spans):
         raise RefusedError("ERR the service had another owner in that time: dispute only your own time")
-    if why := obstacle(ledger, request):
+    if why := obstacle(ledger, request, context.rules):
         raise RefusedError(f"ERR {why}")
     whys = evidence.between(evidence.kept(ledger, request.follower), begin, end)
     return _open(ledger, context, replace(request, evidence=tuple(each.encode() for each in whys)))
@@ -217,7 +217,7 @@ def _close(ledger: Ledger, context: Context, request: Request, state: str, reaso
         request, state=state, closed_at=context.at_ms, closed_by=context.actor.user, reason=reason
     )
     if state == ACCEPTED:
-        if why := obstacle(ledger, request):
+        if why := obstacle(ledger, request, context.rules):
             raise RefusedError(f"ERR the request cannot be accepted: {why}")
         _carry_out(ledger, context, closed)
     return _record(ledger, context, closed)
@@ -246,10 +246,10 @@ def _url_command(request: Request, check: Check) -> Words:
     return _words("FOLLOWER", "SET", request.follower) + change
 
 
-def obstacle(ledger: Ledger, request: Request) -> str:
+def obstacle(ledger: Ledger, request: Request, rules: int) -> str:
     """Return why an open request cannot be accepted now; "" if it can."""
     if request.kind == URL:
-        return _url_obstacle(ledger, request)
+        return _url_obstacle(ledger, request, rules)
     if request.kind == DISPUTE:
         gone = "no downtime is on record in that time; it may be excused already, or be too old"
         return "" if _downtime(ledger, request) else gone
@@ -258,7 +258,7 @@ def obstacle(ledger: Ledger, request: Request) -> str:
     return "" if (owner.account, owner.holder) in expected else "the account has changed since the proposal"
 
 
-def _url_obstacle(ledger: Ledger, request: Request) -> str:
+def _url_obstacle(ledger: Ledger, request: Request, rules: int) -> str:
     terms = ledger.terms.of(request.follower)
     if terms.owner != request.owner:
         return "the service no longer belongs to this owner"
@@ -273,7 +273,7 @@ def _url_obstacle(ledger: Ledger, request: Request) -> str:
     if (terms.check.connect or terms.check.pin) and terms.check.target.host != target_of(request.value).host:
         return f"the check's CONNECT or PIN belongs to the current host, so {_BY_HAND}"
     try:
-        roster.split_settings(_url_command(request, terms.check)).parse_check()
+        roster.split_settings(_url_command(request, terms.check)).parse_check(rules)
     except RefusedError:
         return f"the check has options that do not fit the new URL, so {_BY_HAND}"
     return ""
@@ -338,7 +338,7 @@ def _listed(ledger: Ledger, context: Context, request: Request) -> dict[str, Any
     return shown | {
         "owner_name": ledger.owners[request.owner].name or request.owner,
         "name": name or request.follower,
-        "obstacle": obstacle(ledger, request) if is_open else "",
+        "obstacle": obstacle(ledger, request, context.rules) if is_open else "",
         "downtime": _downtime(ledger, request) if is_open and request.kind == DISPUTE else [],
         "probes": [evidence.shown(Why.decode(each), context) for each in request.evidence],
     }

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from super_node.commands import RefusedError, Words
 from super_node.ledger import arguments
 from super_node.ledger.measurement.check_options import OPTIONS, Option, one_status, uses_of
-from super_node.ledger.measurement.check_types import TYPES, URL, Check, Endpoint, target_of
+from super_node.ledger.measurement.check_types import BYTE_STREAMS, TYPES, URL, Check, Endpoint, target_of
 from super_node.runtime.rules import NEWEST, Rules
 
 MAX_URL_BYTES = 1024
@@ -44,6 +44,15 @@ _GRAMMAR_9 = _Grammar(
     has_and=False,
 )
 _GRAMMAR = _Grammar({scheme: each.options for scheme, each in TYPES.items()}, OPTIONS, has_and=True)
+_GRAMMAR_10 = _GRAMMAR._replace(
+    schemes={**_GRAMMAR.schemes, "tls": ("WITHIN", "CONNECT", "CERT", "PIN", "INSECURE")}
+)
+
+
+def _grammar(rules: int) -> _Grammar:
+    if rules >= Rules.TLS_TEXT:
+        return _GRAMMAR
+    return _GRAMMAR_10 if rules >= Rules.CHECK_TYPES else _GRAMMAR_9
 
 
 def parse_check(raw_url: bytes, options: Words, rules: int = NEWEST) -> Check:
@@ -56,7 +65,7 @@ def parse_check(raw_url: bytes, options: Words, rules: int = NEWEST) -> Check:
 
 def parse_change(words: Words, rules: int = NEWEST) -> tuple[Check, list[int]]:
     """Return a check, and the positions of the endpoints that follow AND KEEPSECRETS. Raises RefusedError."""
-    grammar, rest = _GRAMMAR if rules >= Rules.CHECK_TYPES else _GRAMMAR_9, deque(words)
+    grammar, rest = _grammar(rules), deque(words)
     first, keeping = _parse_endpoint(rest, grammar), []
     also: list[Endpoint] = []
     while rest:
@@ -170,7 +179,7 @@ def _parse_options(scheme: str, words: deque[bytes], grammar: _Grammar) -> dict[
         uses.append(option.parse(name, *(words.popleft() for _ in option.values)))
         if len(uses) > option.most > 1:
             raise RefusedError(f"ERR {name} can be given at most {option.most} times")
-        if len(uses) > option.most or (len(uses) > 1 and (scheme, name) == ("tcp", "SEND")):
+        if len(uses) > option.most or (len(uses) > 1 and name == "SEND" and scheme in BYTE_STREAMS):
             raise RefusedError(f"ERR {name} is given twice: a check takes it once")
         if len(uses) > 1 and not joined and name in _OPTIONS_8.get(scheme, ()):  # there, the last one counts
             raise RefusedError(f"ERR {name} is given twice: to require both, write AND before the second")

@@ -70,11 +70,12 @@ TYPES = {
     "wss": CheckType("websocket", 443, _WEBSOCKET + _TLS, *_ANY_PATH),
     "grpc": CheckType("grpc", 0, _GRPC, *_METHOD),
     "grpcs": CheckType("grpc", 443, _GRPC + _TLS, *_METHOD),
-    "tls": CheckType("tls", 443, _ALL + _TLS),
+    "tls": CheckType("tls", 443, (*_ALL, *_TLS, "SEND", "TEXT")),
     "starttls": CheckType("starttls", 25, _ALL + _TLS),
     "dns": CheckType("dns", 53, (*_ALL, "TEXT"), *_QUESTION),
     "icmp": CheckType("icmp", None, _ALL, "host"),
 }
+BYTE_STREAMS = ("tcp", "tls")  # the types in which SEND is one text, and not a list of messages
 
 URL = re.compile(
     rf"(?P<scheme>[a-z]+)://(?:\[(?P<ipv6>[0-9a-f:.]{{2,45}})\]|(?P<host>{_LABEL}(?:\.{_LABEL})*\.?))"

@@ -138,6 +138,9 @@ _DETAILS: dict[tuple[int, int], str] = {
 _DETAILS_11 = _DETAILS | {
     (Saw.FORBIDDEN, MOVED): "moved to an address that checks.networks does not allow (DNS or redirect)",
     (Saw.UNDIALABLE, MOVED): "moved to an address that this node cannot dial (DNS or redirect)",
+    (Saw.GARBLED, Fault.CLOSED_AT_ONCE): "the WebSocket opened, but broke off or closed with a server error",
+    (Saw.GARBLED, Fault.RPC_ERROR): "the reply is a JSON-RPC error (WebSocket)",
+    (Saw.STALLED, Fault.STARTTLS): "connected, but no greeting or no reply to STARTTLS (WITHIN waits longer)",
 }
 # By X509_V_ERR of OpenSSL's x509_vfy.h.
 _CERTIFICATES = {

@@ -89,6 +89,8 @@ class Fault(IntEnum):
     GRPC = 19
     DNS = 20
     STARTTLS = 21
+    CLOSED_AT_ONCE = 22  # a WebSocket
+    RPC_ERROR = 23
 
 
 REFERENCE_ANSWERED = 1  # the node reached one of its checks.reference at that time, so its network works

@@ -27,7 +27,7 @@ from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import url_as_meant
-from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.check_types import BYTE_STREAMS, Check
 from super_node.operations.fleet import yaml_table
 from super_node.operations.fleet.cells import (
     ADD_SCHEME,
@@ -114,8 +114,8 @@ class Entry(msgspec.Struct, gc=False):
         return (self, *self.also)
 
     def options_for(self, scheme: str) -> Options:
-        """Return the options for a type of check. In tcp, a line break is part of the text to send."""
-        if scheme == "tcp" and self.whole_send:
+        """Return the options for a type of check. In tcp and tls, SEND includes its line breaks."""
+        if scheme in BYTE_STREAMS and self.whole_send:
             return self.options | {"send": [(self.whole_send,)]}
         return self.options
 

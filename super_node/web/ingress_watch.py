@@ -35,6 +35,7 @@ class IngressWatch:
         self._site = site
         self._pushes = pushes
         self._url = site.settings.web.url or ""
+        self._last_fault: str | None = None
         self._good_s = time.monotonic()  # when a test last passed, or was not this node's task
 
     def run(self, stopping: threading.Event) -> None:
@@ -56,8 +57,10 @@ class IngressWatch:
 
     def _report(self, fault: str | None) -> None:
         known = self._pushes().ingress
-        if fault and (known.url != self._url or not known.is_failing):
+        if fault and (fault != self._last_fault or not known.is_failing):
             log.warning("the test of web.url for pushes fails: %s%s: %s", self._url, TEST_PATH, fault)
+        self._last_fault = fault
+        if fault and (known.url != self._url or not known.is_failing):
             ago_ms = round(1000 * (time.monotonic() - self._good_s))
             self._site.reader.ask("~INGRESS", self._url, str(ago_ms))
         elif not fault and (known.url != self._url or known.failed_at):

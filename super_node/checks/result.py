@@ -90,7 +90,9 @@ def combine(results: Sequence[Result], rules: int = NEWEST) -> Result:
 def _with_origin(result: Result) -> Result:
     """Return the result with a number that shows who has caused an address not to be dialed."""
     if result.has_moved:
-        return replace(result, saw=Saw.UNDIALABLE if result.saw is Saw.OFFLINE else result.saw, number=MOVED)
+        saw = Saw.UNDIALABLE if result.saw is Saw.OFFLINE else result.saw
+        note = f"DNS or a redirect has moved it, which can count as downtime: {result.note}"
+        return replace(result, saw=saw, number=MOVED, note=note)
     return replace(result, number=NOT_MOVED) if result.saw in NOT_DIALED else result
 
 

@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 
 .DEFAULT_GOAL := help
-.PHONY: help setup installed release lock run test test-released smoke test-python released proof proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps year fuzz mutants model
+.PHONY: help setup installed release lock run test test-stand-in test-released smoke test-python released proof proof-readme proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps year fuzz mutants model
 
 help:  ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -33,16 +33,21 @@ lock:  ## requirements.lock anew: the newest versions that tests/requirements.tx
 run: setup  ## the demo: database, three nodes and a fleet of followers on this machine; Ctrl-C ends it
 	$(BIN)/python super_node.py demo
 
-# $(call pytest,WORKERS,MARKERS,PATHS): first the tests that measure real time, one by one, then the others in parallel.
+# $(call pytest,WORKERS,MARKERS,PATHS[,PREFIX]): first the tests that measure real time, one by one, then the others in parallel.
 define pytest
-$(BIN)/python -m pytest -m "$(2) and alone" $(3)
-$(BIN)/python -m pytest -m "$(2) and not alone" $(3) -n $(1) --dist loadfile --no-loadscope-reorder
+$(4) $(BIN)/python -m pytest -m "$(2) and alone" $(3)
+$(4) $(BIN)/python -m pytest -m "$(2) and not alone" $(3) -n $(1) --dist loadfile --no-loadscope-reorder
 endef
 
 EXAMPLES ?= quick
 # Many tests wait for real nodes, so there are more workers than cores.
 test: setup  ## everything that a change can break; EXAMPLES=same tries four times as many generated inputs
 	$(call pytest,6,not proof,--ignore tests/proof --ignore tests/released --hypothesis-profile $(EXAMPLES))
+
+WITHOUT_TOOLS := env -u SUPER_NODE_REQUIRE_TOOLS PATH="$(abspath $(BIN))"
+test-stand-in: setup  ## the tests that fall back to MongoDB's stand-in, with the optional programs hidden
+	@test -x $(BIN)/secantusd-py || { echo "MongoDB's stand-in is not installed: it requires Python 3.13 or older" >&2; exit 1; }
+	$(call pytest,4,stand_in,--ignore tests/proof --hypothesis-profile $(EXAMPLES),$(WITHOUT_TOOLS))
 
 test-released: setup  ## the data and the interfaces of every release still work
 	$(BIN)/python -m pytest -n 2 tests/released
@@ -63,11 +68,14 @@ released: setup  ## keep what this release stores and offers: every later one ha
 	$(BIN)/python -m tests.released.surface
 	$(BIN)/python -m tests.released.write
 
-proof: release proof-clusters libraries proof-search  ## the long evidence: packages, clusters, libraries, search, newest Python
+proof: release proof-readme proof-clusters libraries proof-search  ## the long evidence: packages, the README, clusters, libraries, search, newest Python
 	PATH="$(CURDIR)/.libraries/languages/bin:$$PATH" $(MAKE) test-python PYTHON=python3
 
+proof-readme: setup  ## `make run` and `make test` on an empty Debian system (root)
+	$(BIN)/python -m pytest tests/proof/test_readme.py
+
 proof-clusters: setup installed  ## real clusters under faults, upgrades, installed nodes
-	$(call pytest,3,proof,--ignore tests/proof/release --ignore tests/proof/libraries)
+	$(call pytest,3,proof,--ignore tests/proof/release --ignore tests/proof/libraries --ignore tests/proof/test_readme.py)
 
 proof-search: setup  ## all generated inputs, 1,000 simulated schedules and the exhaustive search
 	$(MAKE) test EXAMPLES=same

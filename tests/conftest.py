@@ -89,11 +89,15 @@ def pytest_collection() -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark tests/proof. Start with the files that wait for processes, so that short tests come last."""
+    """Add markers. Start with the files that wait for processes, so that short tests come last."""
     proofs = {path for path in {item.path for item in items} if path.is_relative_to(ROOT / "tests/proof")}
+    # Whole files, because the tests of a file may share a cluster and follow one another.
+    falling_back = {item.path for item in items if "any_mongodb" in item.fixturenames}
     for item in items:
         if item.path in proofs:
             item.add_marker("proof")
+        if item.path in falling_back:
+            item.add_marker("stand_in")
     waiting = {item.path for item in items if any(map(item.get_closest_marker, ("process", "needs_tool")))}
     items.sort(key=lambda item: item.path not in waiting)
 
@@ -155,7 +159,12 @@ def _require_tool() -> Callable[[str], str]:
 
 
 @pytest.fixture(scope="session")
-def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer]:
+def any_mongodb() -> None:
+    """Declares that a fixture falls back to the stand-in. Its tests get the marker `stand_in`."""
+
+
+@pytest.fixture(scope="session")
+def server(tmp_path_factory: pytest.TempPathFactory, any_mongodb: None) -> Iterator[EmbeddedServer]:
     """One MongoDB for all tests that do not harm it, or the demo's stand-in where none is installed."""
     from super_node.demo.mongodb import EmbeddedServer
 

@@ -16,7 +16,7 @@ from tests.support.ports import free_port
 
 
 @pytest.fixture
-def own_server(tmp_path: Path) -> Iterator[EmbeddedServer]:
+def own_server(tmp_path: Path, any_mongodb: None) -> Iterator[EmbeddedServer]:
     """A server, not yet started, that the test may kill."""
     own = EmbeddedServer(tmp_path / "mongo", port=free_port())
     yield own

@@ -33,7 +33,7 @@ from tests.support.ports import DEMOS
 from tests.support.waiting import eventually
 
 MARK = "TEST_OF_THE_DEMO"  # in the environment of the demo and so of every process that it starts
-pytestmark = [pytest.mark.process, pytest.mark.proof]
+pytestmark = [pytest.mark.process, pytest.mark.proof, pytest.mark.stand_in]
 
 
 class RunningDemo:

@@ -16,7 +16,9 @@ if TYPE_CHECKING:
 
 
 @pytest.fixture(scope="module")
-def calm(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Cluster]:
+def calm(
+    tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest, any_mongodb: None
+) -> Iterator[Cluster]:
     """Three nodes that no test stops. They are patient, so that a busy machine brings no election: no turn is
     excused."""
     from super_node.demo.mongodb import NoServerError

@@ -12,6 +12,7 @@ from tests.released.surface import FILE, Tree, lost, merged, surface
 
 
 @pytest.mark.process
+@pytest.mark.stand_in
 def test_nothing_is_gone_that_programs_use(tmp_path: Path) -> None:
     before = yaml.safe_load(FILE.read_text(encoding="utf-8"))
     until = time.monotonic() + 30

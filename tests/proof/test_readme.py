@@ -1,0 +1,91 @@
+"""The README's quick start, on a minimal Debian system that has only the packages that the README names.
+
+An ordinary user types the commands. The system has a network only while it installs packages.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.support.cluster import ROOT
+
+pytestmark = [pytest.mark.process, pytest.mark.timeout(2400)]
+
+QUICK_START = (ROOT / "README.md").read_text(encoding="utf-8").partition("## Quick start")[2]
+RUN, TEST = re.findall(r"(?m)^(make .*?) *#", QUICK_START)[:2]
+CHECKOUT = "/home/user/super-node"
+TRUSTED = "/etc/ssl/certs/ca-certificates.crt"
+# `set -m` gives the demo its own process group, to which a terminal would send Ctrl-C.
+WATCH_DEMO = f"""
+set -m
+{RUN} >~/demo.log 2>&1 &
+trap 'cat ~/demo.log' EXIT
+timeout 180 sh -c 'until grep -q /login/ ~/demo.log; do sleep 1; done'
+.venv/bin/python super_node.py payout mine --period current --dry-run --config demo-data/config.yaml
+python3 -c 'import urllib.request; urllib.request.urlopen("http://127.0.0.1:7301/public")'
+kill -INT -- -$!
+timeout 60 bash -c 'while (: </dev/tcp/127.0.0.1/7301) 2>/dev/null; do sleep 1; done'
+"""
+
+
+def typed(system: Path, script: str, user: str = "user", *, online: bool = False) -> str:
+    """Return the output of a script that has to succeed. pip uses this machine's index and trusted CAs."""
+    network = ["--private-network"]
+    if online:
+        network = [f"--bind-ro={TRUSTED}:/run/trusted.pem", "--setenv=PIP_CERT=/run/trusted.pem"]
+        network += [
+            f"--setenv={name}"
+            for name in ("PIP_INDEX_URL", "http_proxy", "https_proxy")
+            if name in os.environ
+        ]
+    done = subprocess.run(
+        [
+            *("systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--as-pid2", "--console=pipe"),
+            *(f"--directory={system}", f"--user={user}", f"--chdir={CHECKOUT}", *network),
+            *("--setenv=DEBIAN_FRONTEND=noninteractive", "bash", "-ec", script),
+        ],
+        env=os.environ | {"SYSTEMD_NSPAWN_TMPFS_TMP": "0"},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
+    print(done.stdout[-30_000:])
+    assert done.returncode == 0, script
+    return done.stdout
+
+
+@pytest.fixture(scope="module")
+def system(tmp_path_factory: pytest.TempPathFactory, require_tool: Callable[[str], str]) -> Iterator[Path]:
+    require_tool("systemd-nspawn")
+    if os.geteuid() != 0:
+        pytest.skip("only root can start a container")
+    root = tmp_path_factory.mktemp("readme") / "debian"
+    subprocess.run([require_tool("debootstrap"), "--variant=minbase", "bookworm", root], check=True)
+    (root / "etc/hosts").write_text("127.0.0.1 localhost debian\n::1 localhost\n")
+    for name in subprocess.check_output(["git", "ls-files"], cwd=ROOT, text=True).splitlines():
+        copy = root / CHECKOUT.lstrip("/") / name
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(ROOT / name, copy, follow_symlinks=False)
+    (install,) = re.findall(r"`(sudo apt .*?)`", QUICK_START)
+    typed(root, f"yes | ({install.replace('sudo ', '')})", "root", online=True)
+    typed(root, "useradd user; chown -R user: /home/user", "root")
+    typed(root, "make setup", online=True)  # the first step of both commands
+    yield root
+    shutil.rmtree(root)
+
+
+def test_the_demo_runs_until_it_is_interrupted(system: Path) -> None:
+    printed = typed(system, WATCH_DEMO)
+    assert "db.rewards.find()" in printed and "Traceback" not in printed
+
+
+def test_the_tests_pass(system: Path) -> None:
+    assert "mongod is not installed" in typed(system, TEST)

@@ -49,7 +49,7 @@ test-stand-in: setup  ## the tests that fall back to MongoDB's stand-in, with th
 	@test -x $(BIN)/secantusd-py || { echo "MongoDB's stand-in is not installed: it requires Python 3.13 or older" >&2; exit 1; }
 	$(call pytest,4,stand_in,--ignore tests/proof --hypothesis-profile $(EXAMPLES),$(WITHOUT_TOOLS))
 
-test-released: setup  ## the data and the interfaces of every release still work
+test-released: setup  ## the data, the interfaces and the jobs of every release still work
 	$(BIN)/python -m pytest -n 2 tests/released
 
 smoke: dist  ## install the wheel, and go from a sheet to a payment file through a killed leader
@@ -67,6 +67,7 @@ released: setup  ## keep what this release stores and offers: every later one ha
 	$(BIN)/python -m tests.released.formats
 	$(BIN)/python -m tests.released.surface
 	$(BIN)/python -m tests.released.write
+	$(BIN)/python -m tests.released.behavior
 
 proof: release proof-readme proof-clusters libraries proof-search  ## the long evidence: packages, the README, clusters, libraries, search, newest Python
 	PATH="$(CURDIR)/.libraries/languages/bin:$$PATH" $(MAKE) test-python PYTHON=python3

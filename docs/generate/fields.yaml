@@ -786,7 +786,8 @@ commands:
   REWARD PAID:
     notes: >-
       The command is idempotent. For a payout of money, it marks the exported payments as paid, or all due payments if no
-      file was exported. A repeated command also marks the payments that were exported since.
+      file was exported. A repeated command also marks the payments that were exported since. Since rules version 11, the
+      due payments of a payout that 0.9.0 made are always marked.
     reply: OK
     errors:
       ERR: The payout is unknown, incomplete or undone, lacks a required approval, or began before release 0.3.0.
@@ -945,7 +946,7 @@ commands:
       payout: >-
         (string) JSON with `states` (the number of payments in each), `fingerprint`, `lacks_approval`, and the
         [transactions](mongodb.md#journal) `opened`, `approved` and `exports`. The JSON is `null` if the books do not have
-        the payout
+        the payout. Since rules version 11, a payout that 0.9.0 made has `has_unrecorded_files`
     errors: *invalid
   MONEY PAGE:
     reply: page
@@ -1370,7 +1371,8 @@ commands:
         (string) JSON with `cursor` and `followers`, without the cluster's own nodes. Each follower has `id`, `name`,
         `group`, `owner`, `weight`, `state`, `retired`, `removed`, `health`, `health_since`, `uptime_percent` and `check`
         as in the [HTTP API](http-api.md). `why` is the reason why it is not up, and `secrets` a hash of the check's secrets.
-        With several checks, `check_secrets` has a hash for each.
+        With several checks, `check_secrets` has a hash for each. `from_0_9` marks a follower that was enrolled when the
+        cluster was upgraded from 0.9.0 directly to 0.11.0 or later.
         `max_weight` is the highest weight that the cluster accepts; it is missing until all nodes are upgraded to 0.10.0.
         A follower with [values from a browser form](../guides/fleet.md#changes-made-in-the-browser) has `edits`, each with
         `field`, `user`, `at` and the `former` names or owners

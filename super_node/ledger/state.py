@@ -136,6 +136,7 @@ REPLICATED: dict[str, Any] = {
     "corrections": dict[str, Correction],
     "terms.windows": dict[str, Window],
     "fleet_lease": Annotated[Lease | None, Rules.OWNERS],
+    "followers_of_0_9": Annotated[int, Rules.OWN_COLUMNS],
     "periods.in_order": list[Period],
     "periods.swept": Annotated[int, Rules.PERIODS],
     "pay_pages": dict[str, PageRow],
@@ -247,6 +248,7 @@ class Ledger:
         self.announcements = Announcements()
         self.corrections: dict[str, Correction] = {}  # by id, for ever
         self.fleet_lease: Lease | None = None
+        self.followers_of_0_9 = 0  # how many had joined when an upgrade from 0.9.0 skipped 0.10.0
         self.trails: dict[str, Trail] = {}  # by follower
         self.timeline = Timeline()
         self.notices = Notices()

@@ -460,6 +460,8 @@ def raise_rules(machine: Machine, words: Words) -> Reply:
     before, machine.rules = machine.rules, max(machine.rules, version)
     if before < Rules.BOOKS <= version:
         booking.catch_up(machine.ledger, machine.context())
+    if before == Rules.OWNERS and version >= Rules.OWN_COLUMNS:
+        machine.ledger.followers_of_0_9 = len(machine.ledger.followers.in_order)
     if before < Rules.LOGINS <= version:
         remember_deleted_owners(machine.directory())
     if before < Rules.LASTING_REVOCATIONS <= version:

@@ -8,13 +8,14 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.ledger.money.periods import unit_of
-from super_node.ledger.money.plans import FROM_COMMAND, PlanFile
+from super_node.ledger.money.plans import PlanFile
 from super_node.operations.payouts.periods import CURRENT, period_name
 from super_node.pay.books import PeriodPlan, read_period_plan
 from super_node.pay.compute import PlanError
-from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
+from super_node.pay.plan import Plan, file_of, in_words, plan_of
 from super_node.pay.reading import list_periods, read_groups
 from super_node.pay.settlement import Settlement
+from super_node.pay.variables import NO_VARIABLES, PlanVariables
 from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import worded
@@ -30,35 +31,56 @@ class Chosen(NamedTuple):
 
 
 def choose_plan(
-    planned: PeriodPlan | None, settings: PayoutSettings, pool: str | None, *, prefer_settings: bool = False
+    planned: PeriodPlan | None,
+    settings: PayoutSettings,
+    pool: str | None,
+    variables: PlanVariables = NO_VARIABLES,
+    *,
+    prefer_settings: bool = False,
 ) -> Chosen:
     """Return the period's plan, or that of the settings if the period has none. Raises ConfigError.
 
-    pool: replaces the plan's pool. prefer_settings: take the settings' plan if they have one."""
+    pool, variables: replace those parts of the plan. prefer_settings: take the settings' plan if they have
+    one."""
     warnings = differing_files(planned) if planned else []
+    if planned and planned.is_set_by_command and variables.configure_nodes(settings, planned.configured):
+        variables = NO_VARIABLES  # `plan set` has replaced them
+    if "approval" in variables.keys and settings.approval and not (planned and planned.approval):
+        problem = "only the cluster's plan can require an approval: use `plan set`, or unset the variable"
+        raise ConfigError("payouts.approval", problem, "environment")
     if planned is None or planned.change is None or (plan := planned.plan) is None:
         return Chosen(plan_of(settings, pool), settings.period, warnings)
     try:
         own = file_of(settings)
     except ConfigError as error:
         own = PlanFile()
-        warnings.append(f"{error}. Period {planned.period} is paid under the cluster's plan")
-    was_replaced = planned.change.source == FROM_COMMAND and own == planned.configured
-    if own.plan and own.plan != planned.change.plan and not was_replaced:
-        if prefer_settings:
-            warnings.append(
-                f"this is the plan of config.yaml; period {planned.period} has another: see `plan show`"
-            )
-            return Chosen(plan_of(settings, pool), settings.period, warnings)
+        if not variables.keys:
+            warnings.append(f"{error}. Period {planned.period} is paid under the cluster's plan")
+    was_replaced = planned.is_set_by_command and own == planned.configured
+    has_other_plan = own.plan not in ("", planned.change.plan) and not was_replaced
+    if has_other_plan and prefer_settings:
+        warnings.append(
+            f"this is the plan of config.yaml; period {planned.period} has another: see `plan show`"
+        )
+        return Chosen(plan_of(settings, pool), settings.period, warnings)
+    chosen, unit = variables.apply(plan, settings, pool), planned.change.unit
+    if chosen != (plan if pool is None else msgspec.structs.replace(plan, pool=chosen.pool)):
+        if "period" in variables.keys:
+            unit = settings.period
+        warnings.append(
+            f"the environment ({variables.names}) changes the period's plan for this payout: "
+            + in_words(chosen, unit)
+        )
+    elif has_other_plan:
         warnings.append(
             f"config.yaml has another plan, but period {planned.period} is paid under its own: "
-            + in_words(plan, planned.change.unit)
+            + in_words(plan, unit)
             + worded(
                 f" `plan set FILE --from {planned.period}` changes it, and previews that with --dry-run",
                 page="",
             )
         )
-    return Chosen(with_pool(plan, pool), planned.change.unit, warnings)
+    return Chosen(chosen, unit, warnings)
 
 
 def differing_files(planned: PeriodPlan) -> list[str]:

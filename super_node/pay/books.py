@@ -12,7 +12,7 @@ from super_node.ledger.money import journal
 from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry, PaymentFile
 from super_node.ledger.money.periods import Unit
-from super_node.ledger.money.plans import Plan, PlanFile, read_plan
+from super_node.ledger.money.plans import FROM_COMMAND, Plan, PlanFile, read_plan
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError, Paged, ask_json, ask_pages
 from super_node.runtime.progress import Progress, quiet
 
@@ -46,6 +46,11 @@ class PeriodPlan(msgspec.Struct, frozen=True):
     def plan(self) -> Plan | None:
         """The period's plan, if it has one."""
         return read_plan(self.change.plan) if self.change else None
+
+    @property
+    def is_set_by_command(self) -> bool:
+        """Whether the plan comes from `plan set` or the browser, and not from the nodes' configuration."""
+        return self.change is not None and self.change.source == FROM_COMMAND
 
 
 class Balance(msgspec.Struct, frozen=True, gc=False):
@@ -106,6 +111,12 @@ class PayoutState(msgspec.Struct, frozen=True):
     approved: Transaction | None
     lacks_approval: bool
     exports: list[Transaction]
+    has_unrecorded_files: bool = False
+
+    @property
+    def marks_due(self) -> bool:
+        """Whether marking the payout as paid also covers the payments that are due."""
+        return self.has_unrecorded_files or not self.exports
 
     @property
     def is_imported(self) -> bool:

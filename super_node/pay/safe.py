@@ -64,13 +64,18 @@ def _other_unit(settings: PayoutSettings, currency: str) -> str:
 
 def wrong_unit(settings: PayoutSettings, currency: str) -> str:
     """Return why the token is not the payout's currency; "" if it may be."""
-    if not (sent := _other_unit(settings, currency)):
+    if _may_be_on_gnosis(settings, currency) or not (sent := _other_unit(settings, currency)):
         return ""
     token = worded("payouts.token", page="the token")
     return (
         f"the payout is in {currency}, but {token} is {sent}, and nothing is converted: "
         f"set {token} to {_right_token(currency)}"
     )
+
+
+def _may_be_on_gnosis(settings: PayoutSettings, currency: str) -> bool:
+    """Whether the settings are right for Gnosis Chain, whose coin is a dollar, without naming it."""
+    return settings.token == NATIVE and currency.upper() in ("USD", "DAI")
 
 
 def takes_any_unit(rules: int) -> bool:
@@ -88,6 +93,11 @@ def unit_warning(order: Order, file: str, payments: Sequence[Transfer]) -> str:
     currency, total = order.currency, total_of(payments)
     if not payments or not (sent := _other_unit(order.settings, currency)):
         return ""
+    if _may_be_on_gnosis(order.settings, currency):
+        return (
+            f"WRONG UNIT? {file} sends {display(total)} of {sent} for {display(total, currency)}. Sign it "
+            f"only if that coin is a dollar, as on Gnosis Chain. The token `{NATIVE}:xDAI` confirms that"
+        )
     return (
         f"WRONG UNIT? {file} sends {display(total)} of {sent} for {display(total, currency)}: "
         "nothing is converted. It is written only because this payout is from release 0.9.0. Do not sign it "

@@ -312,6 +312,8 @@ def _may_say(rules: Sequence[str], each: Command) -> bool:
         for_admins = gives and each.admin and what not in ("@admin", "@dangerous")
         if what == "@all" or ((what == container or what in belongs_to) and not for_admins):
             return gives and all(_may_say(rules, COMMANDS[it]) for it in _AMOUNTS_TO.get(each.name, ()))
+        if gives and not each.admin and what and what == each.granted_with.partition("|")[0]:
+            return True
     return False
 
 

@@ -55,7 +55,8 @@ def read_amount(typed: str) -> str:
 def exact_amount(typed: str, payouts: PayoutSettings, *, is_rate: bool = False) -> str:
     """Return the amount as plain digits. Raises ValueError if it is ambiguous or in another currency.
 
-    The comma in 2,500 separates thousands unless the amount can have three decimals, as any rate can."""
+    The comma in 2,500 separates thousands unless the amount can have three decimals, as any rate can. The
+    point in 1.125 is a decimal point if the currency has three decimals, or if a rate needs all three."""
     number, _, currency = read_amount(typed).partition(" ")
     if currency and currency.upper() != (payouts.currency or "").upper():
         key = worded("payouts.currency", page="the currency")
@@ -63,7 +64,12 @@ def exact_amount(typed: str, payouts: PayoutSettings, *, is_rate: bool = False) 
             f"is in {currency}, but {key} is {payouts.currency or 'missing'}, and nothing is "
             "converted: correct the amount or the currency"
         )
-    is_grouped = "," in number and (number.endswith(",000") or not (is_rate or _has_thousandths(payouts)))
+    decimals = _decimals(payouts)
+    has_thousandths = decimals is not None and decimals >= 3
+    if "." in number and (has_thousandths or (is_rate and not number.endswith("0"))):
+        return parse_decimal(_unambiguous(number))
+    may_have_thousandths = is_rate or has_thousandths or decimals is None
+    is_grouped = "," in number and (number.endswith(",000") or not may_have_thousandths)
     if not is_grouped:
         parse_number(number, thousands="")  # raises if there are two readings, and names both
     return parse_decimal(number)
@@ -130,12 +136,11 @@ def ambiguities(payouts: PayoutSettings, key: str = "payouts") -> Iterator[Confi
         )
 
 
-def _has_thousandths(payouts: PayoutSettings) -> bool:
-    """Whether an amount in the plan's currency may have three decimals."""
-    decimals = payouts.decimals
-    if decimals is None and (known := iso_currency(payouts.currency or "")):
-        decimals = known[1]
-    return decimals is None or decimals >= 3
+def _decimals(payouts: PayoutSettings) -> int | None:
+    """Return the decimals of the plan's currency, if they are known."""
+    if payouts.decimals is None and (known := iso_currency(payouts.currency or "")):
+        return known[1]
+    return payouts.decimals
 
 
 def _percentage(typed: str) -> tuple[str, bool]:

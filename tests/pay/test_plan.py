@@ -102,7 +102,7 @@ def test_a_wrong_value_is_refused_at_load(tmp_path: Path, line: str, key: str, w
         ("pool", "1,125", "KWD", ("1125", "1.1250")),
         ("minimum", "1.500", "EUR", ("1500", "1.5")),
         ("rate", "1,125", "EUR", ("1125", "1.1250")),
-        ("rate", "1.125", "EUR", ("1125", "1.1250")),
+        ("rate", "1.250", "EUR", ("1250", "1.25")),
     ],
 )
 def test_an_ambiguous_amount_loads_but_makes_no_plan(
@@ -146,6 +146,8 @@ def test_settings_have_plain_digits_and_periods(tmp_path: Path) -> None:
         payouts = load(tmp_path, f"{{period: {adverb}, currency: EUR, pool: '2,500 EUR'}}").payouts
         assert (payouts.period, payouts.pool) == (period, "2500")
     assert plan("currency: EUR, rate: 1.1250").rate == "1.125"
+    assert plan("currency: EUR, rate: 1.125").rate == "1.125"
+    assert plan("currency: KWD, pool: 2.500").pool == "2.500"
 
 
 @pytest.mark.parametrize(

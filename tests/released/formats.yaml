@@ -564,6 +564,7 @@ messages between nodes 2:
   Standing:
   - priority int
   - majority_ms int
+  - degraded bool = False
   TimeoutNow:
   - tag tn
   - term int
@@ -3221,6 +3222,7 @@ state in a snapshot 13:
   ledger.corrections: dict[str, Correction]
   ledger.terms.windows: dict[str, Window]
   ledger.fleet_lease: Lease | None
+  ledger.followers_of_0_9: int
   ledger.periods.in_order: list[Period]
   ledger.periods.swept: int
   ledger.pay_pages: dict[str, PageRow]

@@ -17,12 +17,21 @@ RELEASES = sorted({VERSION, *(each.name for each in HERE.glob("[0-9]*"))})
 ACCEPTED = yaml.safe_load((HERE / "accepted.yaml").read_bytes())
 
 
+@cache
+def recording(name: str, release: str) -> dict[str, Result]:
+    return yaml.safe_load(SCENARIOS[name].recording(release).read_bytes())
+
+
 def accepted_for(name: str, release: str) -> dict[str, Result]:
     found: dict[str, Result] = {}
     for each in ACCEPTED:
         if each["scenario"] == name and release in each["releases"]:
             for label, values in each["now"].items():
-                found.setdefault(label, {}).update(values)
+                if isinstance(values, str):
+                    found |= differences(recording(name, release), {label: recording(name, values)[label]})
+                    assert label in found, f"{label}: is the same in {release} and {values}"
+                else:
+                    found[label] = found.get(label, {}) | values
     return found
 
 
@@ -37,7 +46,7 @@ def test_only_the_accepted_differences_occur(name: str, tmp_path_factory: pytest
         return run(scenario, ROOT, tmp_path_factory.mktemp(name), archive)
 
     for release in filter(scenario.runs_on, RELEASES):
-        recorded = yaml.safe_load(scenario.recording(release).read_bytes())
+        recorded = recording(name, release)
         current = results_from(scenario.archive(release))
         assert [*current] == [*recorded], f"the steps have changed: record {release} again"
         found, accepted = differences(recorded, current), accepted_for(name, release)

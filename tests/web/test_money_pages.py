@@ -403,7 +403,7 @@ def test_the_form_holds_a_whole_plan_and_marks_each_mistake(club: Club, otto: Vi
     form = otto.get("/plan")
     assert "nothing to apply" in otto.send(form, "Preview").text
     for name, wrong in (
-        ("pool", "2.500"),
+        ("pool", "2,500"),
         ("rate", "5 USD"),
         ("decimals", "x"),
         ("steps", "90%"),

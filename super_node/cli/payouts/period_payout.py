@@ -38,6 +38,7 @@ from super_node.operations.payouts.statements import assemble_statements
 from super_node.pay.money import display
 from super_node.pay.plan import in_words, thresholds
 from super_node.pay.reading import Payout
+from super_node.pay.variables import read_variables
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted
 from super_node.settings import Settings
@@ -154,6 +155,7 @@ def _pay(
             options.name,
             options.period,
             pool=options.pool,
+            variables=read_variables(options.config, settings.payouts),
             **given,
             progress=progress,
         )

@@ -170,6 +170,8 @@ def list_fleet(ledger: Ledger, context: Context, words: Words) -> Reply:
         terms = ledger.terms.of(follower.id)
         if follower.kind == OUTSIDE and own in ("", terms.owner):
             page.append(_listed(ledger, context, follower, terms))
+            if cursor <= ledger.followers_of_0_9:
+                page[-1]["from_0_9"] = True
             if len(page) == FOLLOWERS_A_PAGE:
                 break
     listed = {"cursor": cursor if cursor < len(followers) else None, "followers": page}

@@ -138,6 +138,7 @@ def _page(
 def show_payout(ledger: Ledger, context: Context, words: Words) -> Reply:
     _require_readable(ledger, context)
     book = ledger.books.payouts.get(arguments.claim_id(words[2], "payout"))
+    is_of_0_9 = book and booking.has_unrecorded_files(context, ledger.payout_records[book.opened.payout])
     return msgspec.json.encode(
         book
         and {
@@ -147,6 +148,7 @@ def show_payout(ledger: Ledger, context: Context, words: Words) -> Reply:
             "approved": book.approved and book.approved.head(),
             "lacks_approval": booking.lacks_approval(ledger, context, book),
             "exports": [each.head() | {"pages": pages} for each, pages in book.exports],
+            **({"has_unrecorded_files": True} if is_of_0_9 else {}),
         }
     )
 

@@ -125,10 +125,23 @@ def _piece(ledger: Ledger, context: Context, record: PayoutRecord) -> bool:
     elif book.marked and book.marking:
         _settle_page(ledger, context.by(book.marked.user), book, record, book.marked.date)
     elif record.paid_at is not None and not book.marked:
-        post(ledger, context, journal.MARK, payout=name, date=record.paid_at)
+        _mark(ledger, context, record, record.paid_at)
     else:
         return False
     return True
+
+
+def has_unrecorded_files(context: Context, record: PayoutRecord) -> bool:
+    """Whether 0.9.0 made the payout, so that a due payment may be in a file that the books do not know."""
+    if context.rules < Rules.IMPORTED_PAYMENTS or record.of_period is None:
+        return False
+    return record.of_period.rules < Rules.BOOKS and bool(record.of_period.sha256)
+
+
+def _mark(ledger: Ledger, context: Context, record: PayoutRecord, date: int) -> None:
+    """The transaction says what it covers, because a snapshot's journal is replayed without its rules."""
+    covers = journal.WITH_DUE if has_unrecorded_files(context, record) else ""
+    post(ledger, context, journal.MARK, payout=record.name, date=date, key=covers)
 
 
 def _open(ledger: Ledger, context: Context, record: PayoutRecord, of_period: OfPeriod) -> None:
@@ -317,10 +330,11 @@ def before_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
         return
     require_current(ledger)
     book = ledger.books.payouts[record.name]
+    covers_due = book.states[DUE] and has_unrecorded_files(context, record)
     if record.paid_at is None and not book.exports:
         require_approval(ledger, context, book)
-    elif record.paid_at is not None and book.states[journal.EXPORTED]:
-        post(ledger, context, journal.MARK, payout=record.name)
+    elif record.paid_at is not None and (book.states[journal.EXPORTED] or covers_due):
+        _mark(ledger, context, record, context.at_ms)
         payout_changed(ledger, context, record.name)
 
 

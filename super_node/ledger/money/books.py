@@ -106,10 +106,10 @@ class PayoutBook:
         payment.state, payment.changed = state, by
         self.marking.pop(payment.owner, None)
 
-    def to_mark(self) -> dict[str, BookedPayment]:
-        """Return what REWARD PAID confirms: the exported payments, or all if no file was written."""
-        state = EXPORTED if self.exports else DUE
-        return {owner: each for owner, each in self.payments.items() if each.state == state}
+    def to_mark(self, mark: Transaction) -> dict[str, BookedPayment]:
+        """Return what REWARD PAID confirms: the exported payments, or all if the books lack the files."""
+        states = (EXPORTED,) if self.exports and mark.key != journal.WITH_DUE else OPEN_STATES
+        return {owner: each for owner, each in self.payments.items() if each.state in states}
 
     def is_unpaid(self, owner: str) -> bool:
         """Whether an owner has a payment that is neither paid nor being marked as paid."""
@@ -252,7 +252,7 @@ def _note(book: PayoutBook, transaction: Transaction, entries: Sequence[Entry]) 
         case journal.BOOK:
             book.booked.append(transaction)
         case journal.MARK:
-            book.marked, book.marking = transaction, book.to_mark()
+            book.marked, book.marking = transaction, book.to_mark(transaction)
         case journal.UNDO:
             book.undone, book.prepared = transaction, {}
         case journal.CANCEL:

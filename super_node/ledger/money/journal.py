@@ -44,6 +44,7 @@ APPROVE, PREPARE, EXPORT = "approve", "prepare", "export"
 ADJUST, MOVE = "adjust", "move"
 CONFIRM, TAKE_BACK, REVIVE = "confirm", "take back", "revive"  # by hand: paid, returned, and paid after all
 DEBIT, REJECT, RETURN = "debit", "reject", "return"  # from a bank's reply
+WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
 
 ENTRIES_A_PAGE = 500
 MOST_DECIMALS = 36
@@ -79,7 +80,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
     """Entries that were made together: a document of `journal`.
 
     date: the moment for which it counts; the end of the period for a period's credits, otherwise `at`.
-    key: the id of ADJUST and MOVE, the run of PREPARE and EXPORT, or what APPROVE has approved."""
+    key: the id of ADJUST and MOVE, the run of PREPARE and EXPORT, what APPROVE has approved, or WITH_DUE."""
 
     serial: Long
     at: Time

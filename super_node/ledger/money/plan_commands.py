@@ -121,6 +121,7 @@ def _next_change(ledger: Ledger, period: Period) -> PlanChange | None:
     words=3,
     slow=True,
     nested=False,
+    granted_with="period|shares",
     help="Returns the pay plan of a period as JSON",
 )
 def show_plan(ledger: Ledger, context: Context, words: Words) -> Reply:

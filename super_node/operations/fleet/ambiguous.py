@@ -1,20 +1,28 @@
-"""Decides whether each of the AMBIGUOUS_COLUMNS holds a check option, or the operator's own data.
+"""Decides whether each column that 0.10.0 added is meant for the cluster, or holds the operator's own data.
 
-A column is read or ignored as a whole. It is ignored, with a warning, if no cell resembles the option. It is
-also ignored if some cell does not fit, unless the file is evidently meant for a release that has the option.
-In a column that is read, an invalid cell is an error.
+A column is read or ignored as a whole. Under one of the EXPLICIT_NAMES it is always read. Otherwise it is
+ignored, with a warning, if it would give a first value to a service whose file an earlier release applied
+without that column. The column of a check option is also ignored if no cell resembles the option, or if some
+cell does not fit and the file is not evidently meant for a release that has the option. In an option's column
+that is read, an invalid cell is an error.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
 from super_node.ledger.measurement.check_parser import SCHEMES_9
 from super_node.ledger.measurement.check_types import TYPES, target_of
-from super_node.operations.fleet.cells import AMBIGUOUS_COLUMNS, RENAME_COLUMN
-from super_node.operations.fleet.roster import Follower
+from super_node.operations.fleet.cells import (
+    ADDRESS_COLUMNS,
+    AMBIGUOUS_COLUMNS,
+    EXPLICIT_NAMES,
+    PAYEE_COLUMNS,
+    RENAME_COLUMN,
+)
+from super_node.operations.fleet.roster import Follower, Roster
 from super_node.operations.fleet.sheet import Entry, Problem
 
 _UNMISTAKABLE = ("age", "pin")  # other data does not resemble a JSONPath or a digest
@@ -24,39 +32,82 @@ _EFFECTS = {  # of the options that other data can be valid for
     "age": "the response must have a timestamp at this JSONPath",
 }
 
+Services = Sequence[tuple[Entry, Follower]]
 
-def ignored_columns(
-    services: Sequence[tuple[Entry, Follower]], errors: list[Problem], warnings: list[Problem]
+
+def ignored_options(
+    services: Services, explicit: Collection[str], errors: list[Problem], warnings: list[Problem]
 ) -> set[str]:
-    """Return the columns to ignore, and append the problems of all AMBIGUOUS_COLUMNS."""
+    """Return those of the AMBIGUOUS_COLUMNS to ignore, and append the problems of all."""
     ignored = set()
     rows = [(row, current) for entry, current in services for row in entry.rows if row.doubts]
     for column in AMBIGUOUS_COLUMNS:
         if not (filled := [each for each in rows if column in each[0].doubts]):
             continue
-        option = f"the check option {column.upper()}"
-        misfits = [(row.row, why) for row, current in filled if (why := _misfit(column, row, current))]
-        is_in_use = any(each.get(column) for _, current in services for each in current.checks)
-        is_meant = any(row.doubts[column].resembles for row, _ in filled) and (
-            column in _UNMISTAKABLE or is_in_use or any(_is_recent(entry) for entry, _ in services)
-        )
-        if misfits and not is_meant:
+        is_in_use = any(_has(column, current) for _, current in services)
+        if column not in explicit and (problem := _why_ignored(column, filled, services, is_in_use)):
             ignored.add(column)
-            message = f"the whole column is ignored, because this cell is not {option}: {misfits[0][1]}"
-            warnings.append(Problem(misfits[0][0], column, f"{message}. {RENAME_COLUMN}"))
+            warnings.append(problem)
             continue
         errors += [Problem(row.row, column, why) for row, _ in filled if (why := row.doubts[column].error)]
         has_path = any(use[0][0] == "$" for row, _ in filled for use in row.options.get(column, ()) if use)
-        if column in _EFFECTS and not is_in_use and not has_path:
-            message = f"is read as {option}, so {_EFFECTS[column]}. {RENAME_COLUMN}"
+        if column in _EFFECTS and not (is_in_use or has_path or column in explicit):
+            message = f"is read as the check option {column.upper()}, so {_EFFECTS[column]}. {RENAME_COLUMN}"
             warnings.append(Problem(filled[0][0].row, column, message))
     return ignored
 
 
+def _why_ignored(column: str, filled: Services, services: Services, is_in_use: bool) -> Problem | None:
+    values = [(row, current) for row, current in filled if not row.doubts[column].is_placeholder]
+    is_meant = any(row.doubts[column].resembles for row, _ in values) and (
+        column in _UNMISTAKABLE or is_in_use or any(_is_recent(entry) for entry, _ in services)
+    )
+    for row, current in () if is_meant else values or filled:
+        if why := _misfit(column, row, current):
+            return _ignoring(row, column, f"this cell is not the check option {column.upper()}: {why}")
+    was_ignored_by_0_10 = len(values) < len(filled) and not is_meant
+    for row, current in values:
+        if (current.from_0_9 or (was_ignored_by_0_10 and current.check)) and not _has(column, current):
+            return _ignoring(
+                row, column, f"an earlier release ignored it, and it would change {current.name!r}"
+            )
+    return None
+
+
+def ignored_payee_columns(
+    services: Services, roster: Roster, explicit: Collection[str], warnings: list[Problem]
+) -> set[str]:
+    """Return those of the PAYEE_COLUMNS to ignore, and append a warning for each."""
+    ignored = set()
+    old = [(entry, roster.owner_of(current)) for entry, current in services if current.from_0_9]
+    for column in (each for each in PAYEE_COLUMNS if each not in explicit):
+        field = "town" if column in ADDRESS_COLUMNS else "holder"  # every address has a town
+        for entry, owner in old:
+            if owner and entry.fields.get(column) and not getattr(owner, field):
+                why = f"an earlier release ignored it, and it would change the transfers to {owner.name!r}"
+                ignored.add(column)
+                warnings.append(_ignoring(entry, column, why))
+                break
+    return ignored
+
+
+def _ignoring(row: Entry, column: str, why: str) -> Problem:
+    fix = f"{RENAME_COLUMN}; otherwise name it {EXPLICIT_NAMES[column]!r}"
+    return Problem(row.row, column, f"the whole column is ignored, because {why}. {fix}")
+
+
+def _has(column: str, follower: Follower) -> bool:
+    return any(each.get(column) for each in follower.checks)
+
+
 def without(entry: Entry, columns: set[str]) -> Entry:
     """Return an entry as if the file lacked these columns."""
-    options = {column: uses for column, uses in entry.options.items() if column not in columns}
-    return replace(entry, options=options, also=tuple(without(each, columns) for each in entry.also))
+    return replace(
+        entry,
+        fields={column: value for column, value in entry.fields.items() if column not in columns},
+        options={column: uses for column, uses in entry.options.items() if column not in columns},
+        also=tuple(without(each, columns) for each in entry.also),
+    )
 
 
 def _is_recent(entry: Entry) -> bool:
@@ -66,7 +117,7 @@ def _is_recent(entry: Entry) -> bool:
 
 def _misfit(column: str, row: Entry, current: Follower) -> str:
     """Return why a filled cell is probably not the option, or ""."""
-    resembles, error = row.doubts[column]
+    resembles, error, _ = row.doubts[column]
     if not resembles:
         return f"write {AMBIGUOUS_COLUMNS[column].form}"
     if error or row.has_invalid_url:

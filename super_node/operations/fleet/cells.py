@@ -89,6 +89,13 @@ AMBIGUOUS_COLUMNS = {
     "pin": Looks(r"^sha-?256|[0-9a-f: ]{30}|^[0-9a-z+/]{40,}=$", "a SHA-256 fingerprint"),
     "insecure": Looks(f"^({'|'.join(_YES)})$", "yes or no"),
 }
+# Under these names, the columns that 0.10.0 added are always read. A future column gets only such a name.
+EXPLICIT_NAMES = {
+    **{column: f"check {column}" for column in AMBIGUOUS_COLUMNS},
+    **{column: f"sepa {field}" for column, field in PAYEE_COLUMNS.items()},
+}
+COLUMNS |= {column: (*COLUMNS[column], name) for column, name in EXPLICIT_NAMES.items()}
+PLACEHOLDERS = ("-", "--", "–", "—", "n/a")  # for an empty cell of AMBIGUOUS_COLUMNS
 RENAME_COLUMN = "If the column has other data, rename it"
 
 _STRING = r'"(?:\\.|[^"\\])*"'

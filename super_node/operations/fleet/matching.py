@@ -161,6 +161,8 @@ class Matching:
             where = f"in row {other.row}"
             if not other.row:
                 where = f"in the cluster (id {staying[other.text]})"
+            elif kind.noun != "owner" and other.text != each.text:
+                fix = f"use one spelling for two checks of one {kind.noun}, or rename one to pay two"
             message = f"{each.text!r} {likeness(each, other)} {where}: {fix}"
             self.errors.append(Problem(each.row, kind.name_column, message))
 

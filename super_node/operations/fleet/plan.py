@@ -20,7 +20,8 @@ from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
-from super_node.operations.fleet.ambiguous import ignored_columns, without
+from super_node.operations.fleet.ambiguous import ignored_options, ignored_payee_columns, without
+from super_node.operations.fleet.cells import PAYEE_COLUMNS
 from super_node.operations.fleet.check_change import (
     HIDDEN,
     CheckError,
@@ -49,7 +50,7 @@ from super_node.operations.fleet.matching import (
 )
 from super_node.operations.fleet.payees import payee_fields
 from super_node.operations.fleet.roster import Follower, Owner, Roster
-from super_node.operations.fleet.rows import join_rows
+from super_node.operations.fleet.rows import doubtful_join, join_rows
 from super_node.operations.fleet.sheet import STEP, Entry, Problem, Sheet, follower_noun
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import worded
@@ -126,7 +127,7 @@ def make_plan(
     plan = Plan(errors=list(sheet.errors), warnings=list(sheet.warnings))
     conflicts = Conflicts(plan.conflicts, overwrite)
     entries = [each for each in sheet.entries if each.fields.get("name") or each.fields.get("id")]
-    entries = _without_other_data(plan, join_rows(entries, roster, plan.errors), roster)
+    entries = _without_other_data(plan, sheet, join_rows(entries, roster, plan.errors), roster)
     owners = plan_owners(plan, entries, roster, sharing, overwrite)
     advance(0)
     matching = _match_followers(plan, entries, roster, prune=prune)
@@ -194,13 +195,17 @@ def _trait(checks: list[str]) -> str:
     return "\n".join(sorted(checks))
 
 
-def _without_other_data(plan: Plan, entries: list[Entry], roster: Roster) -> list[Entry]:
-    """Remove the columns that only have the name of a check option. Until then, CONNECT cannot be matched."""
-    if not any(row.doubts for each in entries for row in each.rows):
+def _without_other_data(plan: Plan, sheet: Sheet, entries: list[Entry], roster: Roster) -> list[Entry]:
+    """Remove the columns that hold the operator's own data. Until then, CONNECT cannot be matched."""
+    has_old_services = any(each.from_0_9 for each in roster.followers.values())
+    doubts_payees = has_old_services and any(each in sheet.headers for each in PAYEE_COLUMNS)
+    if not doubts_payees and not any(row.doubts for each in entries for row in each.rows):
         return entries
     ids = _match_followers(Plan(), [without(each, {"connect"}) for each in entries], roster, prune=False).ids
     current = (roster.followers.get(each) or Follower(each) for each in ids)
-    ignored = ignored_columns(list(zip(entries, current, strict=True)), plan.errors, plan.warnings)
+    services = list(zip(entries, current, strict=True))
+    ignored = ignored_options(services, sheet.explicit, plan.errors, plan.warnings)
+    ignored |= ignored_payee_columns(services, roster, sheet.explicit, plan.warnings)
     return [without(each, ignored) for each in entries] if ignored else entries
 
 
@@ -287,6 +292,8 @@ def _plan_followers(
                 "to add one, enter a new id"
             )
             plan.errors.append(Problem(entry.row, "name", message))
+        if problem := doubtful_join(entry, current):  # 0.9.0 refuses it, and 0.10.0 accepts it
+            (plan.errors if current and current.from_0_9 else plan.warnings).append(problem)
         if "weight" in change.fields and (entry.weight or 0) > max_weight:
             message = f"is too high: the maximum is {max_weight:,} until all nodes are upgraded to 0.10.0"
             plan.errors.append(Problem(entry.row, "weight", message))

@@ -58,6 +58,7 @@ class Follower(msgspec.Struct, gc=False):
     secrets: str | None = None  # Check.secrets_digest
     check_secrets: tuple[str | None, ...] = ()  # the same for each check, if there are several
     edits: tuple[Edit, ...] = ()
+    from_0_9: bool = False  # it was enrolled under 0.9.0, and the cluster has never run 0.10.0
 
     def __post_init__(self) -> None:
         self.name = self.name or self.id
@@ -149,6 +150,9 @@ def read_roster(cluster: Asker, advance: Callable[[int], None] = lambda _count: 
             roster.owners.update((each.id, each) for each in page.owners)
             roster.max_weight = page.max_weight or roster.max_weight
             advance(len(page.followers) + len(page.owners))
+    if not roster.is_upgraded:
+        for follower in roster.followers.values():
+            follower.from_0_9 = True
     return roster
 
 

@@ -6,8 +6,9 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from super_node.ledger.measurement.check_types import target_of
 from super_node.operations.fleet.matching import grouped
-from super_node.operations.fleet.roster import Roster
+from super_node.operations.fleet.roster import Follower, Roster
 from super_node.operations.fleet.sheet import Entry, Problem, follower_noun
 
 
@@ -20,6 +21,22 @@ def join_rows(rows: list[Entry], roster: Roster, errors: list[Problem]) -> list[
         return its_id, "" if its_id else _name(entry)
 
     return [_joined(each, errors) if each[1:] else each[0] for each in grouped(rows, identity).values()]
+
+
+def doubtful_join(entry: Entry, current: Follower | None) -> Problem | None:
+    """Return a problem if only their name newly joins rows with different hosts, as after a copied row."""
+    if not entry.also or not entry.url or entry.fields.get("id") or (current and current.checks[1:]):
+        return None
+    for row in entry.also:
+        if row.url and target_of(row.url).host != target_of(entry.url).host:
+            noun, its_id = follower_noun(), current.id if current else "one id"
+            message = (
+                f"{_name(entry)!r} is also the name in row {entry.row}, which has another host. That makes "
+                f"two checks of one {noun}, which is paid once. To confirm that, enter {its_id} in the "
+                f"column id; for two {noun}s, rename one"
+            )
+            return Problem(row.row, "name", message)
+    return None
 
 
 def _name(entry: Entry) -> str:

@@ -34,8 +34,10 @@ from super_node.operations.fleet.cells import (
     ADDRESS_COLUMNS,
     AMBIGUOUS_COLUMNS,
     COLUMNS,
+    EXPLICIT_NAMES,
     OPTION_COLUMNS,
     PAYEE_COLUMNS,
+    PLACEHOLDERS,
     SECRET_COLUMNS,
     SPLIT_COLUMNS,
     UNCHANGED,
@@ -61,6 +63,7 @@ _MAY_BE_ZERO = ("id", "redirects", "insecure", "weight")  # an id can be a numbe
 _COMPUTED_ZERO = (
     'has a formula whose result is 0, as for an empty cell: add &"" to the formula, or type the value'
 )
+_NOT_TEXT = "is a list or a formula's error: enter text"
 _USERINFO = re.compile(r"([^/]*//)([^/?\\]*)@(.*)", re.DOTALL)
 
 
@@ -85,6 +88,7 @@ class Doubt(NamedTuple):
 
     resembles: bool
     error: str = ""
+    is_placeholder: bool = False
 
 
 _NO_DOUBTS: Mapping[str, Doubt] = MappingProxyType({})
@@ -142,6 +146,7 @@ class Sheet(msgspec.Struct):
     name: str = ""  # of the sheet in an xlsx file
     rivals: Mapping[str, Collection[str]] = {}  # see Table
     is_doubtful: bool = False  # see Table
+    explicit: set[str] = set()  # the columns of EXPLICIT_NAMES that cannot hold other data
 
 
 def read_sheet(
@@ -203,7 +208,7 @@ def read_fleet_table(
             COLUMNS,
             ["name"],
             split=SPLIT_COLUMNS,
-            tolerated=AMBIGUOUS_COLUMNS,
+            tolerated=EXPLICIT_NAMES,
             sheet=sheet_name,
             encoding=encoding,
         )
@@ -222,6 +227,11 @@ def validate(
     """Return the table's entries with all errors and warnings. `advance` counts rows."""
     sheet = Sheet(headers=table.columns, warnings=[Problem(None, None, each) for each in table.warnings])
     sheet.name, sheet.rivals, sheet.is_doubtful = table.sheet, table.rivals, table.is_doubtful
+    sheet.explicit = {
+        column
+        for column, name in EXPLICIT_NAMES.items()
+        if column_of(table.columns.get(column, ""), {name: ()})
+    }
     sheet.warnings += [Problem(None, None, _why_ignored(header, table)) for header in table.unknown]
     if dividers := {row.line for row in table.rows if _DIVIDER.fullmatch("".join(row.cells.values()))}:
         message = f"is skipped as a dividing line: if it is a {follower_noun()}, give it an id"
@@ -250,8 +260,8 @@ def _why_ignored(header: str, table: Table) -> str:
         read = table.columns[column]
         fix = f"to read {header!r} instead, rename or delete {read!r}"
         return f"the column {header!r} is ignored, because the {column} is read from {read!r}: {fix}"
-    if column in AMBIGUOUS_COLUMNS:
-        return f"the column {header!r} is ignored, because there are several: keep one for the check option"
+    if column in EXPLICIT_NAMES:
+        return f"the column {header!r} is ignored, because there are several: keep the one that is to be read"
     lacking = [
         word for name, others in COLUMNS.items() if name not in table.columns for word in (name, *others)
     ]
@@ -347,6 +357,8 @@ class _RowReader:
         try:
             if column in row.zeros:
                 raise ValueError(_COMPUTED_ZERO)
+            if cell == UNREADABLE:
+                raise ValueError(_NOT_TEXT)
             if cell and not row.cells.get("owner") and not row.cells.get("owner id"):
                 raise ValueError("belongs to an owner: enter the row's owner, or clear this cell")
             entry.fields[column] = parse_payee_field(PAYEE_COLUMNS[column], as_bytes(decode(column, cell)))
@@ -361,12 +373,20 @@ class _RowReader:
         cell, error = row.cells[column], ""
         if column == "status" and "." in row.values.get(column, ""):  # the format may hide the decimals
             cell = row.values[column]
+        if (
+            column in AMBIGUOUS_COLUMNS
+            and cell.lower() in PLACEHOLDERS
+            and (column, cell) != ("insecure", "-")
+        ):
+            entry.options[column] = []
+            entry.doubts = {**entry.doubts, column: Doubt(resembles=False, is_placeholder=True)}
+            return
         try:
             entry.options[column] = self._option(column, cell) if cell else []
         except (RefusedError, ValueError) as refused:
             if column not in AMBIGUOUS_COLUMNS:
                 raise
-            error = "is a list or a formula's error: enter text" if cell == UNREADABLE else reason(refused)
+            error = _NOT_TEXT if cell == UNREADABLE else reason(refused)
         if column in AMBIGUOUS_COLUMNS and (error or entry.options[column]):
             entry.doubts = {**entry.doubts, column: Doubt(resembles_option(column, cell), error)}
         elif column == "send" and cell:

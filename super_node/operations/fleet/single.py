@@ -171,6 +171,7 @@ def _sheet(cells: Cells) -> Sheet:
             raise CellsError(Problem(row.line, "url", "is empty: enter a URL, or remove this check"))
         row.cells.update(rest if row is rows[0] else {"id": rest["id"]})
     sheet = validate(Table({column: column for column in cells}, [], rows), {})
+    sheet.explicit = {*PAYEE_COLUMNS}
     for entry in sheet.entries:  # a form's fields are never ambiguous
         sheet.errors += [
             Problem(entry.row, column, it.error) for column, it in entry.doubts.items() if it.error

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 import yaml
 
-from super_node.operations.fleet.cells import AMBIGUOUS_COLUMNS, COLUMNS, SPLIT_COLUMNS
+from super_node.operations.fleet.cells import COLUMNS, EXPLICIT_NAMES, SPLIT_COLUMNS
 from super_node.runtime.threads import free_in_steps
 from super_node.settings import NOT_UTF_8, decode_text, is_misread, yaml_problem
 from super_node.tables.cells import MAX_COLUMNS, too_large
@@ -107,7 +107,7 @@ def _cell(column: str, node: _Node) -> str | None:
     value = node.value
     if isinstance(value, str):
         return value if column in _VERBATIM else value.strip()
-    if column in AMBIGUOUS_COLUMNS:
+    if column in EXPLICIT_NAMES:
         return UNREADABLE
     if column in (*LISTS, "status") and isinstance(value, list):
         items = [each.value.strip() for each in value if isinstance(each.value, str)]

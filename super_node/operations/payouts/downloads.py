@@ -17,7 +17,7 @@ from super_node.database.xlsx import XLSX, Cell, to_xlsx
 from super_node.ledger.money.journal import DUE
 from super_node.operations.books import Totals, amount_columns
 from super_node.operations.payouts import money_list
-from super_node.operations.payouts.exports import Draft, record_files, setting_keys
+from super_node.operations.payouts.exports import Draft, record_files, recorded_details, setting_keys
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
@@ -86,14 +86,6 @@ def _format_for(transfer: Transfer, currency: str) -> str:
         if form.ACCOUNT.fullmatch(transfer.account):
             return "" if form.wrong_unit(PayoutSettings(), currency) or form.why_not(transfer) else name
     return ""
-
-
-def recorded_details(export: Transaction) -> PayoutSettings | None:
-    """Return the settings that an export was made with, if they are valid."""
-    try:
-        return msgspec.json.decode(export.file.settings, type=PayoutSettings) if export.file else None
-    except msgspec.MsgspecError:
-        return None
 
 
 def known_details(cluster: Asker, settings: PayoutSettings, form: str, currency: str) -> dict[str, Any]:

@@ -1,7 +1,7 @@
 """Approves a payout, and exports it: `draft_files` assembles the files, and `record_files` records them.
 
-No file may reach the user before it is recorded. A recorded file is assembled again from what the books have
-of it, so it has the same bytes whatever has changed since.
+A file is recorded before it reaches the user, unless that user may only read. A recorded file is assembled
+again from what the books have of it, so it has the same bytes unless the request has another date or payer.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from super_node.operations.payouts.payment_files import (
     PaymentFiles,
 )
 from super_node.operations.payouts.period_payout import PeriodPayout, with_books
-from super_node.pay import recompute, safe
+from super_node.pay import recompute, safe, sepa
 from super_node.pay.books import PaymentState, PayoutState, Transaction, read_balances, read_exported
 from super_node.pay.reading import read_owners
 from super_node.pay.settlement import Settlement
@@ -93,11 +93,12 @@ def draft_files(
     latest = {
         each.file.format: each for each in books.exports if each.file and each.file.format in request.names
     }
-    repeated = {name: each for name, each in latest.items() if not _is_reissued(request, each)}
+    repeated = {
+        name: export for name, each in latest.items() if (export := _to_repeat(payout, request, order, each))
+    }
     payment_files.check(request, settings, payout.plan, skip=repeated)
-    _refuse_replaced_accounts(
-        each for name in latest.keys() - repeated for each in payout.payments if _is_in(name, each)
-    )
+    for name in sorted(latest.keys() - repeated):
+        _check_reissue(request.names[name], [each for each in payout.payments if _is_in(name, each)])
     settled: dict[str, tuple[Order, Sequence[Transfer]]] = {
         name: (order, _transfers(each for each in payout.payments if _is_in(name, each))) for name in latest
     }
@@ -123,10 +124,14 @@ def draft_files(
             _recompute(cluster, payout, progress)
         in_files = {each.owner for its in files.transfers.values() for each in its}
         files.risks.extend(overdrawn(cluster, payout, in_files))
-    for name, each in ((name, each) for name, each in latest.items() if files.transfers[name]):
+    for name, each in (latest | repeated).items():
         files.export.warnings.extend(
             _repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated)
         )
+        if each is not latest[name]:
+            files.export.warnings.append(
+                f"a later export has replaced {request.names[name]}: do not upload both"
+            )
     if recorded.paid_at and any(each.format not in latest for each in unrecorded):
         files.risks.append(
             f"payout {payout.name} is marked as paid, so its owners may have been paid by hand: upload the "
@@ -167,8 +172,9 @@ def overdrawn(cluster: Asker, payout: PeriodPayout, owners: set[str]) -> Iterato
         )
 
 
-def _refuse_replaced_accounts(reissued: Iterable[PaymentState]) -> None:
-    """A new file must not have such a payment, and without it, --paid would mark what was never sent."""
+def _check_reissue(file: str, reissued: Sequence[PaymentState]) -> None:
+    """A new file must not have a replaced account, and without that payment, --paid would mark what was never
+    sent."""
     replaced = [
         f"{owner_label(each.owner)} ({each.id})"
         for each in reissued
@@ -184,12 +190,52 @@ def _refuse_replaced_accounts(reissued: Iterable[PaymentState]) -> None:
                 page="mark each of these payments as returned first, and then pay what is owed",
             )
         )
+    if not any(each.recipient for each in reissued):
+        raise PaymentFileError(
+            f"no payment is left for {file}, because all are paid or returned"
+            + worded(": `payout NAME --owed` with a new name pays the returned ones", page="")
+        )
 
 
-def _is_reissued(request: FileRequest, export: Transaction) -> bool:
-    assert export.file is not None
-    has_new_date = request.execute_on is not None and request.execute_on.isoformat() != export.file.execute_on
-    return request.reissue or (has_new_date and export.file.format == "sepa")
+def _to_repeat(
+    payout: PeriodPayout, request: FileRequest, order: Order, latest: Transaction
+) -> Transaction | None:
+    """Return the export that the request asks for again; None if it asks for a new file in this format."""
+    assert payout.books is not None and latest.file is not None
+    wanted = _file(request, order, latest.file.format)
+    if request.reissue:
+        return None
+    if wanted.format == "sepa" and wanted.execute_on != latest.file.execute_on:
+        if request.execute_on is not None:
+            return None
+        same_command = [each for each in payout.books.exports if each.file == wanted]
+        if same_command and wanted.name != latest.file.name:
+            return same_command[-1]
+    payments = (each for each in payout.payments if _is_in(wanted.format, each))
+    if all(each.state == PAID and each.action != SETTLE for each in payments):
+        return latest  # each transfer is confirmed, so the file can only be a copy for the archive
+    return None if _has_other_payer(order, wanted.format, recorded_details(latest)) else latest
+
+
+def _has_other_payer(order: Order, form: str, recorded: PayoutSettings | None) -> bool:
+    """Whether the settings have the payer's details for this format, and they are not the recorded ones."""
+    settings = order.settings
+    if recorded is None or (form == "sepa" and not settings.payer_iban):
+        return False
+    if form == "safe":
+        is_for_payout = (settings.currency or order.currency).upper() == order.currency.upper()
+        return is_for_payout and settings.token not in (None, recorded.token)
+    if sepa.compact(settings.payer_iban) == sepa.compact(recorded.payer_iban):
+        settings = msgspec.structs.replace(settings, payer_iban=recorded.payer_iban)
+    return any(getattr(settings, key) != getattr(recorded, key) for key in setting_keys(form))
+
+
+def recorded_details(export: Transaction) -> PayoutSettings | None:
+    """Return the settings that an export was made with, if they are valid."""
+    try:
+        return msgspec.json.decode(export.file.settings, type=PayoutSettings) if export.file else None
+    except msgspec.MsgspecError:
+        return None
 
 
 def _is_in(form: str, payment: PaymentState) -> bool:
@@ -243,9 +289,7 @@ def _repeat_warnings(
         "only if that copy has not been executed and never will be, or the owners may be paid twice",
     )
     if is_same and file.settings != earlier.file.settings:
-        yield f"{file.name} keeps the payer's details of that export" + worded(
-            ": --reissue takes those of config.yaml", page=""
-        )
+        yield f"{file.name} keeps the payer's details of that export"
     changed = [
         f"{owner_label(each.owner)} ({each.state if each.state in (PAID, RETURNED) else 'account replaced'})"
         for each in payout.payments
@@ -260,10 +304,11 @@ def _draft_as_0_9(
     cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Order, *, any_unit: bool
 ) -> Draft:
     """The files of a payout that was made without the books may have been uploaded, so they must not
-    change."""
-    defaults = PayoutSettings()
-    newer = {key: getattr(defaults, key) for keys in _NEWER.values() for key in keys}
-    order = order._replace(settings=msgspec.structs.replace(order.settings, **newer))
+    change unless they are reissued."""
+    if not request.reissue:
+        defaults = PayoutSettings()
+        newer = {key: getattr(defaults, key) for keys in _NEWER.values() for key in keys}
+        order = order._replace(settings=msgspec.structs.replace(order.settings, **newer))
     payment_files.check(request, order.settings, payout.plan, any_unit=any_unit)
     transfers = [
         Transfer(each.owner, each.name, each.account, each.amount) for each in payout.result.payments
@@ -307,9 +352,13 @@ def record_files(
                 cluster, payout.books, done, file, draft.files.transfers[file.format], progress
             )
         except NoPermissionError:
-            if payout.books.is_imported:  # 0.9.0 has let a user export who may only read
-                break
-            raise
+            if draft.request.reissue and not payout.books.is_imported:
+                raise
+            draft.files.export.warnings.append(  # 0.9.0 lets a user export who may only read
+                f"this user may not record an export, so the books do not know {file.name}, and neither "
+                "--paid nor --undo considers it: repeat this command as a user with +period|commit"
+            )
+            continue
         if not is_first:  # its file is now the one to repeat
             request = draft.request._replace(reissue=False)
             return record_files(

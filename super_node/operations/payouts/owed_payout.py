@@ -80,12 +80,28 @@ def pay_owed(
             raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
         payout = record_result(cluster, name, sha256_of(msgspec.json.encode(result)), result, progress)
     result = Settlement(cluster, _NO_PERIOD, progress).recorded(payout)
+    if known and files.names:
+        _check_selection(cluster, name, result, owners, currency)
     run = run._replace(to_pay=run.state != "paid", repeated=run.repeated and not mark_paid)
     warnings = [*money_list.warnings(_NO_PERIOD, plan, result), *warnings]
     # The ledger has checked all that can be wrong: no payment is more than a balance.
     return with_books(
         cluster, PeriodPayout(name, run, _NO_PERIOD, plan, result, warnings, "", payout, is_checked=True)
     )
+
+
+def _check_selection(
+    cluster: Asker, name: str, result: Result, owners: Collection[str], currency: str | None
+) -> None:
+    """Raise ClusterError if an existing payout has payments that the user has not asked for."""
+    fix = f"give --owed a new name, such as '{name}-2'"
+    if currency and currency.upper() != result.totals.currency.upper():
+        raise ClusterError(f"payout '{name}' exists and is in {result.totals.currency}: {fix}")
+    if owners:
+        all_owners = read_owners(cluster)
+        wanted = {owner_id(all_owners, each) for each in owners}
+        if others := [each.name for each in result.payments if each.owner not in wanted]:
+            raise ClusterError(f"payout '{name}' exists and pays {money_list.some(others)}: {fix}")
 
 
 def _owed_to(cluster: Asker, wanted: Collection[str]) -> list[Balance]:

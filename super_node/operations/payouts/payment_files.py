@@ -126,7 +126,7 @@ def assemble(
     """Return the requested files, after `check` has passed. any_unit: see safe.takes_any_unit.
 
     settled: what the formats have that were exported before. They take none of `payments`."""
-    settled, risks = settled or {}, list[str]()
+    settled = settled or {}
     unfit = {
         name: form.wrong_unit(order.settings, order.currency)
         or ("" if name in request.names else f"its account requires --{name}")
@@ -141,14 +141,15 @@ def assemble(
     }
     if any_unit and "safe" in request.names:
         unfit["safe"] = ""
-        risks += filter(None, [safe.unit_warning(order, request.names["safe"], safe.payable(payments))])
     taken, left_out = _assign(payments, unfit)
-    files = PaymentFiles(Export(order.currency, [], left_out, []), {}, risks, {})
+    files = PaymentFiles(Export(order.currency, [], left_out, []), {}, [], {})
     for name, first in request.names.items():
         its_order, files.transfers[name] = settled.get(name, (order, taken[name]))
         # Scripts expect the file, so a wrong unit gives a file without rows.
         is_blank = name == "safe" and name not in settled and bool(unfit[name] and safe.payable(payments))
         _add_files(files, name, first, its_order, is_blank=is_blank)
+        if name == "safe" and (risk := safe.unit_warning(its_order, first, files.transfers[name])):
+            files.risks.append(risk)
     files.export.warnings.extend(_sepa_warnings(*settled.get("sepa", (order, taken["sepa"]))))
     return files
 

@@ -17,7 +17,7 @@ from super_node.operations.plans import choose_plan
 from super_node.pay import record
 from super_node.pay.books import PaymentState, PayoutState, finish_booking, read_payments, read_payout_state
 from super_node.pay.compute import PlanError, Result
-from super_node.pay.plan import Plan
+from super_node.pay.plan import Plan, in_words
 from super_node.pay.reading import (
     Payout,
     Period,
@@ -28,6 +28,7 @@ from super_node.pay.reading import (
     list_periods,
 )
 from super_node.pay.settlement import Settlement
+from super_node.pay.variables import NO_VARIABLES, PlanVariables
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import worded
@@ -87,6 +88,7 @@ def pay_period(
     period_name: str | None = None,
     *,
     pool: str | None = None,
+    variables: PlanVariables = NO_VARIABLES,
     files: FileRequest = NO_FILES,
     dry_run: bool = False,
     mark_paid: bool = False,
@@ -95,9 +97,9 @@ def pay_period(
 ) -> PeriodPayout:
     """Preview, make or resume a payout. For a complete payout, return its recorded amounts again.
 
-    period_name: may be omitted for an existing payout. pool: replaces the plan's pool. files: those that will
-    be exported; a payout that they cannot express is not begun. mark_paid: first record that an existing
-    payout's money is sent. reviewed: record only amounts with this runs.fingerprint.
+    period_name: may be omitted for an existing payout. pool, variables: replace those parts of the plan.
+    files: those that will be exported; a payout that they cannot express is not begun. mark_paid: first
+    record that an existing payout's money is sent. reviewed: record only amounts with this runs.fingerprint.
 
     Raises ClusterError, ConfigError, PlanError and PaymentFileError."""
     # Refuse every fault that is known before anything is claimed.
@@ -107,7 +109,8 @@ def pay_period(
         runs.check_period(known, period_name)
     if dry_run:
         period = find_period(cluster, period_name or (known.period if known else ""), progress)
-        return _preview(cluster, settings, name, Settlement(cluster, period, progress), pool, files, known)
+        settlement = Settlement(cluster, period, progress)
+        return _preview(cluster, settings, name, settlement, pool, variables, files, known)
     period = _payable_period(cluster, name, period_name, known, progress)
     settlement = Settlement(cluster, period, progress)
     first: _Computed | None = None
@@ -116,7 +119,7 @@ def pay_period(
         payout = runs.settle_payments(cluster, name, progress) if mark_paid else known
         run = runs.standing(payout)
     else:
-        plan, unit, warnings = choose_plan(settlement.period_plan, settings, pool)
+        plan, unit, warnings = choose_plan(settlement.period_plan, settings, pool, variables)
         payment_files.check(files, settings, plan)
         if problem := _wrong_length(unit, pool, period, plan):
             raise PlanError(problem[0])
@@ -130,11 +133,14 @@ def pay_period(
 
     # Claim the points, and record the amounts. Another run may have begun the payout under another plan.
     plan, result = frozen_plan(payout), None
+    if files.names:
+        _refuse_other_plan(settlement, settings, pool, variables, payout)
     if not payout.complete_at:
         payout, result = _complete(cluster, settlement, payout, first, reviewed, progress)
 
     is_checked, result = result is not None, result or settlement.recorded(payout)
-    notes = run.note, runs.PAY_ONCE * (run.state == "continued"), _plan_note(settlement, settings, pool, plan)
+    plan_note = _plan_note(settlement, settings, pool, variables, plan)
+    notes = run.note, runs.PAY_ONCE * (run.state == "continued"), plan_note
     run = run._replace(
         note="".join(notes),
         claims=_claims(result),
@@ -209,6 +215,7 @@ def _preview(
     name: str,
     settlement: Settlement,
     pool: str | None,
+    variables: PlanVariables,
     files: FileRequest,
     known: Payout | None,
 ) -> PeriodPayout:
@@ -216,7 +223,7 @@ def _preview(
     do."""
     period = settlement.period
     plan, unit, warnings = choose_plan(
-        settlement.period_plan, settings, pool, prefer_settings=period.payout is not None
+        settlement.period_plan, settings, pool, variables, prefer_settings=period.payout is not None
     )
     payment_files.check(files, settings, plan)
     result = settlement.compute(plan)
@@ -281,9 +288,32 @@ def _dry_run(period: Period) -> Run:
     return runs.DRY_RUN._replace(note=note, repeated=period.payout is not None)
 
 
-def _plan_note(settlement: Settlement, settings: PayoutSettings, pool: str | None, frozen: Plan) -> str:
+def _refuse_other_plan(
+    settlement: Settlement,
+    settings: PayoutSettings,
+    pool: str | None,
+    variables: PlanVariables,
+    payout: Payout,
+) -> None:
+    """Raise PlanError if --pool or a variable contradicts the plan that the payout has frozen."""
+    planned, frozen = settlement.period_plan, frozen_plan(payout)
+    if planned and variables.configure_nodes(settings, planned.configured):
+        variables = NO_VARIABLES
+    if payout.complete_at and not payout.sha256:  # restored from its list, which has no plan
+        return
+    if variables.apply(frozen, settings, pool) != frozen:
+        given = [worded("--pool", page="the pool") if pool else "", variables.names]
+        raise PlanError(
+            f"payout '{payout.name}' exists with another plan: {in_words(frozen, settlement.period.kind)} To "
+            f"export its amounts, omit {', '.join(filter(None, given))}. To pay other amounts, undo it"
+        )
+
+
+def _plan_note(
+    settlement: Settlement, settings: PayoutSettings, pool: str | None, variables: PlanVariables, frozen: Plan
+) -> str:
     try:
-        is_same = choose_plan(settlement.period_plan, settings, pool).plan == frozen
+        is_same = choose_plan(settlement.period_plan, settings, pool, variables).plan == frozen
     except ConfigError:
         is_same = pool is None
     return "" if is_same else ". The plan is that of the first run, not the one given now"

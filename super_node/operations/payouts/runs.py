@@ -16,7 +16,7 @@ from super_node.pay.books import finish_booking, read_payout_state
 from super_node.pay.compute import Result
 from super_node.pay.money import display
 from super_node.pay.reading import Payout, as_payout, find_payout, list_payouts, totals_of
-from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted, utc_minute
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import moment_label, worded
@@ -117,7 +117,14 @@ def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
     undone."""
     warnings = []
     for payout in payouts:
-        books = read_payout_state(cluster, payout.name) if payout.totals else None
+        try:
+            books = read_payout_state(cluster, payout.name) if payout.totals else None
+        except NoPermissionError:  # an undo requires no permission to read the books
+            warnings.append(
+                f"this user may not read whether payout {payout.name} has been exported. If a file was "
+                "uploaded, a new payout pays its owners twice"
+            )
+            continue
         if books is None or not books.states[DUE] + books.states[EXPORTED] + books.states[CANCELLED]:
             continue
         files = [

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from contextlib import nullcontext, suppress
-from datetime import datetime
+from datetime import date, datetime
 
 from flask import abort, request
 from werkzeug import Response
@@ -64,12 +64,14 @@ def payment_file() -> Response:
     # Details that are still to be entered are no mistake.
     unasked = () if form.is_submitted() else (ConfigError,)
     with money_refusals(form, fields), suppress(*unasked):
-        if earlier and is_repeat:
-            settings = downloads.recorded_details(earlier) or settings
+        execute_on = form.execute_on.data
+        if earlier and earlier.file and is_repeat:
+            settings = exports.recorded_details(earlier) or settings
+            execute_on = date.fromisoformat(earlier.file.execute_on)
         else:
             settings = downloads.with_details(settings, payout, kind, form.data)
-        execute_on = form.execute_on.data if kind == "sepa" and not is_repeat else None
-        wanted = downloads.file_request(payout, kind, execute_on, reissue=not is_repeat)
+        reissue = not (is_repeat or books.is_imported)
+        wanted = downloads.file_request(payout, kind, execute_on if kind == "sepa" else None, reissue=reissue)
         draft = exports.draft_files(visit.cluster, settings, payout, wanted, visit.progress)
     risks = downloads.risks_of(draft) if draft else []
     warned, form.warned.data = form.warned.data, hashlib.sha256(repr(risks).encode()).hexdigest()

@@ -247,8 +247,8 @@ def approve() -> Response:
 def mark_paid() -> Response:
     known, form = named_payout(), Reviewed()
     found, books = booked(known)
-    state = EXPORTED if books.exports else DUE
-    covered = [each.amount for each in found.payments if each.state == state]
+    states = (EXPORTED, DUE) if books.marks_due else (EXPORTED,)
+    covered = [each.amount for each in found.payments if each.state in states]
     lacks_approval = books.lacks_approval and not books.exports
     if covered and not lacks_approval and form.confirms(reviews.version_of(books)):
         with money_refusals(form):

@@ -209,7 +209,7 @@ def test_the_sheets_of_the_guide_are_valid(admin: Admin) -> None:
         admin.cluster.plan(read_fleet_table(text.encode(), f"f.{kind}")) for kind, text in guide_sheets()
     ]
     assert [each.errors for each in plans] == [[]] * 4
-    assert [it.column for each in plans for it in each.warnings] == ["connect", "insecure"]
+    assert [it.column for each in plans for it in each.warnings] == ["name", "connect", "name", "insecure"]
 
 
 def test_fresh_warns_of_mixed_groups_and_of_few_services(admin: Admin) -> None:

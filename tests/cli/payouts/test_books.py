@@ -150,9 +150,10 @@ def test_the_first_export_has_the_current_account_and_a_repeat_has_the_same_byte
     office.pay("first", "--sepa", "a.xml", "--execute-on", "2030-01-02")
     assert transfers("a.xml")[1] == (NEW_IBAN, "200.00") and "Bob Holder" in Path("a.xml").read_text()
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", IBAN, "HOLDER", "Another")
-    office.plan(POOL.replace("payer_name: Net", "payer_name: Web, payer_id: B123"))
     office.pay("first", "--sepa", "b.xml")
     assert Path("b.xml").read_bytes() == Path("a.xml").read_bytes()
+    office.plan(POOL.replace("payer_name: Net", "payer_name: Web, payer_id: B123"))
+    assert office.run("payout", "first", "--sepa", "c.xml").code == 1
     assert office.run("payout", "first", "--sepa", "c.xml", "--reissue").code == 1  # --paid would cover Bob
     shown(office, "money", "return", payments(office, "first", "id")["bob"], "--reason", "not uploaded")
     office.pay("first", "--sepa", "c.xml", "--reissue", "--statements", "out")

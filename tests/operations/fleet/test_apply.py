@@ -58,9 +58,7 @@ def test_under_version_9_only_payee_details_are_rejected() -> None:
     port.backend.newest_known = 9
     port.backend.apply([[b"~RULES", b"%d" % version] for version in range(2, 10)])
     port.backend.apply([[b"~TERM", b"1", policy_json(), members_json("node-1")]])
-    unused, used = (
-        read_sheet(b"name,owner,account holder\na,Ann,%b" % it, "f.csv", {}) for it in (b"", b"X")
-    )
+    unused, used = (read_sheet(b"name,owner,sepa holder\na,Ann,%b" % it, "f.csv", {}) for it in (b"", b"X"))
     with port.server.asker_for(users.default, "page") as cluster:
         assert len(apply_sheet(cluster, SETTINGS, unused).changes) == 2
         with pytest.raises(PartlyAppliedError, match="upgrade"):

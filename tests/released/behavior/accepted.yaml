@@ -1,1 +1,108 @@
-[]
+# The results that differ from a release's on purpose. `why` says in one line why the old result was wrong.
+# `now` has each step's new values, or the release whose result is the right one.
+
+- why: It succeeded without writing the requested file.
+  scenario: books
+  releases: [0.10.0]
+  now:
+    reissue what has come back: {exit: 1}
+
+- why: Asked to pay Pia, it wrote a second file that pays Bob.
+  scenario: books
+  releases: [0.10.0]
+  now:
+    reuse the name for another owner: {exit: 1}
+
+- why: The only record that an owner could verify had every other owner's id. 0.10.0 added this file.
+  scenario: months
+  releases: [0.9.0]
+  now:
+    write statements: 0.10.0
+
+- why: It ignored the job's variable, and succeeded with other amounts.
+  scenario: overrides
+  releases: [0.10.0]
+  now:
+    pool: 0.9.0
+    rate: 0.9.0
+    rate without a pool: 0.9.0
+    rate with three decimals: 0.9.0
+    steps: 0.9.0
+    minimum: 0.9.0
+    basis: 0.9.0
+    currency: 0.9.0
+    decimals: 0.9.0
+    measured time: 0.9.0
+    pay what came in: 0.9.0
+
+- why: It succeeded with a file that had the former account or token.
+  scenario: overrides
+  releases: [0.10.0]
+  now:
+    export over the wrong file: 0.9.0
+    export with the corrected payer: 0.9.0
+    export with a corrected token: 0.9.0
+
+- why: It refused to repeat an idempotent command.
+  scenario: overrides
+  releases: [0.10.0]
+  now:
+    repeat the first export: 0.9.0
+
+- why: Asked for a smaller pool, it wrote a file with shares of 1,000 EUR.
+  scenario: overrides
+  releases: [0.9.0, 0.10.0]
+  now:
+    export with another pool: {exit: 1}
+    export with another variable: {exit: 1}
+
+- why: It paid 2.50 EUR for what a German treasurer types for 2,500 EUR.
+  scenario: overrides
+  releases: [0.9.0]
+  now:
+    euros with three decimals: 0.10.0
+
+- why: An edited or stale file changed the pay of a period that had already closed, and a dry run must match the payout.
+  scenario: overrides
+  releases: [0.9.0]
+  now:
+    pay January: 0.10.0
+    preview with another file: 0.10.0
+
+- why: It refused an ordinary amount of ETH.
+  scenario: tokens
+  releases: [0.10.0]
+  now:
+    three decimals in a variable: 0.9.0
+    three decimals in the option: 0.9.0
+
+- why: It refused a file that is right on a chain whose coin is a dollar.
+  scenario: tokens
+  releases: [0.10.0]
+  now:
+    dollars on Gnosis Chain: 0.9.0
+
+- why: It sent one ETH for each euro.
+  scenario: tokens
+  releases: [0.9.0]
+  now:
+    euros as coins: 0.10.0
+    euros as coins beside PayPal: 0.10.0
+
+- why: It lacked this command, which shows that --paid covers the file from before the upgrade.
+  scenario: upgrade
+  releases: [0.9.0]
+  now:
+    list the payments: 0.10.0
+
+- why: It required permissions that these commands had not needed.
+  scenario: users
+  releases: [0.10.0]
+  now:
+    reporter reports: 0.9.0
+    narrow user reports: 0.9.0
+    reader previews: 0.9.0
+    reporter undoes: 0.9.0
+    reader exports first: 0.9.0
+    narrow user pays: 0.9.0
+    narrow user marks: 0.9.0

@@ -57,7 +57,9 @@ def describe_file(name: str, content: bytes) -> list[str] | str:
     if not name.endswith(".xml"):
         return "written"
     root = ElementTree.fromstring(content)
-    parts = (each for tag in ("ReqdExctnDt", "DbtrAcct", "CdtTrfTxInf") for each in root.iterfind(f".//{{*}}{tag}"))
+    parts = (
+        each for tag in ("ReqdExctnDt", "DbtrAcct", "CdtTrfTxInf") for each in root.iterfind(f".//{{*}}{tag}")
+    )
     lines = [" ".join(" ".join(each.itertext()).split()) for each in parts]
     return [*lines, f"sha256 {hashlib.sha256(content).hexdigest()[:16]}"]
 

@@ -63,16 +63,6 @@ copy without the payer's details:
   - Dec-F8C40E97587DC61F 444.44 Muller GmbH Bonn DE DE02120300000000202051 Payout Dec for 2026-12
   - sha256 b858dc2df5b53c9e
 
-# $ SUPER_NODE_PAYOUTS__PAYER_BIC=COBADEFFXXX payout Dec --sepa reissued.xml --reissue
-reissue:
-  exit: 0
-  reissued.xml:
-  - '2027-01-02'
-  - DE89370400440532013000
-  - Dec-C776E99FA47EE698 222.22 Bob NL91ABNA0417164300 Payout Dec for 2026-12
-  - Dec-F8C40E97587DC61F 444.44 Muller GmbH Bonn DE DE02120300000000202051 Payout Dec for 2026-12
-  - sha256 fbe6b6b0971deab6
-
 # $ money reconcile reply.xml --dry-run
 preview the bank's reply:
   exit: 0
@@ -81,12 +71,21 @@ preview the bank's reply:
 reconcile:
   exit: 0
 
+# $ SUPER_NODE_PAYOUTS__PAYER_BIC=COBADEFFXXX payout Dec --sepa reissued.xml --reissue
+reissue:
+  exit: 0
+  reissued.xml:
+  - '2027-01-02'
+  - DE89370400440532013000
+  - Dec-F8C40E97587DC61F 444.44 Muller GmbH Bonn DE DE02120300000000202051 Payout Dec for 2026-12
+  - sha256 85a099cde08e7fd3
+
 # $ payout Dec --paid --csv
 mark December:
   exit: 0
   csv:
   - payout,period,owner,name,account,amount,currency,carried,note,serial,state,debt
-  - Dec,2026-12,Bob,Bob,NL91ABNA0417164300,222.22,EUR,0.00,,1798848000,paid,
+  - Dec,2026-12,Bob,Bob,NL91ABNA0417164300,222.22,EUR,0.00,,1798848000,returned,
   - Dec,2026-12,Pia,Pia,pia@example.org,242.22,EUR,0.00,,1798848000,paid,
   - Dec,2026-12,Wes,Wes,0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed,116.11,EUR,0.00,,1798848000,due,
   - Dec,2026-12,ann-muller,Ann Müller,DE02120300000000202051,444.44,EUR,0.00,,1798848000,paid,
@@ -107,7 +106,7 @@ reissue what has come back:
 balances after the returns:
   exit: 0
   owners:
-  - owner='Bob' credited='222.22' owed='0.00' pending='0.00' paid='222.22'
+  - owner='Bob' credited='222.22' owed='222.22' pending='0.00' paid='0.00'
   - owner='Pia' credited='242.22' owed='242.22' pending='0.00' paid='0.00'
   - owner='Wes' credited='116.11' owed='0.00' pending='0.00' paid='116.11'
   - owner='ann-muller' credited='444.44' owed='0.00' pending='0.00' paid='444.44'
@@ -118,15 +117,25 @@ correct an account:
 
 # $ payout Dec-2 --owed --owner bob --sepa dec-2.xml
 pay one owner again:
-  exit: 1
+  exit: 0
+  dec-2.xml:
+  - '2027-01-02'
+  - DE89370400440532013000
+  - Dec-2-B17539E450734321 222.22 Bob BE68539007547034 Payout Dec-2
+  - sha256 c29a67c1ee00286d
 
 # $ payout Dec-2 --owed --owner bob --sepa dec-2.xml
 repeat that job:
-  exit: 1
+  exit: 0
 
 # $ payout Dec-2 --owed --owner pia --sepa dec-3.xml
 reuse the name for another owner:
   exit: 0
+  dec-3.xml:
+  - '2027-01-02'
+  - DE89370400440532013000
+  - Dec-2-B17539E450734321 222.22 Bob BE68539007547034 Payout Dec-2
+  - sha256 c29a67c1ee00286d
 
 # $ payout Dec-2 --paid
 mark the second payout:
@@ -164,7 +173,7 @@ pay January:
   remainder: '100.00'
   owners:
   - owner='Bob' amount='0.00' carried='0.00'
-  - owner='Pia' amount='350.00' carried='0.00'
+  - owner='Pia' amount='592.22' carried='0.00'
   - owner='Wes' amount='200.00' carried='0.00'
   - owner='ann-muller' amount='350.00' carried='0.00'
 
@@ -200,12 +209,12 @@ mark January:
 list the payments:
   exit: 0
   payments:
-  - payout='Dec' owner='Bob' amount='222.22' state='paid'
+  - payout='Dec' owner='Bob' amount='222.22' state='returned'
   - payout='Dec' owner='Pia' amount='242.22' state='returned'
   - payout='Dec' owner='Wes' amount='116.11' state='paid'
   - payout='Dec' owner='ann-muller' amount='444.44' state='paid'
-  - payout='Dec-2' owner='Pia' amount='242.22' state='paid'
-  - payout='Jan' owner='Pia' amount='350.00' state='due'
+  - payout='Dec-2' owner='Bob' amount='222.22' state='paid'
+  - payout='Jan' owner='Pia' amount='592.22' state='due'
   - payout='Jan' owner='Wes' amount='200.00' state='paid'
   - payout='Jan' owner='ann-muller' amount='350.00' state='paid'
 
@@ -214,6 +223,8 @@ list an owner's entries:
   exit: 0
   entries:
   - kind='earned' amount='222.22'
+  - kind='due' amount='222.22'
+  - kind='returned' amount='222.22'
   - kind='due' amount='222.22'
   - kind='paid' amount='222.22'
 

@@ -49,9 +49,9 @@ steps:
   cashier gives a bonus: money adjust pia 1 --reason disk --id t-3 --config cashier.yaml
   pay December: payout Dec --period 2026-12 --sepa dec.xml --paypal dec.csv --json | payments:id,amount,state
   copy without the payer's details: payout Dec --sepa copy.xml --config cashier.yaml
-  reissue: SUPER_NODE_PAYOUTS__PAYER_BIC=COBADEFFXXX payout Dec --sepa reissued.xml --reissue
   preview the bank's reply: money reconcile reply.xml --dry-run
   reconcile: money reconcile reply.xml
+  reissue: SUPER_NODE_PAYOUTS__PAYER_BIC=COBADEFFXXX payout Dec --sepa reissued.xml --reissue
   mark December: payout Dec --paid --csv | csv:12
   confirm by hand: money confirm Dec-937B437266400790
   return a payment: money return Dec-EAD3A4652C53ABA4 --reason unclaimed

@@ -1,0 +1,103 @@
+"""A payout does what it is asked, or fails. tests/released/behavior has the usual cases, with real nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+
+from super_node.machine.machine import Machine
+from super_node.runtime.asking import NoPermissionError
+from super_node.runtime.rules import NEWEST, Rules
+from tests.cli.fleet.fleet_support import IBAN
+from tests.cli.payouts.test_books import NEW_IBAN, payments, set_plan, shown
+from tests.cli.payouts.test_books import in_the_folder as in_the_folder
+from tests.cli.payouts.test_period_payout import POOL, Office
+from tests.cli.payouts.test_period_payout import office as office
+
+STORED = """pool: 600, rate: 1.1250, cap: 500, steps: {0.5%: 0.125},
+    budgets: {g: {pool: 7}, h: {rate: 2, steps: {9: 1}}}"""
+
+
+@pytest.mark.parametrize(
+    ("key", "typed", "value"),
+    [
+        ("pool", "400", "400.00"),
+        ("cap", "2,500", "2500.00"),
+        ("rate", "null", None),
+        ("basis", "points", "points"),
+    ],
+)
+def test_a_variable_replaces_only_its_key(
+    office: Office, monkeypatch: pytest.MonkeyPatch, key: str, typed: str, value: str | None
+) -> None:
+    set_plan(office, STORED)
+    period = office.day()
+    stored = office.pay("first", "--period", period, "--dry-run")["plan"]
+    monkeypatch.setenv(f"SUPER_NODE_PAYOUTS__{key.upper()}", typed)
+    for options in (["--dry-run"], ["--sepa", "a.xml"]):
+        assert office.pay("first", "--period", period, *options)["plan"] == stored | {key: value}
+
+
+@pytest.mark.parametrize(
+    ("currency", "key", "typed"),
+    [
+        ("EUR", "POOL", "2.500"),
+        ("null", "POOL", "2.500"),
+        ("USD", "POOL", "400"),
+        ("EUR", "APPROVAL", "true"),
+    ],
+)
+def test_a_variable_that_cannot_apply_stops_the_payout(
+    office: Office, monkeypatch: pytest.MonkeyPatch, currency: str, key: str, typed: str
+) -> None:
+    set_plan(office, "pool: 600")
+    office.plan(POOL.replace("EUR", currency))
+    monkeypatch.setenv(f"SUPER_NODE_PAYOUTS__{key}", typed)
+    assert office.run("payout", "first", "--period", office.day()).code == 2
+    assert not office.ledger.payouts
+
+
+def test_only_a_corrected_payer_reissues_and_only_while_a_payment_is_open(office: Office) -> None:
+    office.pay("first", "--period", office.day(), "--sepa", "a.xml")
+    office.plan(POOL.replace(IBAN, f"{IBAN[:4]} {IBAN[4:]}"))
+    office.pay("first", "--sepa", "a.xml")
+    assert len(office.ledger.books.payouts["first"].exports) == 1
+    office.plan(POOL.replace(IBAN, NEW_IBAN))
+    office.pay("first", "--sepa", "b.xml")
+    assert NEW_IBAN in Path("b.xml").read_text()
+    for payment in payments(office, "first", "id").values():
+        shown(office, "money", "confirm", payment)
+    office.plan(POOL)
+    office.pay("first", "--sepa", "copy.xml")
+    assert Path("copy.xml").read_bytes() == Path("b.xml").read_bytes()
+
+
+@pytest.mark.parametrize("needs_approval", [False, True])
+def test_a_reader_gets_a_file_unless_it_lacks_approval(office: Office, needs_approval: bool) -> None:
+    def refuse(words: Sequence[str]) -> None:
+        if words[1] in ("PREPARE", "EXPORT"):
+            raise NoPermissionError("NOPERM")
+
+    set_plan(office, f"pool: 300, approval: {needs_approval}")
+    office.pay("first", "--period", office.day())
+    office.cluster.before = refuse
+    assert office.run("payout", "first", "--sepa", "a.xml").code == int(needs_approval)
+    assert Path("a.xml").exists() != needs_approval
+
+
+def test_a_second_mark_covers_what_0_10_left_due_of_a_payout_of_0_9(office: Office) -> None:
+    cluster = office.cluster
+    cluster.do.machine.rules = Rules.PERIODS
+    cluster.ok("OWNER", "SET", "bob", "ACCOUNT", "bob@example.org")
+    office.pay("first", "--period", office.day(), "--sepa", "a.xml")
+    cluster.ok("~RULES", int(Rules.BOOKS))
+    office.plan(POOL.replace("pool:", "paypal_decimal_comma: true, pool:"))
+    office.pay("first", "--paypal", "a.csv", "--reissue")
+    assert "200,00" in Path("a.csv").read_text()
+    for state in ("due", "paid"):
+        office.pay("first", "--paid")
+        cluster.ok("~RULES", NEWEST)
+        cluster.do.machine = Machine.load("test", [*cluster.do.machine.dump()])
+        assert payments(office, "first") == {"ann": state, "bob": "paid"}

@@ -311,6 +311,7 @@ def recorded_payout(node: RaftNode) -> list[str]:
         SET_PLAN,
         *(
             f"PERIOD START p 2026-01 {as_json(PLAN)} run",
+            f"PERIOD OVERRIDE p 2026-01 {as_json(PLAN)} run",
             "REWARD PAYOUT p 0",
             *recording("p", sha256, result),
         ),

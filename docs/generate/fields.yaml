@@ -851,6 +851,16 @@ commands:
     reply: map
     fields: *payout
     errors: *invalid
+  PERIOD OVERRIDE:
+    notes: >-
+      `payout` sends it if environment variables change more than the pool. The audit trail records both plans. The command is
+      rejected while payouts require approval. `+period|start` includes it; add `-period|override` to deny it.
+    arguments:
+      plan: The pay plan as JSON, up to 16 KiB.
+      run: As for `REWARD START`.
+    reply: map
+    fields: *payout
+    errors: *invalid
   PERIOD RECORD:
     notes: >-
       Each payment must name an existing owner and that owner's account. `earned` must not exceed the plan's `cap`, and
@@ -2230,3 +2240,4 @@ since:
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]
+  0.11.0: [PERIOD OVERRIDE]

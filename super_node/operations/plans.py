@@ -64,7 +64,11 @@ def choose_plan(
         )
         return Chosen(plan_of(settings, pool), settings.period, warnings)
     chosen, unit = variables.apply(plan, settings, pool), planned.change.unit
-    if chosen != (plan if pool is None else msgspec.structs.replace(plan, pool=chosen.pool)):
+    is_overridden = planned.is_overridden_by(chosen)
+    if is_overridden and planned.approval:
+        problem = "can change only the pool while payouts require approval: use `plan set`"
+        raise ConfigError(variables.names, problem, "environment")
+    if is_overridden or (pool is None and chosen != plan):
         if "period" in variables.keys:
             unit = settings.period
         warnings.append(

@@ -47,6 +47,11 @@ class PeriodPlan(msgspec.Struct, frozen=True):
         """The period's plan, if it has one."""
         return read_plan(self.change.plan) if self.change else None
 
+    def is_overridden_by(self, plan: Plan) -> bool:
+        """Whether a plan differs from the period's in more than the pool that PERIOD START takes over."""
+        own = self.plan
+        return own is not None and plan != msgspec.structs.replace(own, pool=plan.pool or own.pool)
+
     @property
     def is_set_by_command(self) -> bool:
         """Whether the plan comes from `plan set` or the browser, and not from the nodes' configuration."""

@@ -75,6 +75,7 @@ class Rules(IntEnum):
     CHECKS_OF_8 = 10  # FOLLOWER CHECK accepts all that version 8 does: a repeated option, an empty TEXT
 
     IMPORTED_PAYMENTS = 11  # marking a payout from before the books as paid covers all of its payments
+    OVERRIDDEN_PLANS = 11  # PERIOD OVERRIDE pays a period under another plan than its own
     OWN_COLUMNS = 11  # the ledger knows the followers whose fleet file was written for 0.9.0
 
     PARTIAL_CHECKS = 11  # a service with several checks is judged by the checks that could run

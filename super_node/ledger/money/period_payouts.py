@@ -43,16 +43,50 @@ def start(ledger: Ledger, context: Context, words: Words) -> Reply:
     name, run = arguments.claim_id(words[2], "payout"), arguments.claim_id(words[5], "run")
     plan = arguments.line(words[4], "the plan", MAX_PLAN_BYTES)
     if name not in ledger.payouts:
-        period = readable_period(ledger, context, words[3])
-        if period.closed_at is None:
-            raise RefusedError(f"ERR period {period.name} is not closed yet")
-        _require_unpaid(ledger, period)
-        booking.require_no_unfinished_payout(ledger)
+        period = _payable_period(ledger, context, words[3])
         plan, pools = _plan_for(ledger, period, plan)
         _begin(ledger, context, name, run, OfPeriod(period.name, plan))
         if pools:
             ledger.audit(context, "payout.pool", *({"name": name, "pool": each} for each in pools))
     return payouts.describe(ledger, context, name)
+
+
+@_admin(
+    "PERIOD OVERRIDE name period plan run",
+    words=6,
+    rules=Rules.OVERRIDDEN_PLANS,
+    granted_with="period|start",
+    help="Begins a payout as PERIOD START does, but under the given plan instead of the period's",
+)
+def override(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """An approver relies on the period's plan, so a cluster that requires approval refuses it."""
+    name, run = arguments.claim_id(words[2], "payout"), arguments.claim_id(words[5], "run")
+    plan = _valid_plan(words[4])
+    if name not in ledger.payouts:
+        period = _payable_period(ledger, context, words[3])
+        if ledger.plans.requires_approval(context.at_ms):
+            raise RefusedError("ERR payouts require approval, so only `plan set` can change a period's plan")
+        _begin(ledger, context, name, run, OfPeriod(period.name, plan))
+        own = ledger.plans.at(period.begins_at)
+        before = {"name": name, "plan": own and own.plan}
+        ledger.audit(context, "payout.plan", before, {"name": name, "plan": plan})
+    return payouts.describe(ledger, context, name)
+
+
+def _payable_period(ledger: Ledger, context: Context, raw: bytes) -> Period:
+    period = readable_period(ledger, context, raw)
+    if period.closed_at is None:
+        raise RefusedError(f"ERR period {period.name} is not closed yet")
+    _require_unpaid(ledger, period)
+    booking.require_no_unfinished_payout(ledger)
+    return period
+
+
+def _valid_plan(raw: bytes) -> str:
+    plan = arguments.line(raw, "the plan", MAX_PLAN_BYTES)
+    if read_plan(plan) is None:
+        raise RefusedError("ERR invalid plan: the JSON does not have the documented fields")
+    return plan
 
 
 def _plan_for(ledger: Ledger, period: Period, given: str) -> tuple[str, tuple[str | None, ...]]:
@@ -81,9 +115,7 @@ def _plan_for(ledger: Ledger, period: Period, given: str) -> tuple[str, tuple[st
 def start_owed(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Only the plan's currency and decimals count."""
     name, run = arguments.claim_id(words[2], "payout"), arguments.claim_id(words[4], "run")
-    plan = arguments.line(words[3], "the plan", MAX_PLAN_BYTES)
-    if read_plan(plan) is None:
-        raise RefusedError("ERR invalid plan: the JSON does not have the documented fields")
+    plan = _valid_plan(words[3])
     if name not in ledger.payouts:
         booking.require_no_unfinished_payout(ledger)
         _begin(ledger, context, name, run, OfPeriod("", plan))

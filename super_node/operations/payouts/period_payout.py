@@ -127,7 +127,9 @@ def pay_period(
         # A plan or a login that fails does so before anything is claimed.
         first = _Computed(_inputs(cluster, name), plan, settlement.compute(plan))
         runs.check_reviewed(first.result, reviewed)
-        payout, run = runs.start(cluster, "PERIOD", "START", name, period.name, _json(plan))
+        planned = settlement.period_plan
+        command = "OVERRIDE" if variables.keys and planned and planned.is_overridden_by(plan) else "START"
+        payout, run = runs.start(cluster, "PERIOD", command, name, period.name, _json(plan))
         if payout.period != period.name:
             raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
 

@@ -69,6 +69,7 @@ def test_a_copied_name_is_noticed(tmp_path: Path) -> None:
     admin, rows = upgraded(tmp_path, NEWEST), "name,url,id\n{0},HOST,{1}\n{0},http://127.0.0.2:9,"
     assert [*admin.errors(rows.format("a", ""))] == [(3, "name")]
     assert admin.apply(rows.format("a", "a"))
+    admin = Admin(tmp_path, LocalCluster())
     for count in (1, 0):
         warnings = json.loads(admin.run(rows.format("b", ""), "--json").out)["warnings"]
         assert [each["column"] for each in warnings].count("name") == count

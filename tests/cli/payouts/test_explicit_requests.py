@@ -59,6 +59,17 @@ def test_a_variable_that_cannot_apply_stops_the_payout(
     assert not office.ledger.payouts
 
 
+def test_approval_prevents_an_override(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
+    set_plan(office, "pool: 600, cap: 100, approval: true")
+    period = office.day()
+    monkeypatch.setenv("SUPER_NODE_PAYOUTS__CAP", "null")
+    assert office.run("payout", "first", "--period", period).code == 2
+    office.cluster.do(
+        "PERIOD", "OVERRIDE", "first", period, '{"currency":"EUR","decimals":2,"pool":"1"}', "run"
+    )
+    assert not office.ledger.payouts
+
+
 def test_only_a_corrected_payer_reissues_and_only_while_a_payment_is_open(office: Office) -> None:
     office.pay("first", "--period", office.day(), "--sepa", "a.xml")
     office.plan(POOL.replace(IBAN, f"{IBAN[:4]} {IBAN[4:]}"))

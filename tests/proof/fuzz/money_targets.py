@@ -86,6 +86,7 @@ _PAYMENT = journal.identifier(journal.ID_LENGTH, "p", "ann")
 _PAYOUT = f"""
 PLAN SET 0 {_json(PlanFile(plan=_json(PLAN)))}
 PERIOD START p 0 {_json(PLAN)} run
+PERIOD OVERRIDE p 0 {_json(PLAN)} run
 REWARD PAYOUT p 0
 PERIOD RECORD p {HASH} 0 {_json(Page(tuple(RESULT.lines), (), tuple(RESULT.payments)))}
 PERIOD COMMIT p {HASH} 1 {_json(RESULT.totals)}"""

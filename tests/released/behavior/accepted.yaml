@@ -34,6 +34,8 @@
     decimals: 0.9.0
     measured time: 0.9.0
     pay what came in: 0.9.0
+    pay a rate: 0.9.0
+    export the rate later: 0.9.0
 
 - why: It succeeded with a file that had the former account or token.
   scenario: overrides

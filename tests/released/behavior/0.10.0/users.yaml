@@ -68,7 +68,7 @@ reporter lists:
   - payout='Dec' state='paid'
   - payout='Wrong' state='undone'
 
-# $ payout Jan --period 2027-01 --sepa jan.xml --config narrow.yaml
+# $ SUPER_NODE_PAYOUTS__RATE=2 payout Jan --period 2027-01 --sepa jan.xml --config narrow.yaml
 narrow user pays:
   exit: 1
 

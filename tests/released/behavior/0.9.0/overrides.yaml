@@ -89,6 +89,21 @@ repeat that job:
 undo it:
   exit: 0
 
+# $ SUPER_NODE_PAYOUTS__RATE=20 SUPER_NODE_PAYOUTS__POOL=null payout Rate --period 2026-12 --json
+pay a rate:
+  exit: 0
+  total: '1748.38'
+
+# $ payout Rate --paypal rate.csv
+export the rate later:
+  exit: 0
+  rate.csv:
+  - pia@example.org,400.00,EUR,Rate-0E170D65754FF99B,Payout Rate for 2026-12,PAYPAL
+
+# $ payout Rate --undo
+undo the rate:
+  exit: 0
+
 # $ payout Dec --period 2026-12 --sepa dec.xml --safe dec.csv
 pay December:
   exit: 0

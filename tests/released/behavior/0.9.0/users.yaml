@@ -80,15 +80,15 @@ reporter lists:
   - payout='Dec' state='paid'
   - payout='Wrong' state='undone'
 
-# $ payout Jan --period 2027-01 --sepa jan.xml --config narrow.yaml
+# $ SUPER_NODE_PAYOUTS__RATE=2 payout Jan --period 2027-01 --sepa jan.xml --config narrow.yaml
 narrow user pays:
   exit: 0
   jan.xml:
   - '2027-02-02'
   - DE89370400440532013000
-  - Jan-E1AC7D61548E59A9 222.22 Bob NL91ABNA0417164300 Payout Jan for 2027-01
-  - Jan-7B52ACFEA92265B3 444.44 Ann Muller DE02120300000000202051 Payout Jan for 2027-01
-  - sha256 f61e90ec3ed0df14
+  - Jan-E1AC7D61548E59A9 40.00 Bob NL91ABNA0417164300 Payout Jan for 2027-01
+  - Jan-7B52ACFEA92265B3 80.00 Ann Muller DE02120300000000202051 Payout Jan for 2027-01
+  - sha256 52c722fbff7ae98b
 
 # $ payout Jan --paid --config narrow.yaml
 narrow user marks:

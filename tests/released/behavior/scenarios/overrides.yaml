@@ -37,6 +37,9 @@ steps:
   pay what came in: SUPER_NODE_PAYOUTS__POOL=400 payout Income --period 2026-12 --sepa income.xml
   repeat that job: SUPER_NODE_PAYOUTS__POOL=400 payout Income --period 2026-12 --sepa income.xml
   undo it: SUPER_NODE_PAYOUTS__POOL=400 payout Income --undo
+  pay a rate: SUPER_NODE_PAYOUTS__RATE=20 SUPER_NODE_PAYOUTS__POOL=null payout Rate --period 2026-12 --json | total
+  export the rate later: payout Rate --paypal rate.csv
+  undo the rate: payout Rate --undo
   pay December: payout Dec --period 2026-12 --sepa dec.xml --safe dec.csv
   preview a paid period with another file: payout Dec --period 2026-12 --config other.yaml --dry-run --json | budget
   list with another pool: payout Dec --period 2026-12 --pool 400 --json | state budget

@@ -56,5 +56,5 @@ steps:
   cashier marks: payout Dec --paid --config cashier.yaml
   reporter lists: payouts --config reporter.yaml --json | payouts:payout,state
   January ends: until 2027-02-02
-  narrow user pays: payout Jan --period 2027-01 --sepa jan.xml --config narrow.yaml
+  narrow user pays: SUPER_NODE_PAYOUTS__RATE=2 payout Jan --period 2027-01 --sepa jan.xml --config narrow.yaml
   narrow user marks: payout Jan --paid --config narrow.yaml

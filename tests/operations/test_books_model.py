@@ -70,7 +70,7 @@ BUGS: dict[str, tuple[Any, str, Any]] = {
     "a mark covers payments that no file has": (
         PayoutBook,
         "to_mark",
-        lambda book: {owner: each for owner, each in book.payments.items() if each.state in OPEN},
+        lambda book, _mark: {owner: each for owner, each in book.payments.items() if each.state in OPEN},
     ),
     "a restore loses the journal": (later_books, "_continuation", lambda *_: []),
 }

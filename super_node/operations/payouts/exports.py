@@ -211,6 +211,9 @@ def _to_repeat(
         same_command = [each for each in payout.books.exports if each.file == wanted]
         if same_command and wanted.name != latest.file.name:
             return same_command[-1]
+    used_settings = {each.file.settings for each in payout.books.exports if each.file}
+    if wanted.name == latest.file.name and wanted.settings in used_settings:
+        return latest  # these settings are its own, or the outdated ones that it has corrected
     payments = (each for each in payout.payments if _is_in(wanted.format, each))
     if all(each.state == PAID and each.action != SETTLE for each in payments):
         return latest  # each transfer is confirmed, so the file can only be a copy for the archive

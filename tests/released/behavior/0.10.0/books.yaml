@@ -80,6 +80,10 @@ reissue:
   - Dec-F8C40E97587DC61F 444.44 Muller GmbH Bonn DE DE02120300000000202051 Payout Dec for 2026-12
   - sha256 85a099cde08e7fd3
 
+# $ payout Dec --sepa reissued.xml
+repeat it without the variable:
+  exit: 0
+
 # $ payout Dec --paid --csv
 mark December:
   exit: 0

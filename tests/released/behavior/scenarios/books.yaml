@@ -52,6 +52,7 @@ steps:
   preview the bank's reply: money reconcile reply.xml --dry-run
   reconcile: money reconcile reply.xml
   reissue: SUPER_NODE_PAYOUTS__PAYER_BIC=COBADEFFXXX payout Dec --sepa reissued.xml --reissue
+  repeat it without the variable: payout Dec --sepa reissued.xml
   mark December: payout Dec --paid --csv | csv:12
   confirm by hand: money confirm Dec-937B437266400790
   return a payment: money return Dec-EAD3A4652C53ABA4 --reason unclaimed

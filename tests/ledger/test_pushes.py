@@ -285,6 +285,17 @@ def test_an_outage_excuses_no_job_that_was_dead_although_others_bypass_the_proxy
     assert fleet.of("health down_s", "b") == ("unknown", 0)
 
 
+def test_a_fault_that_only_the_leaders_test_has_hides_no_job_that_dies_later() -> None:
+    fleet = Fleet(names="ab").install("ab")
+    fleet.ok(PASSES)
+    fleet.ok(FAILS)
+    fleet.run(3, [60, 120], "ab")
+    fleet.run(10, range(0, 2000, 60), "b")
+    assert fleet.of("health unmeasured_s") == ("down", 0)
+    fleet.run(10)
+    assert fleet.of("health") + fleet.of("down_s", "b") == ("down", 0)
+
+
 def test_a_job_that_expires_before_the_outage_is_detected_is_excused_from_then_on() -> None:
     fleet = Fleet().install()
     fleet.run(3)

@@ -174,6 +174,11 @@ class Pushes:
             job.was_overdue = False
             job.silent_ms = 0
 
+    def _gets_through(self, job: Job) -> bool:
+        """Whether the job has pushed in spite of the failing test, and others still did when it was due."""
+        last = job.pushed_at or 0
+        return 0 < self.ingress.failed_at < last < self.received_at - 1000 * job.every_s
+
     def state(self, name: str, at_ms: int, terms: AllTerms) -> str:
         """Return the state of a follower's job.
 
@@ -193,7 +198,7 @@ class Pushes:
         windows = terms.away_of(name, terms.of(name), last, due_at)
         was_away = any(each.begins_at < due_at and each.until >= since for each in windows)
         may_be_alive = job.silent_ms < DOUBTED * job.valid_ms
-        if may_be_alive and self.blocked_at >= since and not job.was_overdue:
+        if may_be_alive and self.blocked_at >= since and not (job.was_overdue or self._gets_through(job)):
             return BLOCKED
         return INTERRUPTED if was_away or (may_be_alive and self.interrupted_at >= since) else OVERDUE
 

@@ -42,6 +42,7 @@ _INSTEAD = {
 }
 _DECIMAL = re.compile(r"[-+]?[0-9]{1,100}(\.[0-9]{1,100})?([eE][-+]?[0-9]{1,3})?")
 _HEXADECIMAL = re.compile(r"0[xX][0-9a-fA-F]{1,100}")
+_LITERALS = {"true": True, "false": False, "null": None, "none": None}  # in any case, as in Python or Excel
 _ORDERS = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
 
 
@@ -220,7 +221,7 @@ def compare(found: object, op: str, typed: str) -> bool:
     try:
         wanted = json.loads(typed)
     except ValueError:
-        wanted = typed
+        wanted = _LITERALS.get(typed.lower(), typed)
     left: Any = found
     right: Any = wanted
     if (number := number_of(typed)) is not None:

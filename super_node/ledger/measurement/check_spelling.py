@@ -28,7 +28,7 @@ _BARE_IPV6 = re.compile(r"(icmp://)([0-9a-f]*:[0-9a-f]*:[0-9a-f:.]*)", re.ASCII 
 _SECOND_URL = re.compile(r"[^?]*[,;|][a-z]+://|.*\s[a-z]+://", re.IGNORECASE)
 _ORDERED = re.compile(r'[-+]?\d+(\.\d+)?([eE][-+]?\d+)?|0[xX][0-9a-fA-F]+|"?\d{4}-\d\d.*|"\D*"')
 _SLIPS = {  # what a value that is compared as text may have been meant as, and the fix
-    r"(?i)^(true|false|null|none|nil)$": "for the JSON value, write true, false or null in lower case",
+    r"(?i)^nil$": "for the JSON value, write null",
     r"(?i) (and|or) |&&|\||[=!<>]=|\$\.": "give each condition separately; all of them must hold",
     r"^[=<>~]": "the operators are == != < <= > >=",
     rf"^[{_QUOTES}]|[{_QUOTES}]$": 'only straight double quotes, as in "ok", enclose a string',

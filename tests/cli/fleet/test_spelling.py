@@ -46,6 +46,12 @@ def is_stable(admin: Admin, text: str) -> bool:
         ("> 1 && $.a<5", 3, 5),
         ('== "x and $.a == y"', "x and $.a == y", "x"),
         ('== "True"', "True", True),
+        ('== "True"', True, False),
+        ("== True", "True", True),
+        ("== False", False, True),
+        ("== False", 0, False),
+        ("!= TRUE", True, False),
+        ("!= None", None, False),
         ("== \"'ok'\"", "'ok'", "ok"),
         ("== it's fine", "it's fine", "its fine"),
         ("== [1, 2]", [1, 2], 1),
@@ -72,7 +78,7 @@ def test_a_spelling_with_one_meaning_has_it(admin: Admin, typed: str, passes: An
 @pytest.mark.parametrize(
     "typed",
     [
-        *("!= True", "== False", "!= None", "== NULL", ">= 1.10.0", ">= 1,000", "== 1,000", "< 0,5", "< 5s"),
+        *("!= nil", ">= 1.10.0", ">= 1,000", "== 1,000", "< 0,5", "< 5s"),
         *('> "5"', "== ok or degraded", "!= error and down", "== ok|up", "== ok, up", "== ok;", '== "ok'),
         *("== ok # note", "== $.b", "== ok*", "== a or $.b == c and $.d == e"),
     ],
@@ -137,11 +143,11 @@ def test_the_form_the_trial_and_the_command_agree(
         network(tmp_path, checks={"networks": ["127.0.0.1/32"]}) as net,
     ):
         assert trial(web.url(), "JSON", "$.a", "!==", "'error'") == ("failed", 0)
-        net.cluster.ask("FOLLOWER", "CHECK", "a", web.url(), "JSON", "$.a", "!=", "True")
-        assert "`$.a != True`" in caplog.text
-        assert trial("a") == trial(web.url(), "JSON", "$.a", "!=", "True") == ("passed", 1)
+        net.cluster.ask("FOLLOWER", "CHECK", "a", web.url(), "JSON", "$.a", "!=", "nil")
+        assert "`$.a != nil`" in caplog.text
+        assert trial("a") == trial(web.url(), "JSON", "$.a", "!=", "nil") == ("passed", 1)
         olga = net.visitor("operator")
         for button in ("Test", "Save"):
-            shown = olga.send("/services/a/edit", button, json="$.a != “error”\n$.a != None")
-            assert "`$.a != None`" in shown.text
+            shown = olga.send("/services/a/edit", button, json="$.a != “error”\n$.a != NIL")
+            assert "`$.a != NIL`" in shown.text
         assert trial("a") == ("failed", 1)

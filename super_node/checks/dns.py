@@ -34,10 +34,8 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, _client: Clie
     """See probe.TypeProbe. The service's time is the round trip over UDP."""
     query, wire = _query(target.path, with_edns=True)
     reply = await _over_udp(wire, target, attempt)
-    if int.from_bytes(reply.data[3:4]) & _RESPONSE_CODE in (
-        FORMERR,
-        NOTIMP,
-    ):  # it may lack EDNS (RFC 6891, 7)
+    code = int.from_bytes(reply.data[3:4]) & _RESPONSE_CODE
+    if code in (FORMERR, NOTIMP):  # the server may lack EDNS (RFC 6891, 7)
         query, wire = _query(target.path, with_edns=False)
         reply = await _over_udp(wire, target, attempt)
     request, data, round_trip_s = reply

@@ -181,7 +181,7 @@ class SimulatedTester:
             saw = Saw.FORBIDDEN if saw == Saw.UNDIALABLE and not tests.seed else saw
             number = REFERENCE_ANSWERED * online if saw in UNHEARD else 200
             if tests.rules >= Rules.PARTIAL_CHECKS and saw in NOT_DIALED:
-                number = NOT_MOVED if fault == "undialable" or tests.interval % 4 == 0 else MOVED
+                number = NOT_MOVED if fault == "undialable" else MOVED
             elif tests.rules >= Rules.PARTIAL_CHECKS and saw == Saw.STATUS and check.url == FLAKY:
                 saw, number = Saw.PARTLY_PASSED, join_skipped(Saw.UNUSABLE, [2])
             findings.append((name, pack(saw, number, tests.passed_ms, rng.randrange(60_000))))

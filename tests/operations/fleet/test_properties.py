@@ -11,6 +11,8 @@ from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from super_node.commands import Error
+from super_node.ledger.measurement.check_spelling import check_warnings
+from super_node.ledger.measurement.check_types import Check
 from super_node.operations.fleet.cells import COLUMNS
 from super_node.operations.fleet.export import export
 from super_node.operations.fleet.pairing import stored_checks
@@ -126,15 +128,15 @@ def test_exported_checks_can_be_sorted_and_deleted(endpoints: list[list[str]], r
     cluster = LocalCluster()
     assume(not isinstance(cluster.do("FOLLOWER", "CHECK", "a", *_and(endpoints)[1:]), Error))
     before = [each[2:] for each in stored_checks(cluster.roster().followers["a"])]
+    misspelled = set(check_warnings(Check.from_shown(cluster.roster().followers["a"].check)))
     for suffix in (".csv", ".xlsx", ".yaml"):
         content = export(cluster.roster(), suffix)
         table = _read(content, suffix)
         order = random.sample(range(len(before)), len(before))
         rows = [table.rows[at] for at in order]
         plan = cluster.plan(table._replace(rows=rows))
-        assert (plan.errors, plan.changes, plan.warnings, b"secret" in content) == ([], [], [], False), (
-            content
-        )
+        assert (plan.errors, plan.changes, b"secret" in content) == ([], [], False), content
+        assert {each.message for each in plan.warnings} == misspelled, content
     plan = cluster.plan(table._replace(rows=rows[1:]))
     if plan.errors:  # only rows that look alike cannot be told apart
         assert any(one.cells == other.cells for one, other in combinations(rows, 2))

@@ -292,7 +292,9 @@ def _repeat_warnings(
         "only if that copy has not been executed and never will be, or the owners may be paid twice",
     )
     if is_same and file.settings != earlier.file.settings:
-        yield f"{file.name} keeps the payer's details of that export"
+        yield f"{file.name} keeps the payer's details of that export" + worded(
+            ": --reissue takes those of config.yaml", page=""
+        )
     changed = [
         f"{owner_label(each.owner)} ({each.state if each.state in (PAID, RETURNED) else 'account replaced'})"
         for each in payout.payments

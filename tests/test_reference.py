@@ -389,6 +389,19 @@ def add_unpaid_period(node: RaftNode, comparison: Comparison) -> None:
     comparison.add("GET /api/v1/owners/{owner}", "", json.loads(get(node, "/api/v1/owners/a")))
 
 
+def add_follower_close_to_a_ban(node: RaftNode, comparison: Comparison) -> None:
+    """That state lasts for less time than a round of the scenario takes on a busy machine."""
+
+    def overview() -> Any:
+        if ask(node, "FOLLOWER INFO quiet")[0]["state"] == "banned":
+            ask(node, "FOLLOWER PARDON quiet reason", "FOLLOWER JOIN quiet 1.0")
+        found = json.loads(get(node, "/api/v1/overview"))
+        return found["fleet"] and found["fleet"]["close_to_ban"] and found
+
+    ask(node, "FOLLOWER JOIN quiet 1.0")
+    comparison.add("GET /api/v1/overview", "", eventually(overview, "a follower close to a ban", 30))
+
+
 def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes, server: Any) -> None:
     comparison, rounds = Comparison(), count()
     responses = {
@@ -401,6 +414,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes
     }
     add_upgraded_follower(comparison)
     add_unpaid_period(nodes.leader(), comparison)
+    add_follower_close_to_a_ban(nodes.leader(), comparison)
 
     def compare() -> bool:
         node = nodes.leader()

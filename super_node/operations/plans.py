@@ -12,7 +12,7 @@ from super_node.ledger.money.plans import PlanFile
 from super_node.operations.payouts.periods import CURRENT, period_name
 from super_node.pay.books import PeriodPlan, read_period_plan
 from super_node.pay.compute import PlanError
-from super_node.pay.plan import Plan, file_of, in_words, plan_of
+from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
 from super_node.pay.reading import list_periods, read_groups
 from super_node.pay.settlement import Settlement
 from super_node.pay.variables import NO_VARIABLES, PlanVariables
@@ -43,8 +43,6 @@ def choose_plan(
     pool, variables: replace those parts of the plan. prefer_settings: take the settings' plan if they have
     one."""
     warnings = differing_files(planned) if planned else []
-    if planned and planned.is_set_by_command and variables.configure_nodes(settings, planned.configured):
-        variables = NO_VARIABLES  # `plan set` has replaced them
     if "approval" in variables.keys and settings.approval and not (planned and planned.approval):
         problem = "only the cluster's plan can require an approval: use `plan set`, or unset the variable"
         raise ConfigError("payouts.approval", problem, "environment")
@@ -64,6 +62,13 @@ def choose_plan(
         )
         return Chosen(plan_of(settings, pool), settings.period, warnings)
     chosen, unit = variables.apply(plan, settings, pool), planned.change.unit
+    may_be_outdated = planned.is_set_by_command and variables.configure_nodes(settings, planned.configured)
+    if may_be_outdated and chosen != with_pool(plan, pool):
+        problem = (
+            "repeats the nodes' configuration, which `plan set` has replaced: unset it to pay the period's "
+            "plan, or give --pool to pay another amount"
+        )
+        raise ConfigError(variables.names, problem, "environment")
     is_overridden = planned.is_overridden_by(chosen)
     if is_overridden and planned.approval:
         problem = "can change only the pool while payouts require approval: use `plan set`"

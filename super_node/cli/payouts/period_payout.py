@@ -155,6 +155,7 @@ def _pay(
             options.name,
             options.period,
             pool=options.pool,
+            writes_list=bool(options.csv or options.xlsx) and not options.paid,
             variables=read_variables(options.config, settings.payouts),
             **given,
             progress=progress,

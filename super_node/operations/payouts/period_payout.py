@@ -90,6 +90,7 @@ def pay_period(
     pool: str | None = None,
     variables: PlanVariables = NO_VARIABLES,
     files: FileRequest = NO_FILES,
+    writes_list: bool = False,
     dry_run: bool = False,
     mark_paid: bool = False,
     reviewed: str | None = None,
@@ -100,6 +101,7 @@ def pay_period(
     period_name: may be omitted for an existing payout. pool, variables: replace those parts of the plan.
     files: those that will be exported; a payout that they cannot express is not begun. mark_paid: first
     record that an existing payout's money is sent. reviewed: record only amounts with this runs.fingerprint.
+    writes_list: the amounts go into a spreadsheet, from which somebody may pay.
 
     Raises ClusterError, ConfigError, PlanError and PaymentFileError."""
     # Refuse every fault that is known before anything is claimed.
@@ -135,7 +137,7 @@ def pay_period(
 
     # Claim the points, and record the amounts. Another run may have begun the payout under another plan.
     plan, result = frozen_plan(payout), None
-    if files.names:
+    if files.names or writes_list:
         _refuse_other_plan(settlement, settings, pool, variables, payout)
     if not payout.complete_at:
         payout, result = _complete(cluster, settlement, payout, first, reviewed, progress)

@@ -112,3 +112,9 @@ def test_a_second_mark_covers_what_0_10_left_due_of_a_payout_of_0_9(office: Offi
         cluster.ok("~RULES", NEWEST)
         cluster.do.machine = Machine.load("test", [*cluster.do.machine.dump()])
         assert payments(office, "first") == {"ann": state, "bob": "paid"}
+
+
+@pytest.mark.parametrize("output", [["--csv"], ["--xlsx", "a.xlsx"]])
+def test_a_list_is_not_written_with_another_pool(office: Office, output: list[str]) -> None:
+    office.pay("first", "--period", office.day())
+    assert [office.run("payout", "first", "--pool", pool, *output).code for pool in ("100", "300")] == [1, 0]

@@ -13,6 +13,12 @@
   now:
     reuse the name for another owner: {exit: 1}
 
+- why: It silently chose the stored pool, although the job's variable named another.
+  scenario: books
+  releases: [0.10.0]
+  now:
+    preview with the nodes' own variable: {exit: 2}
+
 - why: The only record that an owner could verify had every other owner's id. 0.10.0 added this file.
   scenario: months
   releases: [0.9.0]

@@ -48,8 +48,8 @@ _PUSH = """\
 ## Push reports
 
 GET, HEAD or POST to `/push/TOKEN` on any node [reports](../guides/self-reporting.md#push-from-cron) that a
-service is up. It needs no login. With `status=down` (or `fail`, `failed`, `error`) in the query or in a
-URL-encoded body, it reports that the service is down. All other data is ignored. `GET /push/-/test` returns
+service is up. It needs no login. With `status=down` (or `fail`, `failed`, `error`) in the query, a form
+or a JSON object, it reports that the service is down. All other data is ignored. `GET /push/-/test` returns
 the cluster's id if the node could accept a push.
 
 | Status | Meaning |

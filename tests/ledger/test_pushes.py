@@ -359,3 +359,17 @@ def test_a_reported_failure_is_downtime_until_the_next_plain_push() -> None:
     fleet.run(1, [190])
     assert fleet.of("health up_s down_s") == ("up", 120, 120)
     assert [each["code"] for each in fleet.info("a")["outages"]] == ["reported_down"]
+
+
+@pytest.mark.parametrize(("silent_minutes", "health"), [(0, "unknown"), (5, "down")])
+def test_a_reported_failure_expires_while_no_recovery_can_be_pushed(silent_minutes: int, health: str) -> None:
+    fleet = Fleet().install()
+    fleet.ok(PASSES)
+    fleet.ok("~PUSHDOWN", hash_of("a"))
+    fleet.run(silent_minutes)
+    fleet.ok(FAILS)
+    fleet.run(10)
+    assert fleet.of("health") == (health,)
+    fleet.ok(PASSES)
+    fleet.run(4)
+    assert fleet.of("health") == ("down",)

@@ -7,10 +7,12 @@ import os
 import re
 import shutil
 import socket
+import ssl
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from unittest import mock
+from urllib.request import urlopen
 
 import msgspec
 import pytest
@@ -111,6 +113,9 @@ def test_the_cron_line_runs_twice_while_a_push_is_valid(every_s: int, minutes: s
 def test_a_preview_does_not_count_and_each_change_of_status_does(net: Network) -> None:
     def state_after(query: str, code: int = 200) -> str | None:
         assert machine.get(url + query).code == code
+        return state_now()
+
+    def state_now() -> str | None:
         status = pushes.read_service(net.cluster, "shed").push
         return status and status.state
 
@@ -122,6 +127,13 @@ def test_a_preview_does_not_count_and_each_change_of_status_does(net: Network) -
     queries = ("", "?status=down&msg=x", "?status=up&ping=", "?status=DOWN", "?status=ok")
     assert list(map(state_after, queries)) == ["on_time", "overdue", "on_time", "overdue", "on_time"]
     assert machine.get(url[:-1] + "?status=down").code == 404
+    for body, state in ((b"[", "on_time"), (b'{"status": "down"}', "overdue"), (b'{"status": 1}', "on_time")):
+        urlopen(
+            url, body, 30, context=ssl.create_default_context(cafile=net.settings.security.tls.ca)
+        ).close()
+        assert state_now() == state
+    machine.request("POST", url, {"status": "down"})
+    assert state_now() == "overdue"
 
 
 def test_the_line_repeats_a_refused_connection() -> None:

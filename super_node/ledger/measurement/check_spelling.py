@@ -20,6 +20,8 @@ OTHER_OPERATORS = {"===": "==", "!==": "!=", "<>": "!="}
 
 _QUOTES = "'`\u2018\u2019\u201a“”„«»\""
 _QUOTED = re.compile(rf"[{_QUOTES}]([^{_QUOTES}\\]*)[{_QUOTES}]")
+# Without quotes, these match both the JSON value and the string.
+_LITERAL = re.compile(r"true|false|null|0|-?[1-9][0-9]{0,17}", re.ASCII | re.IGNORECASE)
 _SIMPLE_VALUE = re.compile(rf"{_QUOTED.pattern}|[^{_QUOTES} ]+")
 _AND = re.compile(r" +(?:and|AND|&&) +(\$(?:\.[A-Za-z_]\w*|\[\d\])+) *([=!]==?|<>|[<>]=?) *", re.ASCII)
 _INVISIBLE = re.compile("[\u00ad\u200b\u200e\u200f\u2060\ufeff]")  # not the joiners, which Persian needs
@@ -69,7 +71,9 @@ def _condition_as_meant(condition: Values, room: int) -> list[Values]:
 
 def _requoted(value: str) -> str:
     found = _QUOTED.fullmatch(value)
-    return f'"{found[1]}"' if found else value
+    if found is None or value == f'"{found[1]}"':
+        return value
+    return found[1] if _LITERAL.fullmatch(found[1]) else f'"{found[1]}"'
 
 
 def words_as_meant(words: Words) -> Words:
@@ -105,6 +109,8 @@ def condition_warning(condition: Values) -> str | None:
         fix = "write a number as in 1000 or 0.5, without quotes or a unit; compare a version with == or !="
         problem = "compares text alphabetically, so 9 comes after 10, and a JSON number always fails"
         return None if _ORDERED.fullmatch(value) else f"{subject} {problem}: {fix}"
+    if (meant := _requoted(value)) != value:  # it was stored before the rewriting, or by FOLLOWER SET
+        return f"{subject} takes the quotes as part of the text: write {op} {meant}"
     for pattern, fix in _SLIPS.items():
         if re.search(pattern, value) and not _is_json(value):
             literal = msgspec.json.encode(value).decode()

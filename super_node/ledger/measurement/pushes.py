@@ -161,7 +161,7 @@ class Pushes:
             for name, job in self.jobs.items()
             if job.pushed_at and self.received_at < job.pushed_at + 1000 * job.every_s < at_ms
             if at_ms < job.expires_at + 1000 * SILENCE_S and name not in terms.checked
-            if self.state(name, at_ms, terms) in (OVERDUE, BLOCKED)
+            if self._punctuality(name, at_ms, terms) in (OVERDUE, BLOCKED)
         }
         owners = {terms.of(name).owner or name for name in silent}
         if len(owners) >= (1 if self.ingress.is_failing else SILENT_OWNERS):
@@ -180,15 +180,18 @@ class Pushes:
         return 0 < self.ingress.failed_at < last < self.received_at - 1000 * job.every_s
 
     def state(self, name: str, at_ms: int, terms: AllTerms) -> str:
-        """Return the state of a follower's job.
+        """Return the state of a follower's job. A reported failure lasts while a recovery could be pushed."""
+        state = self._punctuality(name, at_ms, terms)
+        return FAILED if self.jobs[name].reported_down and state not in (NO_TOKEN, BLOCKED) else state
+
+    def _punctuality(self, name: str, at_ms: int, terms: AllTerms) -> str:
+        """Return the state that follows from the times of the job's pushes.
 
         Maintenance counts only if it began while a push was valid. Otherwise a short window in each period
         would hide an outage of any length."""
         job = self.jobs[name]
         if not job.key:
             return NO_TOKEN
-        if job.reported_down:
-            return FAILED
         since, last = at_ms - job.valid_ms, job.pushed_at or 0
         if last >= since:
             return ON_TIME
@@ -205,13 +208,13 @@ class Pushes:
     def close_turn(self, name: str, at_ms: int, turn_ms: int, terms: AllTerms, rules: int) -> str:
         """Return the state at the close of a turn, and count the job's silence. Without that count, a nightly
         restart of the cluster would hide a dead daily job forever."""
-        state = self.state(name, at_ms, terms)
+        state = self._punctuality(name, at_ms, terms)
         lost_at = max(self.interrupted_at, self.blocked_at) if state == BLOCKED else self.interrupted_at
         if state in (INTERRUPTED, BLOCKED, OVERDUE) and lost_at < at_ms - turn_ms:
             self.jobs[name].silent_ms += turn_ms
         if state == OVERDUE and rules >= Rules.PUSH_OUTAGES:
             self.jobs[name].was_overdue = True
-        return state
+        return self.state(name, at_ms, terms) if self.jobs[name].reported_down else state
 
     def shown(self, name: str, at_ms: int, terms: AllTerms) -> dict[str, Any] | None:
         """Return a follower's job as FOLLOWER INFO has it."""

@@ -60,7 +60,7 @@ function checked(check) {
   const { also, secrets_lost } = check;
   return [
     also
-      ? ["All of these checks must pass:", element("ol", {}, [check, ...also].map((each) => element("li", {}, conditions(each))))]
+      ? ["All of these checks must pass, except any that the nodes cannot run:", element("ol", {}, [check, ...also].map((each) => element("li", {}, conditions(each))))]
       : conditions(check),
     secrets_lost > 0 && element("strong", { class: "bad" },
       " The service is not being probed: a restore lost the check's header values or password. An operator must enter them again."),

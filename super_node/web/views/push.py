@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import re
+from contextlib import suppress
 
 from flask import request, url_for
 from werkzeug import Response
@@ -47,8 +49,12 @@ def receive(token: str) -> Page:
 
 
 def _reports_failure() -> bool:
-    fields = request.values if request.mimetype == "application/x-www-form-urlencoded" else request.args
-    return any(each.strip().lower() in _DOWN for each in fields.getlist("status"))
+    statuses = request.values.getlist("status")
+    with suppress(ValueError, RecursionError):  # `curl -d` sends JSON without saying so
+        body = json.loads(visit.http.body or b"")
+        if isinstance(body, dict):
+            statuses.append(str(body.get("status")))
+    return any(each.strip().lower() in _DOWN for each in statuses)
 
 
 def _receive_failure(key: str) -> None:

@@ -118,6 +118,16 @@ def site_url(settings: Settings, node: Member) -> str:
     return settings.web.url or own
 
 
+def open_pages_warning(settings: Settings) -> str:
+    """Return who can read the pages at web.url without a login; "" if the cluster has users."""
+    if not settings.web.url or settings.security.users_file or settings.security.login.user:
+        return ""
+    return (
+        f"there is no users file, so the pages at {settings.web.url} are protected only once an owner has a "
+        "login, and only if the proxy sets X-Forwarded-For. Check that header, or set security.users_file"
+    )
+
+
 def new_link(site: str, user: str) -> tuple[str, str]:
     """Return a login link, and the hash that makes it valid once the cluster has it."""
     secret = secrets.token_hex(24)

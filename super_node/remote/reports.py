@@ -40,7 +40,10 @@ _CLOCK_FIELD = "clock_ahead_s_"
 _CLOCK_TOLERANCE_S = 4
 _DATABASE_PROBLEMS = {
     "refused": "MongoDB rejects the leader's writes: the leader's log has the cause",
-    "foreign": "MongoDB has another cluster's ledger: set database.name to a new name on every node",
+    "foreign": (
+        "MongoDB has another cluster's ledger: set database.name to a new name on every node, "
+        "or restore a backup if this cluster has lost its data"
+    ),
     "newer": "a newer release has written to MongoDB: upgrade the nodes",
 }
 # Why services cannot be measured, and the fix.

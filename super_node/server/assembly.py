@@ -19,6 +19,7 @@ from super_node.database.report import Records
 from super_node.fleet.fleet import Fleet
 from super_node.ledger import paged_list
 from super_node.ledger.events import BanEvent
+from super_node.operations.people import open_pages_warning
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.members import peer_addresses
@@ -234,6 +235,8 @@ class Assembly:
             has_logins=lambda: node.parts.machine.ledger.logins.in_use,
             has_owner_logins=lambda: node.parts.machine.ledger.logins.has_owners(),
         )
+        if warning := open_pages_warning(node.settings):
+            log.warning("%s", warning)
         self.ingress_watch = IngressWatch(site, lambda: node.parts.machine.ledger.pushes)
         port = node.member.http_port
         return HttpServer(site, self._host, port, node.on_fatal, certificates=self._client_certificates)

@@ -128,7 +128,10 @@ def test_programs_keep_the_basic_challenge(net: Network) -> None:
 
 
 @pytest.mark.parametrize("button", ["Log in", "Mail me"])
-def test_attempts_are_limited_for_each_client(net: Network, button: str) -> None:
+def test_attempts_are_limited_for_each_client(
+    net: Network, button: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(login, "MAILS_OF_CLIENT", login.OF_CLIENT + 2)
     one, other = net.visitor(), net.visitor()
     one.headers["X-Forwarded-For"] = "192.0.2.1"
     values = {"user": "admin", "password": "guess"} if button == "Log in" else {"email": "a@example.org"}
@@ -335,3 +338,12 @@ def test_a_refused_upload_is_freed_without_the_garbage_collector(net: Network, p
     finally:
         tracemalloc.stop()
         gc.enable()
+
+
+def test_a_web_url_without_users_causes_a_warning(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture
+) -> None:
+    with network(tmp_path, web={"url": "https://fleet.test"}) as open_net:
+        assert "security.users_file" in caplog.text
+        assert main(["login-link", "olga", "--config", str(open_net.nodes.cluster.config)]) == 0
+        assert "security.users_file" in capsys.readouterr().err

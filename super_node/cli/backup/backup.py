@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 from rich.markup import escape
 
-from super_node.cli.backup.retention import drop_oldest, new_name, of_other_clusters, set_aside
+from super_node.cli.backup.retention import drop_oldest, new_name, of_other_clusters, origin_of, set_aside
 from super_node.cli.backup.verify import ReadOnlyDisk
 from super_node.cli.options import Between, add_config, add_json
 from super_node.cli.output import (
@@ -388,9 +388,11 @@ def run(options: argparse.Namespace) -> int:
 
 def _other_clusters_warning(backup: Backup) -> str:
     others = backup.of_other_clusters
+    newest = {origin_of(Path(file)): file for file in reversed(others)}
     return (
-        f"warning: kept {counted(len(others), 'backup')} of another cluster; the newest is {others[0]}. "
-        f"If {backup.cluster} has lost its data and started empty, stop it and restore that file. "
+        f"warning: kept {counted(len(others), 'backup')} of {counted(len(newest), 'other cluster')}. "
+        f"The last backup of each is: {', '.join(newest.values())}. If {backup.cluster} has lost its data "
+        "and started empty, stop it and restore the backup from before the loss; `verify` shows its content. "
         "Otherwise, for example after a restore, move those backups to another directory"
     )
 

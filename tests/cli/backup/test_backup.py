@@ -397,6 +397,9 @@ def test_a_new_cluster_of_the_same_name_rotates_only_its_own_backups(
         printed = capsys.readouterr()
         assert json.loads(printed.out)["of_other_clusters"] == real and real[0] in printed.err
         assert len(names_beside(file)) == 3
+    node.cluster_id = "c" * 32
+    node.data("SET", "empty", "again")
+    assert nightly(node, file.parent) == 0 and real[0] in capsys.readouterr().err
 
 
 def test_force_keeps_the_backup_of_another_cluster_of_the_same_name(node: SnapshotNode, file: Path) -> None:

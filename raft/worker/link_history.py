@@ -27,7 +27,7 @@ class LinkHistory:
         self._shortest_ms: dict[int, dict[int, float]] = {}  # by peer and hour
 
     def note(self, peer: int, host: str, now: float) -> None:
-        """Record the round trip of a pong. A peer on a new host may be at another site, so it starts anew."""
+        """Record the round trip of a pong. Reset the peer's history if its host has changed."""
         if self._hosts.get(peer) != host:
             self._hosts[peer] = host
             self._shortest_ms[peer] = {}

@@ -1,6 +1,6 @@
 """The addresses at which each check last passed on this node.
 
-They show whose doing it is that the node cannot dial a check. If the node could still dial them, the check
+They show who is responsible if the node cannot dial a check. If the node could still dial them, the check
 has *moved*: its owner has changed a DNS record or a redirect. Otherwise the check is new, or the node's
 network or settings have changed.
 

@@ -88,7 +88,7 @@ def combine(results: Sequence[Result], rules: int = NEWEST) -> Result:
 
 
 def _with_origin(result: Result) -> Result:
-    """Return the result with a number that shows who has caused an address not to be dialed."""
+    """Mark the result for a forbidden or undialable address as MOVED (by the owner) or NOT_MOVED."""
     if result.has_moved:
         saw = Saw.UNDIALABLE if result.saw is Saw.OFFLINE else result.saw
         note = f"DNS or a redirect has moved it, which can count as downtime: {result.note}"
@@ -97,7 +97,7 @@ def _with_origin(result: Result) -> Result:
 
 
 def _rank(result: Result) -> int:
-    """Of the results that are no pass, the one with the lowest rank stands for the service."""
+    """Rank a result that did not pass. The result with the lowest rank is reported for the service."""
     if result.saw is Saw.BUSY:
         return 0
     if result.saw in FAILED:

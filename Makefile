@@ -73,7 +73,7 @@ proof: release proof-readme proof-clusters libraries proof-search  ## the long e
 	PATH="$(CURDIR)/.libraries/languages/bin:$$PATH" $(MAKE) test-python PYTHON=python3
 
 proof-readme: setup  ## `make run` and `make test` on an empty Debian system (root)
-	$(BIN)/python -m pytest tests/proof/test_readme.py
+	$(BIN)/python -m pytest --capture=no tests/proof/test_readme.py
 
 proof-clusters: setup installed  ## real clusters under faults, upgrades, installed nodes
 	$(call pytest,3,proof,--ignore tests/proof/release --ignore tests/proof/libraries --ignore tests/proof/test_readme.py)

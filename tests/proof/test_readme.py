@@ -45,7 +45,7 @@ def typed(system: Path, script: str, user: str = "user", *, online: bool = False
             for name in ("PIP_INDEX_URL", "http_proxy", "https_proxy")
             if name in os.environ
         ]
-    done = subprocess.run(
+    with subprocess.Popen(
         [
             *("systemd-nspawn", "--quiet", "--register=no", "--keep-unit", "--as-pid2", "--console=pipe"),
             *(f"--directory={system}", f"--user={user}", f"--chdir={CHECKOUT}", *network),
@@ -56,10 +56,17 @@ def typed(system: Path, script: str, user: str = "user", *, online: bool = False
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
-    )
-    print(done.stdout[-30_000:])
-    assert done.returncode == 0, script
-    return done.stdout
+    ) as container:
+        lines = []
+        try:
+            for line in container.stdout:
+                print(line, end="", flush=True)
+                lines.append(line)
+        except BaseException:  # a timeout or Ctrl-C
+            container.terminate()
+            raise
+    assert container.returncode == 0, script
+    return "".join(lines)
 
 
 @pytest.fixture(scope="module")

@@ -58,12 +58,12 @@ def serve(fatal: Queue[BaseException]) -> Iterator[Serve]:
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
     expect.set_options(timeout=30_000)  # on a busy machine, a page may give up a request and ask again
+    shell = shutil.which("chromium-headless-shell")  # the fastest, because it builds no window
+    # Skip before Playwright starts: its driver needs libraries that a system without Chromium may lack.
+    program = shell or require_tool("chromium")
+    flags = FLAGS if shell else [*FLAGS, NO_ADDRESS_BAR]
     with sync_playwright() as playwright:
-        if shell := shutil.which("chromium-headless-shell"):  # the fastest, because it builds no window
-            chromium = playwright.chromium.launch(executable_path=shell, args=FLAGS)
-        else:
-            flags = [*FLAGS, NO_ADDRESS_BAR]
-            chromium = playwright.chromium.launch(executable_path=require_tool("chromium"), args=flags)
+        chromium = playwright.chromium.launch(executable_path=program, args=flags)
         yield chromium
         chromium.close()
 

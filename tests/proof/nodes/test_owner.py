@@ -29,9 +29,10 @@ def test_an_owner_opens_its_page_with_what_it_was_given(tmp_path: Path) -> None:
         cluster.execute(1, "FOLLOWER", "JOIN", "w-2", "1.0")
         node = f"https://127.0.0.1:{cluster.addresses[1]['http_port']}"
         owner = {"origin": node, "pfxPath": str(owner_has / "client-w-2.p12"), "passphrase": "w-2"}
+        browser_path = require_tool("chromium")
         with sync_playwright() as playwright:
             chromium = playwright.chromium.launch(
-                executable_path=require_tool("chromium"), args=["--no-sandbox", "--disable-gpu"]
+                executable_path=browser_path, args=["--no-sandbox", "--disable-gpu"]
             )
             page = chromium.new_context(ignore_https_errors=True, client_certificates=[owner]).new_page()
             page.goto(f"{node}/f/w-2")

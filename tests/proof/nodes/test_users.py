@@ -247,9 +247,10 @@ def test_an_owner_needs_nothing_but_the_text(cluster: Cluster, capsys: pytest.Ca
             assert json.loads(subprocess.check_output(curl, cwd=home))["state"] == "active"
             with dial(cluster, 1, port="http_port") as sock:
                 assert hashlib.sha256(sock.getpeercert(True) or b"").hexdigest() == told["fingerprint"]
+            browser_path = require_tool("chromium")
             with sync_playwright() as playwright:
                 chromium = playwright.chromium.launch(
-                    executable_path=require_tool("chromium"), args=["--no-sandbox", "--disable-gpu"]
+                    executable_path=browser_path, args=["--no-sandbox", "--disable-gpu"]
                 )
                 owner: Any = {"username": told["user"], "password": told["secret"]}
                 page = chromium.new_context(ignore_https_errors=True, http_credentials=owner).new_page()

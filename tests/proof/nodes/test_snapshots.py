@@ -205,6 +205,10 @@ def test_the_child_alone_is_killed(tmp_path: Path) -> None:
     with running(tmp_path, count=1, rewards={"interval_ms": 60_000}) as cluster:
         cluster.leader()
         fill(cluster, 1, KEYS)
+        # Filling may have started an automatic snapshot, whose child no client waits for.
+        assert cluster.client(1).execute_command("RAFT", "SNAPSHOT") == "OK"
+        before, _ = figures(cluster, 1)
+        assert cluster.execute(1, "SET", "a", "0")
         with asked(cluster, 1) as answers:
             in_the_middle(cluster, 1)
             child = child_of(cluster.processes[1].pid)
@@ -215,7 +219,7 @@ def test_the_child_alone_is_killed(tmp_path: Path) -> None:
         assert files(cluster, 1, ".taking.tmp") == []
         assert cluster.execute(1, "SET", "a", "1")
         assert cluster.client(1).execute_command("RAFT", "SNAPSHOT") == "OK"
-        assert figures(cluster, 1)[0] > 0
+        assert figures(cluster, 1)[0] > before
 
 
 def test_sigterm_while_the_child_writes(tmp_path: Path) -> None:

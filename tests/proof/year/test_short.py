@@ -15,7 +15,7 @@ from tests.proof.year.figures import WARM_UP, growth
 from tests.proof.year.run import Report, Run, cost_ratios, days_of, live
 from tests.support.mongodb import need_mongod
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.timeout(400)]
 
 # This node ignores weekly windows after the first weeks, and leaks in its state and on its heap.
 FAULTY_NODE = """

@@ -1,8 +1,9 @@
-"""Tells a degraded link from a distant site, by comparing each peer's round trip with its usual one."""
+"""Distinguishes a degraded link from a distant site, by comparing a round trip with the usual one."""
 
 from __future__ import annotations
 
 from math import inf
+from statistics import median_high
 
 from super_node.raft.worker.pings import PingBoard
 
@@ -45,5 +46,4 @@ class LinkHistory:
 
     def current_ms(self, peer: int) -> float:
         """Return the median of the latest round trips. Unlike the shortest, it shows heavy packet loss."""
-        latest = sorted(self._pings.latest_ms(peer, CURRENT_SAMPLES))
-        return latest[len(latest) // 2]
+        return median_high(self._pings.latest_ms(peer, CURRENT_SAMPLES))

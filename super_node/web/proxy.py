@@ -1,4 +1,4 @@
-"""Tells the visitors of a reverse proxy from the programs that talk to a node directly.
+"""Distinguishes the visitors of a reverse proxy from the programs that talk to a node directly.
 
 The proxy often runs on the node's machine, so the peer's address says nothing. A visitor cannot remove a
 header that the proxy adds, but can choose the Host that a proxy passes on.

@@ -105,16 +105,7 @@ def draft_files(
     settled |= {name: _as_recorded(cluster, order, each) for name, each in repeated.items()}
     waiting = [each for each in payout.payments if each.file is None]
     files = payment_files.assemble(request, order, _transfers(waiting), settled=settled)
-    files.export.left_out.extend(
-        LeftOut(
-            each.owner,
-            each.amount,
-            f"it is {each.state}"
-            + worded("; `payout NAME --owed` pays it", page=", and owed again") * (each.state == RETURNED),
-        )
-        for each in waiting
-        if each.recipient is None
-    )
+    files.export.left_out.extend(_left_out(each) for each in waiting if each.recipient is None)
     unrecorded = [
         _file(request, order, name) for name, its in files.transfers.items() if its and name not in repeated
     ]
@@ -138,6 +129,13 @@ def draft_files(
             "file only if they have not"
         )
     return Draft(payout, request, files, unrecorded)
+
+
+def _left_out(payment: PaymentState) -> LeftOut:
+    why = f"it is {payment.state}"
+    if payment.state == RETURNED:
+        why += worded("; `payout NAME --owed` pays it", page=", and owed again")
+    return LeftOut(payment.owner, payment.amount, why)
 
 
 def _require_approval(books: PayoutState) -> None:

@@ -67,14 +67,8 @@ def pay_owed(
             return PeriodPayout(name, runs.DRY_RUN, _NO_PERIOD, plan, result, warnings)
         runs.check_reviewed(result, reviewed)
         if not (result.payments or known):
-            raise ClusterError(
-                "; ".join(
-                    [
-                        f"nothing in {plan.currency} can be paid" + worded(": see `money balances`", page=""),
-                        *warnings,
-                    ]
-                )
-            )
+            problem = f"nothing in {plan.currency} can be paid" + worded(": see `money balances`", page="")
+            raise ClusterError("; ".join([problem, *warnings]))
         payout, run = runs.start(cluster, "MONEY", "OWED", name, msgspec.json.encode(plan).decode())
         if payout.period or not payout.pays_money:
             raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")

@@ -126,14 +126,7 @@ def pay_period(
         if problem := _wrong_length(unit, pool, period, plan):
             raise PlanError(problem[0])
         warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, period.name))
-        # A plan or a login that fails does so before anything is claimed.
-        first = _Computed(_inputs(cluster, name), plan, settlement.compute(plan))
-        runs.check_reviewed(first.result, reviewed)
-        planned = settlement.period_plan
-        command = "OVERRIDE" if variables.keys and planned and planned.is_overridden_by(plan) else "START"
-        payout, run = runs.start(cluster, "PERIOD", command, name, period.name, _json(plan))
-        if payout.period != period.name:
-            raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
+        payout, run, first = _begin(cluster, settlement, name, plan, variables, reviewed)
 
     # Claim the points, and record the amounts. Another run may have begun the payout under another plan.
     plan, result = frozen_plan(payout), None
@@ -156,6 +149,25 @@ def pay_period(
     return with_books(
         cluster, PeriodPayout(name, run, period, plan, result, warnings, "", payout, is_checked)
     )
+
+
+def _begin(
+    cluster: Asker,
+    settlement: Settlement,
+    name: str,
+    plan: Plan,
+    variables: PlanVariables,
+    reviewed: str | None,
+) -> tuple[Payout, Run, _Computed]:
+    """Begin a payout. Compute it first, so that a faulty plan or a missing permission claims nothing."""
+    first = _Computed(_inputs(cluster, name), plan, settlement.compute(plan))
+    runs.check_reviewed(first.result, reviewed)
+    planned = settlement.period_plan
+    command = "OVERRIDE" if variables.keys and planned and planned.is_overridden_by(plan) else "START"
+    payout, run = runs.start(cluster, "PERIOD", command, name, settlement.period.name, _json(plan))
+    if payout.period != settlement.period.name:
+        raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
+    return payout, run, first
 
 
 def _complete(

@@ -141,6 +141,7 @@ class Aftermath(Turns):
         first = max(leaders)
         # At first the nodes may still act on round trips from before the faults stopped.
         self._run_for(sites.DISTANCE_SAMPLES * (sites.FARTHEST_MS + sites.PING_MS))
+        self._run_for(sites.REMEMBERED_HOURS * sites.HOUR_MS)
         self._until(is_settled, 3 * (sites.HOLD_MS + sites.SETTLE_MS), f"leader at the best site of {ranks}")
         self._run_for(2 * sites.FARTHEST_MS)  # for all nodes to follow it
         term, since = max(leaders), self.now

@@ -21,7 +21,7 @@ from super_node.ledger.money.period_commands import Planned
 from super_node.ledger.points import rewards
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.core.state import Role
-from super_node.raft.worker import pings, placement
+from super_node.raft.worker import link_history, pings, placement
 from tests.proof.simulation import sites
 from tests.proof.simulation.aftermath import Aftermath
 from tests.proof.simulation.cashier import Cashier
@@ -225,6 +225,7 @@ class Simulation(FaultEvents, Aftermath):
             patch.multiple(placement, SETTLE_MS=sites.SETTLE_MS, HOLD_MS=sites.HOLD_MS),
             patch.multiple(placement, BACKOFF_MS=sites.HOLD_MS / 2, MAX_BACKOFF_MS=sites.HOLD_MS),
             patch.object(pings, "DISTANCE_SAMPLES", sites.DISTANCE_SAMPLES),
+            patch.multiple(link_history, HOUR_MS=sites.HOUR_MS, REMEMBERED_HOURS=sites.REMEMBERED_HOURS),
         ):
             for _ in range(steps):
                 self.step()

@@ -13,6 +13,7 @@ RARE = {
     "one slow pong makes another node look nearer": 13998,
     "two equal sites ping each other long after their last turns": 1913,
     "one entry switches the approval off, exports a payout, and switches it on": 3838,
+    "the best site is passed over until its longer route is the usual one": 233,
 }
 
 

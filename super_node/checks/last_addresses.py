@@ -1,8 +1,8 @@
 """The addresses at which each check last passed on this node.
 
-They show who is responsible if the node cannot dial a check. If the node could still dial them, the check
-has *moved*: its owner has changed a DNS record or a redirect. Otherwise the check is new, or the node's
-network or settings have changed.
+When the node cannot dial a check's current address, the stored addresses identify the cause. If the node
+could still dial the stored addresses, the check has *moved*: the service's owner has changed a DNS record or
+a redirect. Otherwise the check is new, or the node's network or settings have changed.
 
 The file is a JSON object with a list of addresses for each check's digest. It is only a cache: without it,
 no check counts as moved until it has passed again.

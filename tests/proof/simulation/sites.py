@@ -13,7 +13,7 @@ RETRANSMIT_MS = 200.0  # Linux's shortest retransmission timeout, which it adds 
 PING_MS = 300.0
 # The product waits for 20 s and 90 s, and keeps 30 samples. A schedule would take ten times as long.
 SETTLE_MS, HOLD_MS, DISTANCE_SAMPLES = 1500.0, 3000.0, 4
-# A longer route counts as degraded for a day. Here that is just long enough to cause a transfer.
+# The product treats a longer route as degraded for a day. The simulation shortens that day to 6 s.
 HOUR_MS, REMEMBERED_HOURS = 1000, 6
 MARGIN_MS, MARGIN_SHARE = 20, 0.2  # by which a node must be nearer to a majority to take the lead
 NOISE_MS, NOISE_SHARE = 10, 0.2  # of a measured round trip: fsyncs, jitter and clock rates

@@ -58,6 +58,8 @@ storage:
 
 # The MongoDB database to which the leader copies the ledger and its history.
 database:
+  # `false` runs the cluster without MongoDB. Setting it to `true` later writes everything that the ledger has.
+  enabled: true
   # The MongoDB connection string. All nodes must use the same server. If the URI contains a password, make the
   # configuration file unreadable to other users, or set `SUPER_NODE_DATABASE__URI` instead.
   uri: mongodb://127.0.0.1:27017
@@ -252,8 +254,15 @@ logging:
   # `text` writes human-readable lines. `json` writes one JSON object per line, for log collectors.
   format: text
 
-# The daemon `super-node notify`. Nodes do not use these settings.
+# Notifications for owners, and alerts for operators.
 notify:
+  # `true`: the nodes send the messages themselves. `false`: only a separate `super-node notify` sends them.
+  embedded: false
+  # Up to 16 email addresses or Apprise URLs that receive alerts, in addition to the invited operators.
+  alerts: []
+  # A URL that is requested every minute, but only while the cluster measures and can send mail. An outside service
+  # can alert you when the requests stop.
+  heartbeat_url: null
   # The server that sends email to owners, as an Apprise URL such as
   # `mailtos://user:password@example.org?smtp=mail.example.org`. Prefer `SUPER_NODE_NOTIFY__MAIL_SERVER` to writing a
   # password into this file. A `(mail server)` row in the daemon's address file takes precedence.
@@ -263,3 +272,10 @@ notify:
   # What else an owner is notified of during a reported outage. null: its first ban, and the end of that ban,
   # except for a probed service under `basis: time`. true: every warning and ban. false: neither.
   bans: null
+
+# The backups that each node makes by itself.
+backup:
+  # The number of daily backups that each node keeps. `0` disables automatic backups.
+  keep: 0
+  # The directory for this node's backups. `null` uses `backups` in `storage.data_dir`.
+  dir: null

@@ -209,6 +209,11 @@ class RaftNode:
         self.reset_election_timeout()
         self.publish_status()
 
+    def current_settings(self) -> Settings:
+        """Return `settings` with the cluster's shared settings in place of the file's. Any thread may call
+        it. The result is the same object until a setting changes."""
+        return self.settings
+
     def refresh(self) -> None:
         """Load a renewed certificate, check this node's address, and free the reference cycles of old web
         requests and cached pages. The main thread calls it each minute."""

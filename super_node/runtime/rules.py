@@ -90,6 +90,12 @@ class Rules(IntEnum):
     LASTING_REVOCATIONS = 11  # a revocation voids the login's open proposals, and survives a restore
     MAILED_LINKS = 11  # a mailed login link does not displace a link that an operator has created
 
+    SHARED_SETTINGS = 11  # the log holds the shared settings; a plan belongs to a period by name
+
+    SENDER_STATE = 11  # the ledger knows whether a notifier runs, and whether its messages are delivered
+
+    DAILY_TOTALS = 11  # 90 days of uptime and response time for each service
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

@@ -23,6 +23,7 @@ from super_node.settings.files import (
 from super_node.settings.keys import (
     DEMO_CLUSTER,
     PUBLIC,
+    BackupSettings,
     CheckSettings,
     ClusterSettings,
     ConfigError,
@@ -57,6 +58,7 @@ __all__ = [
     "PREFIX",
     "PUBLIC",
     "SERVICE_CONFIG",
+    "BackupSettings",
     "CheckSettings",
     "ClusterSettings",
     "ConfigError",

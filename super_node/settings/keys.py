@@ -45,6 +45,17 @@ WebUrl = Annotated[
         description="a URL without a query or a password, such as https://fleet.example.org",
     ),
 ]
+# notify/addresses.py checks the rest of an address.
+AlertAddress = Annotated[
+    str,
+    Meta(
+        pattern=r"^([^@\s,;]{1,64}@[^@\s,;]{1,255}|[A-Za-z][A-Za-z0-9+]*://\S{0,1000})\Z",
+        description="an email address or an Apprise URL",
+    ),
+]
+HeartbeatUrl = Annotated[
+    str, Meta(pattern=rf"^(?i:https?)://{_HOST}([/?][!-~]{{0,1000}})?\Z", description="an http or https URL")
+]
 Origin = Annotated[
     str,
     Meta(
@@ -165,6 +176,7 @@ class DatabaseSettings(Section, frozen=True):
     ] = "super_node"
     intervals_ttl_days: Annotated[int, Meta(ge=1, le=24855)] = 30
     outcomes: Literal["all", "exceptions"] = "all"
+    enabled: bool = True
 
     def __repr__(self) -> str:
         shown = redact_uri(self.uri)
@@ -289,16 +301,26 @@ class WebSettings(Section, frozen=True):
 
 
 class NotifySettings(Section, frozen=True):
-    """`notify`: settings of the notification daemon. Nodes do not read them."""
+    """`notify`: who sends the notifications and alerts, and where."""
 
     # notify/addresses.py checks the rest of the URL when the daemon starts.
     mail_server: MailServer | None = None
     down_after: Annotated[int, Meta(ge=1, le=10_000)] = 2
     bans: bool | None = None
+    embedded: bool = False
+    alerts: Annotated[tuple[AlertAddress, ...], Meta(max_length=16)] = ()
+    heartbeat_url: HeartbeatUrl | None = None
 
     def __repr__(self) -> str:
         others = f"down_after={self.down_after}, bans={self.bans}"
         return f"NotifySettings(mail_server={self.mail_server and '***'!r}, {others})"
+
+
+class BackupSettings(Section, frozen=True):
+    """`backup`: the backups that each node makes by itself."""
+
+    keep: Annotated[int, Meta(ge=0, le=3650)] = 0
+    dir: Annotated[str, Meta(min_length=1, description="the name of a directory")] | None = None
 
 
 class LoggingSettings(Section, frozen=True):
@@ -323,6 +345,7 @@ class Settings(Section, frozen=True):
     limits: LimitSettings = LimitSettings()
     logging: LoggingSettings = LoggingSettings()
     notify: NotifySettings = NotifySettings()
+    backup: BackupSettings = BackupSettings()
 
     def member(self, node_id: int, source: str = "settings") -> Member:
         """The founding member `node_id`. Raises ConfigError, naming `source` and the ids, for any other."""

@@ -25,9 +25,16 @@ logger = logging.getLogger(__name__)
 
 
 WRONG: Any = msgspec.UNSET  # in place of a value that does not fit
-_SECRETS = ("database.uri", "security.login.secret", "notify.mail_server")
+SECRETS = (
+    "database.uri",
+    "security.login.secret",
+    "notify.mail_server",
+    "notify.alerts",
+    "notify.heartbeat_url",
+)
 _PATHS = (
     "storage.data_dir",
+    "backup.dir",
     "checks.ca",
     "web.logo",
     "security.users_file",
@@ -315,7 +322,8 @@ def shown(given: Any, key: str) -> str:
         return "a mapping"
     if not _is_word(given):
         return "another kind of value"
-    if any(each.startswith(key) for each in _SECRETS) or re.search("@|mongodb.*:|secret", str(given)):
+    is_secret = any(each.startswith(key.partition("[")[0]) for each in SECRETS)
+    if is_secret or re.search("@|mongodb.*:|secret", str(given)):
         return "a value that may contain a password"
     return repr(given[:80]) if isinstance(given, str) else str(given).lower()
 

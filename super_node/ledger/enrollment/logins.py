@@ -57,5 +57,6 @@ class Logins:
         return any(user.startswith(OWNER_PREFIX) for user in list(self.by_user))
 
     def operator_emails(self) -> list[str]:
-        """Return the addresses of the operators."""
-        return sorted({each.email for each in self.by_user.values() if each.role == OPERATOR and each.email})
+        """Return the addresses of the operators. The copy lets any thread call this."""
+        logins = list(self.by_user.values())
+        return sorted({each.email for each in logins if each.role == OPERATOR and each.email})

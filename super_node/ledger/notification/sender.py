@@ -1,0 +1,120 @@
+"""What the cluster knows about the notifier that holds the lease, and the problems that follow from it.
+
+The lease shows whether a sender runs. The sender describes itself in a mark (notify/marks.py). Any thread may
+call these functions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+import msgspec
+
+from super_node.ledger.notification.notices import PLACE_MARK
+from super_node.ledger.state import Ledger
+from super_node.runtime.program import PROGRAM
+from super_node.settings import Settings
+from super_node.status.problems import Problem
+
+SENDER_MARK = "sender"
+MISSING_AFTER_MS = 20_000  # after the end of the lease: enough for a restart, or for a standby to take over
+
+
+class Failure(msgspec.Struct, frozen=True):
+    """Since when delivery has failed, in epoch milliseconds, and the latest cause."""
+
+    since: int
+    why: str
+
+
+class Sender(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The value of the mark `sender`."""
+
+    turn: int = 0  # of the lease under which it was written
+    mail_works: bool = False  # this sender has verified it
+    mail_failure: Failure | None = None  # the mail server accepts no mail at all
+    alert_failure: Failure | None = None  # none of the operator's addresses accepts an alert
+    follows_settings: bool = False  # it can read the shared settings
+    file_turn: int = 0  # the latest turn of a separate `notify` whose address file has recipients
+
+    @classmethod
+    def of(cls, marks: Mapping[str, str]) -> Sender:
+        """Decode the mark. NOTICE MARK accepts any text, so an invalid value counts as none."""
+        try:
+            return msgspec.json.decode(marks.get(SENDER_MARK, "{}"), type=cls)
+        except msgspec.DecodeError:
+            return cls()
+
+
+def current_sender(ledger: Ledger) -> Sender:
+    """Return what the lease's latest holder has reported. Releases before 0.11.0 report nothing."""
+    lease, sender = ledger.notices.lease, Sender.of(ledger.notices.marks)
+    return sender if lease is not None and lease.turn == sender.turn else Sender()
+
+
+def can_send_mail(ledger: Ledger, now_ms: int) -> bool:
+    """Return whether a sender runs, and is known to reach its mail server."""
+    lease, sender = ledger.notices.lease, current_sender(ledger)
+    return lease is not None and now_ms < lease.until and sender.mail_works and not sender.alert_failure
+
+
+def mail_problems(ledger: Ledger, settings: Settings, now_ms: int) -> list[Problem]:
+    """Return the problems with notifications; none if they were never set up.
+
+    The ledger must be up to date: on a node that is behind, the lease appears to have ended."""
+    is_embedded, lease = settings.notify.embedded, ledger.notices.lease
+    if not is_embedded and PLACE_MARK not in ledger.notices.marks:
+        return []
+    if lease is None or now_ms >= lease.until + MISSING_AFTER_MS:
+        fix = f"Start `{PROGRAM} notify`, or set notify.embedded. To do without: `{PROGRAM} notify --retire`"
+        if is_embedded:
+            fix = "The nodes' logs show why their notifiers do not run"
+        text = "No notifier is running, so no mail or alert is sent"
+        return [Problem(code="no_sender", since=lease.until if lease else 0, text=text, fix=fix)]
+    sender = current_sender(ledger)
+    found = list(delivery_problems(sender))
+    if is_embedded:
+        found += _setup_problems(ledger, settings, sender)
+    return found
+
+
+def delivery_problems(sender: Sender) -> Iterator[Problem]:
+    """Yield the problem of a sender whose messages do not arrive."""
+    test = f"`{PROGRAM} notify --test operator` sends a test message"
+    if failure := sender.mail_failure:
+        text = f"Email cannot be delivered: {failure.why}"
+        fix = f"Check the mail server, and its URL in notify.mail_server or the address file. {test}"
+        yield Problem(code="mail_failing", since=failure.since, text=text, fix=fix)
+    elif failure := sender.alert_failure:
+        text = f"Alerts cannot be delivered to any address: {failure.why}"
+        fix = f"Correct the operator's addresses, or add one to notify.alerts. {test}"
+        yield Problem(code="alerts_failing", since=failure.since, text=text, fix=fix)
+
+
+def _setup_problems(ledger: Ledger, settings: Settings, sender: Sender) -> Iterator[Problem]:
+    """Yield what is missing for notify.embedded, or conflicts with it."""
+    if not sender.follows_settings:
+        yield Problem(
+            code="sender_ignores_settings",
+            text="A separate notifier sends instead of the nodes, and cannot read the shared settings",
+            fix=f"Stop `{PROGRAM} notify`. To keep it, upgrade it and add the permission that its log names",
+        )
+        return
+    if sender.file_turn not in (0, sender.turn):
+        yield Problem(
+            code="address_file_unused",
+            text="The recipients in the address file are not notified, because a node has taken over",
+            fix=f"Start `{PROGRAM} notify`, or check its log. To do without: `{PROGRAM} notify --retire`",
+        )
+    if not (settings.notify.mail_server or sender.mail_works or sender.mail_failure):
+        yield Problem(
+            code="no_mail_server",
+            text="No email is sent, because there is no mail server",
+            fix=f"Run `{PROGRAM} settings set notify.mail_server URL`",
+        )
+    if not (settings.notify.alerts or sender.file_turn or ledger.logins.operator_emails()):
+        yield Problem(
+            code="no_alert_address",
+            text="Nobody receives alerts",
+            fix=f"Invite an operator by email, or run `{PROGRAM} settings set notify.alerts ADDRESS`",
+        )

@@ -7,7 +7,7 @@
     ping                ping_nodes            nothing: a timer that calls send_ping_request
     disk-watch          watch_disk            nothing, until the worker hangs on its disk: then the requests
     meter               measure               the node's metrics and their history; confirmed.json
-    ingress             IngressWatch          the connection that tests web.url for pushes
+    ingress             IngressWatch          the connection that tests web.url
     tester              ChildTester           the process that runs health checks
     clients-acceptor    ClientServer          the listening socket; passes each client to handle_client
     client-handler      Handler               subscriptions; a connection during HELLO, INFO and the like
@@ -176,8 +176,8 @@ class RaftNode:
         self._run("ping", self.ping_nodes)
         self._run("meter", self.measure)
         self._run("tester", assembly.tester.run)
-        if self.settings.web.url:  # a proxy or a resolver that hangs must not delay the node's exit
-            self._run("ingress", partial(assembly.ingress_watch.run, self._stopping), joined=False)
+        # A proxy or a resolver that hangs must not delay the node's exit.
+        self._run("ingress", partial(assembly.ingress_watch.run, self._stopping), joined=False)
         assembly.projector.start()
         assembly.check_address()
 

@@ -8,6 +8,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
+
 from super_node.cli.deployment import database_is_local, install_line, start_line
 from super_node.cli.options import Between, add_config, add_json, command_line
 from super_node.cli.output import (
@@ -21,17 +23,28 @@ from super_node.cli.output import (
 )
 from super_node.cli.status_timing import timing_table
 from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.ledger.field_types import LAST_MS
+from super_node.operations.diagnosis import expiring_certificates
+from super_node.operations.unmeasured import parse_unmeasured
 from super_node.remote.link import Failure, client_settings, whole_number
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
-from super_node.runtime.formatting import duration, numbered
+from super_node.runtime.formatting import duration, utc_minute
 from super_node.settings import DatabaseSettings, Settings, is_loopback
+from super_node.status.problems import Code, distinct
 
-_SETTLED_S = 5
+_URGENT = (
+    *(Code.NO_LEADER, Code.NODE_UNREACHABLE, Code.NODE_REJECTED),
+    *(Code.DISK_FULL, Code.DATABASE_BLOCKED, Code.UNMEASURED),
+)
+_NOTES = (
+    *(Code.NODE_CERTIFICATE, Code.USERS_DIFFER, Code.UPGRADE_PENDING),
+    *(Code.INTERVALS_EXCUSED, Code.CLOCKS_DIFFER, Code.DATABASE_UNREACHABLE),
+)
 _SOME_FOLLOWERS = ("FOLLOWER", "LIST", "0", "COUNT", "100")
 
 
 def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[str]:
-    """What the cluster lacks to be whole and to pay followers, with what to type."""
+    """Return the setup steps that remain, as commands for this config.yaml."""
     found = []
     for report in cluster.nodes:
         if report.problem is not None and cluster.healthy and not cluster.lists(report):
@@ -45,25 +58,18 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
     needed = len(cluster.nodes) // 2 + 1
     if not cluster.healthy and len(running) < needed:
         found.append(f"no majority yet: {needed} of {len(cluster.nodes)} nodes must be running and reachable")
-    # Nodes that have just started have had no time to dial and to ping.
-    settled = [each for each in running if (each.number("uptime_s") or 0) >= _SETTLED_S]
-    for report in settled:
-        number, member = str(report.member.id), report.member
-        deaf = [str(each.member.id) for each in settled if number in each.info.get("silent", "").split(",")]
-        if deaf and not cluster.refusals:
-            found.append(
-                f"node {number} is running, but {numbered('node', deaf)} cannot reach it. If this persists, "
-                f"open port {member.raft_port} of {member.host} for the other nodes, and check their logs"
-            )
+    found += [each.sentence() for each in cluster.having(Code.LINK_DOWN)]
     # Nodes that reach a MongoDB while config.yaml names none may have its URI in their environment.
     unnamed = settings.database.uri == DatabaseSettings().uri
-    if database_is_local(settings) and not (unnamed and cluster.healthy and cluster.database_state == "ok"):
+    is_reached = unnamed and cluster.healthy and cluster.database_state == "ok"
+    is_enabled = settings.database.enabled and cluster.database_state != "disabled"
+    if is_enabled and database_is_local(settings) and not is_reached:
         found.append(
             "no shared MongoDB: with this database.uri, each leader writes to its own machine.\n"
             "  Payouts work without MongoDB; for `rewards`, set a shared server in each config.yaml and "
             "restart the nodes"
         )
-    leader = next((report for report in running if report.member.id == cluster.leader), None)
+    leader = cluster.leader_report
     if leader is not None and _has_no_follower(leader):
         address = f"{leader.member.host}:{leader.member.client_port}"
         words, does = ["follower", "--id", "NAME", "--connect", address], "runs a self-reporting follower"
@@ -100,8 +106,19 @@ def _has_no_follower(leader: NodeReport) -> bool:
     return False
 
 
-def _refusals(cluster: ClusterReport) -> list[str]:
-    return [f"node {number}: {reason}" for number, reason in cluster.refusals.items()]
+def _problem_lines(cluster: ClusterReport, steps: Sequence[str]) -> StyledLines:
+    unreachable = {each.subject for each in cluster.having(Code.NODE_UNREACHABLE)}
+    lines = [
+        (f"node {each.member.id}: {each.problem}", "bold red")
+        for each in cluster.nodes
+        if each.problem and str(each.member.id) not in unreachable
+    ]
+    for problem in cluster.problems:
+        since = f" (since {utc_minute(problem.since)})" if 0 < problem.since <= LAST_MS else ""
+        lines.append((problem.description + since, "bold red" if problem.code in _URGENT else "bold yellow"))
+        lines.append((f"  {problem.fix}", ""))
+    shown = {each.sentence() for each in cluster.problems}
+    return lines + [(step, "bold yellow") for step in steps if step not in shown]
 
 
 def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> StyledLines:
@@ -111,11 +128,6 @@ def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> StyledLines:
         if cluster.healthy
         else f"NO LEADER: {cluster.problem or ''}"
     )
-    lost = [f"node {each.member.id}: {each.problem}" for each in cluster.nodes if each.problem]
-    lost += _refusals(cluster)
-    if cluster.database_problem:
-        lost.append(cluster.database_problem)
-    lost += [each.sentence() for each in cluster.unmeasured]
     newest_commit = max((report.number("commit_index") or 0 for report in cluster.nodes), default=0)
     rows = [_row(report, newest_commit) for report in cluster.nodes]
     table = table_lines(_HEAD, rows, right=_RIGHT)
@@ -125,10 +137,9 @@ def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> StyledLines:
         table = table_lines(_HEAD, rows, right=_RIGHT)
     return [
         *zip(table, ["bold", *map(_style, cluster.nodes)], strict=False),
-        (verdict, "bold green" if cluster.sound and not cluster.unmeasured else "bold red"),
+        (verdict, "bold green" if cluster.sound and not cluster.having(Code.UNMEASURED) else "bold red"),
         *((line, "") for line in timing_table(cluster)),
-        *((line, "bold red") for line in lost),
-        *((line, "bold yellow") for line in (*steps, *cluster.notes(time.time()))),
+        *_problem_lines(cluster, steps),
     ]
 
 
@@ -163,8 +174,8 @@ def _row(report: NodeReport, newest_commit: int) -> list[str]:
 
 
 def to_tree(cluster: ClusterReport, steps: Sequence[str] = ()) -> dict[str, Any]:
-    """For JSON: healthy, leader, term, problem, refusals, notes, missing, database, unmeasured; for each
-    node its address and every field that it gave."""
+    """Return the JSON output. `refusals`, `database`, `unmeasured` and `notes` show parts of `problems`."""
+    blocked = next((each.sentence() for each in cluster.having(Code.DATABASE_BLOCKED)), None)
     nodes: list[dict[str, Any]] = []
     for report in cluster.nodes:
         member = report.member
@@ -178,8 +189,9 @@ def to_tree(cluster: ClusterReport, steps: Sequence[str] = ()) -> dict[str, Any]
         "leader": cluster.leader,
         "term": cluster.term,
         "problem": cluster.problem,
-        "refusals": _refusals(cluster),
-        "database": {"state": cluster.database_state, "problem": cluster.database_problem},
+        "problems": [each.to_json() for each in cluster.problems],
+        "refusals": [f"node {each.subject}: {each.detail}" for each in cluster.having(Code.NODE_REJECTED)],
+        "database": {"state": cluster.database_state, "problem": blocked},
         "unmeasured": [
             {
                 "cause": each.cause,
@@ -187,9 +199,9 @@ def to_tree(cluster: ClusterReport, steps: Sequence[str] = ()) -> dict[str, Any]
                 "probed": each.probed,
                 "problem": each.sentence(),
             }
-            for each in cluster.unmeasured
+            for each in parse_unmeasured(cluster.leader_info.get("unmeasured", ""))
         ],
-        "notes": cluster.notes(time.time()),
+        "notes": [each.sentence() for each in cluster.having(*_NOTES)],
         "missing": [" ".join(step.split()) for step in steps],
         "nodes": nodes,
     }
@@ -209,6 +221,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     add_config(parser)
     add_json(parser)
+    parser.add_argument("--strict", action="store_true", help="exit with code 1 if there is any problem")
     parser.add_argument(
         "--watch",
         type=Between(1, 3600, "s"),
@@ -228,6 +241,8 @@ def run(options: argparse.Namespace) -> int:
 
     def ask() -> tuple[ClusterReport, list[str]]:
         cluster = ask_cluster(settings.cluster.nodes, settings.security, if_leader=_SOME_FOLLOWERS)
+        local = expiring_certificates(settings.security, time.time())
+        cluster = replace(cluster, problems=tuple(distinct([*cluster.problems, *local])))
         return cluster, missing(cluster, settings, options.config)
 
     cluster, steps = ask()
@@ -245,4 +260,6 @@ def run(options: argparse.Namespace) -> int:
             while True:
                 time.sleep(options.watch)
                 live.update(styled(to_table(*ask())), refresh=True)
+    if options.strict and cluster.problems:
+        return 1
     return 0 if cluster.sound else 1

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import ipaddress
+import json
 import os
 import resource
 import sys
@@ -16,6 +17,8 @@ import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
+
+import msgspec
 
 from super_node.clients.connection import REDIS_VERSION, Connection, ServerState
 from super_node.commands import ANY, CONNECTION, Error, Reply, Words, command
@@ -286,6 +289,7 @@ def _raft_info(connection: Connection, _words: Words) -> Reply:
         "disk_free_bytes": status.figures.disk_free_bytes,
         "certificate_expires": status.figures.certificate_expires,
         "users_digest": status.figures.users_digest,
+        "problems": json.dumps(msgspec.to_builtins(connection.server.meter.problems)),  # ASCII, so one line
         "uptime_s": status.uptime_s(time.monotonic()),
         "version": status.version,
         "rules": status.rules,

@@ -1,24 +1,49 @@
-"""Derives the operator's alerts from the nodes' reports, and debounces them."""
+"""Turns problems into the operator's alerts, and debounces them."""
 
 from __future__ import annotations
 
-import time
-from collections.abc import Iterable, Iterator
-from pathlib import Path
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from super_node.remote.reports import ClusterReport
-from super_node.runtime.program import PROGRAM
-from super_node.security.expiry import expiring_files
-from super_node.settings import SecuritySettings
-from super_node.status import ENDS_SOON_DAYS, LOW_DISK_BYTES
+from super_node.status.problems import Code, Problem
 
-MAX_DATABASE_LAG = 50_000  # rows: more than one interval queues for MongoDB
-_DATABASE_DOWN, _DATABASE_BLOCKED, _DATABASE_BEHIND = _DATABASE_ALERTS = (
-    "MongoDB is away",
-    "MongoDB gets nothing",
-    "MongoDB is behind",
-)
+# Alert.name for each code, with {} for the subject. Any other problem is named by its headline.
+_NAMES: dict[str, str] = {
+    Code.NO_LEADER: "No leader with a quorum",
+    Code.NODE_UNREACHABLE: "Node {} is away",
+    Code.NODE_REJECTED: "Node {} is refused",
+    Code.LINK_DOWN: "Some nodes cannot reach node {}",
+    Code.DISK_LOW: "The disk of node {} is nearly full",
+    Code.DISK_FULL: "The disk of node {} is full",
+    Code.NODE_CERTIFICATE: "The certificate of node {} ends soon",
+    Code.CERTIFICATE_FILE: "The certificate {} expires soon",
+    Code.USERS_DIFFER: "security.users_file differs between nodes",
+    Code.CLOCKS_DIFFER: "The clocks differ from log time",
+    Code.DATABASE_UNREACHABLE: "MongoDB is away",
+    Code.DATABASE_BLOCKED: "MongoDB gets nothing",
+    Code.DATABASE_BEHIND: "MongoDB is behind",
+    Code.SITE_DOWN: "web.url does not answer",
+    Code.SITE_CERTIFICATE: "The certificate of web.url expires soon",
+    Code.BACKUP_FAILED: "The backup of node {} failed",
+    Code.BACKUP_OLD: "Node {} has no recent backup",
+}
+# While the key lasts, nobody knows whether the problems with these codes and the same subject are over.
+_HIDES: dict[str, tuple[Code, ...]] = {
+    Code.NO_LEADER: (
+        *(Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.DATABASE_BEHIND),
+        *(Code.SITE_DOWN, Code.SITE_CERTIFICATE, Code.CLOCKS_DIFFER, Code.USERS_DIFFER),
+    ),
+    Code.NODE_UNREACHABLE: (
+        Code.DISK_LOW,
+        Code.DISK_FULL,
+        Code.NODE_CERTIFICATE,
+        Code.BACKUP_FAILED,
+        Code.BACKUP_OLD,
+    ),
+    Code.SITE_DOWN: (Code.SITE_CERTIFICATE,),
+}
+# The ledger's notices announce the first two. The others are steps of an operator's own work.
+_NOT_ALERTED = (Code.UNMEASURED, Code.INTERVALS_EXCUSED, Code.UPGRADE_PENDING, Code.NODE_REMOVED)
 
 
 class Alert(NamedTuple):
@@ -34,58 +59,18 @@ class Alert(NamedTuple):
     title: str = ""
 
 
-def cluster_alerts(cluster: ClusterReport, active: Iterable[Alert], now_s: float) -> list[Alert]:
-    """Return the cluster's current problems. An `active` alert is kept while no node can report on it."""
-    found: list[Alert] = []
-    unknown: set[str] = set()
-    unreachable = {each.member.id: each.problem for each in cluster.nodes if each.problem}
-    leader = next((each for each in cluster.nodes if each.member.id == cluster.leader), None)
-    if leader is None:
-        advice = f"Writes fail, and no follower earns points. `{PROGRAM} status` shows the fix"
-        found.append(Alert("No leader with a quorum", f"{cluster.problem}. {advice}"))
-        unknown.update(_DATABASE_ALERTS)
-    else:
-        # The leader's view counts: config.yaml may lack some members, and list former ones.
-        silent = [int(each) for each in leader.info.get("silent", "").split(",") if each.isdecimal()]
-        unreachable = {number: unreachable.get(number) or "the leader cannot reach it" for number in silent}
-        found += _database_alerts(cluster, leader.number("database_lag") or 0)
-    found += [
-        Alert(f"Node {n} is away", f"{why}. Start the node, or check its log", f"Node {n} is unreachable")
-        for n, why in unreachable.items()
-    ]
-    found += [
-        Alert(f"Node {n} is refused", why, f"The cluster rejects node {n}")
-        for n, why in cluster.refusals.items()
-    ]
-    for report in cluster.nodes:
-        number, free = report.member.id, report.number("disk_free_bytes")
-        disk = f"The disk of node {number} is nearly full"
-        certificate = f"The certificate of node {number} ends soon"
-        if report.problem and (leader is None or cluster.lists(report)):
-            unknown.update((disk, certificate))
-        if free is not None and free < LOW_DISK_BYTES:
-            found.append(Alert(disk, f"{free // 10**6} MB are left. Free some space"))
-        if 0 < (expires := report.number("certificate_expires") or 0) < now_s + ENDS_SOON_DAYS * 86400:
-            day = time.strftime("%Y-%m-%d", time.gmtime(expires))
-            detail = f"it is valid until {day}. `{PROGRAM} certs node {number}` issues a new one"
-            found.append(Alert(certificate, detail, f"The certificate of node {number} expires soon"))
+def alerts_of(problems: Sequence[Problem], active: Iterable[Alert] = ()) -> list[Alert]:
+    """Return the alerts for the problems. An `active` alert is kept while no node can report on it."""
+    found = [_alert(each) for each in problems if each.code not in _NOT_ALERTED]
+    unknown = {_NAMES[code].format(each.subject) for each in problems for code in _HIDES.get(each.code, ())}
+    unknown -= {each.name for each in found}
     return found + [each for each in active if each.name in unknown]
 
 
-def certificate_alerts(security: SecuritySettings, now_s: float) -> list[Alert]:
-    """Return alerts for the CA and the client certificates on this machine, such as the daemon's own."""
-    found = expiring_files(Path(security.tls.ca), now_s, ENDS_SOON_DAYS) if security.tls.ca else ()
-    return [Alert(f"The certificate {file.name} expires soon", detail) for file, detail in found]
-
-
-def _database_alerts(cluster: ClusterReport, lag: int) -> Iterator[Alert]:
-    if cluster.database_state == "away":
-        fix = "start it, or correct database.uri. Scoring and payouts work without it"
-        yield Alert(_DATABASE_DOWN, fix, "MongoDB is unreachable")
-    elif cluster.database_problem:
-        yield Alert(_DATABASE_BLOCKED, cluster.database_problem, "Writes to MongoDB are blocked")
-    elif lag > MAX_DATABASE_LAG:
-        yield Alert(_DATABASE_BEHIND, f"{lag:,} rows are queued. Check whether MongoDB is overloaded")
+def _alert(problem: Problem) -> Alert:
+    name = _NAMES[problem.code].format(problem.subject) if problem.code in _NAMES else problem.text
+    detail = f"{problem.detail}. {problem.fix}" if problem.detail else problem.fix
+    return Alert(name, detail, problem.text)
 
 
 class AlertTracker:

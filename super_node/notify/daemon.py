@@ -11,11 +11,12 @@ from functools import partial
 from pathlib import Path
 
 from super_node.notify.addresses import OPERATOR, Addresses, read_addresses
-from super_node.notify.alerts import Alert, AlertTracker, certificate_alerts, cluster_alerts
+from super_node.notify.alerts import Alert, AlertTracker, alerts_of
 from super_node.notify.delivery import AddressError, send
 from super_node.notify.mail import Connections
 from super_node.notify.marks import Marks
 from super_node.notify.notifier import Notifier
+from super_node.operations.diagnosis import expiring_certificates
 from super_node.operations.people import site_url
 from super_node.remote.cluster import connect
 from super_node.remote.reports import ClusterReport, ask_cluster
@@ -105,8 +106,8 @@ def _poll(
 ) -> None:
     if file.changed():
         notifier.use(file.addresses)
-    found = [*cluster_alerts(cluster, alerts.active.values(), time.time()), *notifier.failing()]
-    found += certificate_alerts(settings.security, time.time())
+    problems = [*cluster.problems, *expiring_certificates(settings.security, time.time())]
+    found = [*alerts_of(problems, alerts.active.values()), *notifier.failing()]
     if file.problem:
         found.append(Alert("The file of notify is wrong", file.problem, "The address file is invalid"))
     if notifier.problem and cluster.healthy:

@@ -21,7 +21,7 @@ from super_node.ledger.notification import notices, watch
 from super_node.notify.alerts import Alert
 from super_node.notify.delivery import Message
 from super_node.notify.network import Network
-from super_node.remote.reports import UnmeasuredServices, explain_unmeasured
+from super_node.operations.unmeasured import UnmeasuredServices, explain_unmeasured
 from super_node.runtime.formatting import counted, duration
 from super_node.runtime.program import PROGRAM
 

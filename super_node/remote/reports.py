@@ -12,8 +12,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from super_node.ledger.field_types import LAST_MS
-from super_node.ledger.measurement import unmeasured
+from super_node.operations.diagnosis import ClusterFacts, NodeFacts, diagnose
 from super_node.remote.link import (
     NO_REPLY,
     OPEN,
@@ -27,95 +26,21 @@ from super_node.remote.link import (
     whole_number,
 )
 from super_node.remote.nearest import nearest
-from super_node.runtime.formatting import counted, duration, numbered, utc_minute
-from super_node.runtime.program import PROGRAM
 from super_node.runtime.rules import FIRST
 from super_node.runtime.threads import DaemonThreads
 from super_node.settings import Member, SecuritySettings
-from super_node.status import ENDS_SOON_DAYS
+from super_node.status.problems import Code, Problem, distinct
 
 SILENT_S = 1.5  # how long to wait for a node that the other nodes do not hear either
 _POLL_S = 0.1
-_CLOCK_FIELD = "clock_ahead_s_"
-_CLOCK_TOLERANCE_S = 4
-_DATABASE_PROBLEMS = {
-    "refused": "MongoDB rejects the leader's writes: the leader's log has the cause",
-    "foreign": (
-        "MongoDB has another cluster's ledger: set database.name to a new name on every node, "
-        "or restore a backup if this cluster has lost its data"
-    ),
-    "newer": "a newer release has written to MongoDB: upgrade the nodes",
-}
-# Why services cannot be measured, and the fix.
-_UNMEASURED = {
-    unmeasured.FORBIDDEN: (
-        "the nodes may not connect to the address",
-        "Add its network to checks.networks on every node, or correct the URL",
-    ),
-    unmeasured.UNDIALABLE: (
-        "the nodes have no route to the address, or no IPv6",
-        "Check the nodes' network, or give the service an IPv4 address",
-    ),
-    unmeasured.UNUSABLE: ("the nodes cannot run the health check", "Their logs name the cause"),
-    unmeasured.OFFLINE: (
-        "the nodes' resolver or a part of their network is down",
-        "Their logs name the cause",
-    ),
-    unmeasured.SECRETS: (
-        "a restore lost the secrets of the health check",
-        "Apply the fleet file again, or repeat FOLLOWER CHECK",
-    ),
-    unmeasured.TOKENS: (
-        "a transfer or a restore has ended the push token",
-        "Create a new token with `fleet push NAME`, and give the cron line to the owner",
-    ),
-    unmeasured.INGRESS: (
-        "pushes do not reach the cluster",
-        "Check the reverse proxy, its certificate, DNS and the firewall. Every node must reach web.url; "
-        "the leader's log has the result of its test",
-    ),
-    unmeasured.DARK: (
-        "the nodes reach no service, so either the fleet or their own network is down",
-        "Check both. Set checks.reference so that the nodes can tell the difference",
-    ),
-    unmeasured.OVERLOADED: (
-        "nodes are overloaded, or their results do not reach the leader",
-        "Check their load and their logs. Raising rewards.turn_every reduces the load",
-    ),
-    unmeasured.SPLIT: (
-        "the nodes disagree, and there is no majority",
-        "Check that all nodes are running. A service's page shows what each node saw",
-    ),
-}
-
-
-def explain_unmeasured(cause: str) -> tuple[str, str]:
-    """Return why services cannot be measured, and the fix. A newer node may report an unknown cause."""
-    unknown = cause, "Upgrade this program for an explanation"
-    return _UNMEASURED.get(cause.removeprefix(unmeasured.PARTLY), unknown)
-
-
-class UnmeasuredServices(msgspec.Struct, frozen=True):
-    """The number of `services` that this cause left unmeasured, out of all that were `probed`."""
-
-    cause: str
-    services: int
-    probed: int
-
-    @property
-    def is_partial(self) -> bool:
-        """Whether the cause affects only some of each service's checks."""
-        return self.cause.startswith(unmeasured.PARTLY)
-
-    def problem(self) -> str:
-        """Return how many services cannot be measured, and why."""
-        why, _ = explain_unmeasured(self.cause)
-        measured = "fully measured" if self.is_partial else "measured"
-        return f"{self.services:,} of {counted(self.probed, 'service')} cannot be {measured}: {why}"
-
-    def sentence(self) -> str:
-        """Return the problem and its fix."""
-        return f"{self.problem()}. {explain_unmeasured(self.cause)[1]}"
+_CLOCK_FIELD = re.compile(r"clock_ahead_s_([0-9]{1,18})")
+_SETTLED_S = 5  # a node that has just started has had no time to dial and to ping
+# For these, the replies of all nodes are more complete and more recent than any one node's list.
+_JUDGED_HERE = (
+    *(Code.NO_LEADER, Code.NODE_UNREACHABLE, Code.NODE_REJECTED, Code.NODE_REMOVED, Code.UPGRADE_PENDING),
+    *(Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.DATABASE_BEHIND),
+    *(Code.USERS_DIFFER, Code.CLOCKS_DIFFER, Code.UNMEASURED, Code.INTERVALS_EXCUSED),
+)
 
 
 class NodeReport(msgspec.Struct, frozen=True):
@@ -131,6 +56,18 @@ class NodeReport(msgspec.Struct, frozen=True):
         """A field as a whole number; None when it is missing or is none."""
         return whole_number(self.info.get(name, ""))
 
+    def ids(self, name: str) -> set[int]:
+        """Return the node ids that a field lists."""
+        listed = map(whole_number, self.info.get(name, "").replace(",", " ").split())
+        return {number for number in listed if number is not None}
+
+    def problems(self) -> list[Problem]:
+        """Return the node's own list. Releases before 0.11.0 have none."""
+        try:
+            return msgspec.json.decode(self.info.get("problems", "[]"), type=list[Problem])
+        except msgspec.DecodeError:
+            return []
+
     @property
     def newest_rules(self) -> int:
         """The newest rules version that the node knows. Release 0.1.0 does not report it."""
@@ -144,131 +81,41 @@ class ClusterReport(msgspec.Struct, frozen=True):
     leader: int | None
     term: int | None
     problem: str | None
+    problems: tuple[Problem, ...] = ()
 
     @property
     def healthy(self) -> bool:
         """Whether there is a leader with a quorum."""
         return self.leader is not None
 
-    def notes(self, now_s: float) -> list[str]:
-        """Return early warnings, each with its fix. now_s: time.time()."""
-        found = []
-        for report in self.nodes:
-            expires, number = report.number("certificate_expires"), report.member.id
-            if expires and expires < now_s + ENDS_SOON_DAYS * 86400:
-                day, cure = time.strftime("%Y-%m-%d", time.gmtime(expires)), f"{PROGRAM} certs node {number}"
-                found.append(f"node {number}: its certificate expires on {day}: `{cure}` issues a new one")
-        files: dict[str, list[str]] = {}
-        for report in self.nodes:
-            if "users_digest" in report.info:
-                files.setdefault(report.info["users_digest"], []).append(str(report.member.id))
-        if len(files) > 1:
-            groups = " / ".join(", ".join(ids) for ids in files.values())
-            found.append(
-                f"security.users_file differs between nodes {groups}: copy the correct file to the other "
-                "nodes, then run ACL LOAD on them"
-            )
-        members = [report for report in self.nodes if self._is_member(report)]
-        newest = max((report.newest_rules for report in members), default=FIRST)
-        older = [str(report.member.id) for report in members if report.newest_rules < newest]
-        if older and newest > self._rules:
-            found.append(f"the newer release's rules take effect once you upgrade {numbered('node', older)}")
-        excused = max((report.number("excused_intervals") or 0 for report in members), default=0)
-        if excused >= unmeasured.EXCUSED_IN_ROW:
-            found.append(
-                f"the last {excused:,} intervals are excused, because too many followers missed them: check "
-                "their network. Self-reporting followers are unmeasured while no report at all arrives"
-            )
-        if clocks := self._clock_note():
-            found.append(clocks)
-        if self.database_state == "away":
-            found.append(
-                "MongoDB is unreachable: start it, or correct database.uri. Payouts work without it, and it "
-                "catches up later; only `rewards` needs it"
-            )
-        return found
+    @property
+    def sound(self) -> bool:
+        """Whether it is healthy, rejects none of its nodes and may write to MongoDB."""
+        return not self.having(Code.NO_LEADER, Code.NODE_REJECTED, Code.DATABASE_BLOCKED)
+
+    def having(self, *codes: Code) -> list[Problem]:
+        """Return the problems with one of these codes."""
+        return [each for each in self.problems if each.code in codes]
 
     @property
-    def _leader_info(self) -> dict[str, str]:
+    def leader_report(self) -> NodeReport | None:
+        """The report of the leader, if it has a quorum."""
+        return next((each for each in self.nodes if each.member.id == self.leader), None)
+
+    @property
+    def leader_info(self) -> dict[str, str]:
         """The leader's RAFT INFO. Empty without a leader."""
-        return next((each.info for each in self.nodes if each.member.id == self.leader), {})
-
-    def _clock_note(self) -> str | None:
-        """Name the clocks that the leader knows, if one of them differs from log time."""
-        info = self._leader_info
-        ahead_s = {
-            name.removeprefix(_CLOCK_FIELD): int(text)
-            for name, text in info.items()
-            if name.startswith(_CLOCK_FIELD) and re.fullmatch(r"-?[0-9]{1,12}", text)
-        }
-        is_held = info.get("log_time_held") == "1"
-        if not is_held and all(abs(seconds) <= _CLOCK_TOLERANCE_S for seconds in ahead_s.values()):
-            return None
-        clocks = ", ".join(
-            f"node {node} is {duration(str(abs(seconds)))} {'behind' if seconds < 0 else 'ahead'}"
-            for node, seconds in ahead_s.items()
-        )
-        if is_held:
-            fix = (
-                "No majority of the clocks agree, so log time continues from the last entry. Correct the "
-                "wrong clocks, or start the other nodes"
-            )
-        elif max(ahead_s.values()) < -_CLOCK_TOLERANCE_S:
-            fix = "If these clocks are right, log time is ahead: see docs/operating/clocks.md"
-        else:
-            fix = "Correct the wrong clocks, for example with NTP"
-        log_time = utc_minute(min(whole_number(info.get("log_time_ms", "")) or 0, LAST_MS) or None)
-        return f"the clocks differ from log time ({log_time}): {clocks}. {fix}"
-
-    def _is_member(self, report: NodeReport) -> bool:
-        """Whether the node answers, and belongs to the cluster as its leader knows it."""
-        return bool(report.info) and self.lists(report)
+        return self.leader_report.info if self.leader_report else {}
 
     def lists(self, report: NodeReport) -> bool:
         """Whether the leader has this node among the members; without a leader, the node itself."""
-        leader = next((each.info for each in self.nodes if each.member.id == self.leader), report.info)
-        listed = f"{leader.get('voters', '')},{leader.get('learners', '')}"
-        return str(report.member.id) in listed.replace(" ", "").split(",")
-
-    @property
-    def _rules(self) -> int:
-        """The version in force."""
-        return max((report.number("rules") or FIRST for report in self.nodes), default=FIRST)
-
-    @property
-    def refusals(self) -> dict[int, str]:
-        """The nodes that the others reject until the operator acts: the reason and the fix, by node id."""
-        found = {}
-        for report in self.nodes:
-            refusal = report.info.get("refusal")
-            if not refusal and self._is_member(report) and report.newest_rules < self._rules:
-                refusal = (
-                    "rejected by the other nodes, because its release is too old for their rules: upgrade it"
-                )
-            if refusal:
-                found[report.member.id] = refusal
-        return found
+        source = self.leader_report or report
+        return report.member.id in source.ids("voters") | source.ids("learners")
 
     @property
     def database_state(self) -> str:
-        """ok, away, refused, foreign or newer, as the leader found MongoDB. Releases before 0.3.0 say ok."""
-        return self._leader_info.get("database_state") or "ok"
-
-    @property
-    def database_problem(self) -> str | None:
-        """Why nothing is written to MongoDB until somebody does something, and what."""
-        return _DATABASE_PROBLEMS.get(self.database_state)
-
-    @property
-    def unmeasured(self) -> list[UnmeasuredServices]:
-        """The lasting reasons why services cannot be measured, as the leader reports them."""
-        found = re.findall(r"(\w+)=([0-9]{1,9})/([0-9]{1,9})", self._leader_info.get("unmeasured", ""))
-        return [UnmeasuredServices(cause, int(services), int(probed)) for cause, services, probed in found]
-
-    @property
-    def sound(self) -> bool:
-        """Whether it is healthy, refuses none of its nodes and may write to MongoDB."""
-        return self.healthy and not self.refusals and self.database_problem is None
+        """How the leader found MongoDB: see Projector. Releases before 0.3.0 say ok."""
+        return self.leader_info.get("database_state") or "ok"
 
 
 def ask_node(
@@ -369,7 +216,23 @@ def parse_info(text: str) -> dict[str, str]:
     return {key.strip(): value.strip() for key, _, value in pairs}
 
 
-def judge(reports: tuple[NodeReport, ...]) -> ClusterReport:
+def judge(reports: tuple[NodeReport, ...], now_s: float | None = None) -> ClusterReport:
+    """Return the cluster's leader and problems. now_s: time.time() by default."""
+    cluster = _find_leader(reports)
+    found = diagnose(_cluster_facts(cluster), time.time() if now_s is None else now_s)
+    since: dict[tuple[str, str], int] = {}
+    for report in reports:
+        # A node that is cut off has an outdated list.
+        is_current = not cluster.healthy or report.number("leader_id") == cluster.leader
+        for problem in report.problems() if is_current else ():
+            since[problem.key] = min(problem.since, since.get(problem.key, problem.since))
+            if problem.code not in _JUDGED_HERE:
+                found.append(problem)
+    dated = (msgspec.structs.replace(each, since=since.get(each.key, 0)) for each in distinct(found))
+    return msgspec.structs.replace(cluster, problems=tuple(dated))
+
+
+def _find_leader(reports: tuple[NodeReport, ...]) -> ClusterReport:
     """Whether the reachable nodes agree on a leader that is one of them, and are a majority of the voters."""
     leaders = [report for report in reports if report.info.get("role") == "leader"]
     if not leaders:
@@ -377,9 +240,7 @@ def judge(reports: tuple[NodeReport, ...]) -> ClusterReport:
     # A deposed leader that has not noticed yet may say so too: the highest term counts.
     leader = max(leaders, key=lambda report: report.number("term") or 0)
     term = leader.number("term")
-    listed = map(whole_number, leader.info.get("voters", "").replace(",", " ").split())
-    voters = {number for number in listed if number is not None}
-    voters = voters or {report.member.id for report in reports}
+    voters = leader.ids("voters") or {report.member.id for report in reports}
     behind_it = {
         report.member.id
         for report in reports
@@ -392,3 +253,51 @@ def judge(reports: tuple[NodeReport, ...]) -> ClusterReport:
         problem = f"node {leader.member.id} reports that it is the leader, but {agree}"
         return ClusterReport(reports, None, term, problem)
     return ClusterReport(reports, leader.member.id, term, None)
+
+
+def _cluster_facts(cluster: ClusterReport) -> ClusterFacts:
+    info = cluster.leader_info
+    nodes = {each.member.id: _node_facts(cluster, each) for each in cluster.nodes}
+    failures = {each.member.id: each.problem for each in cluster.nodes if each.problem}
+    # The leader's view counts: config.yaml may lack some members, and list former ones.
+    for node in cluster.leader_report.ids("silent") if cluster.leader_report else failures:
+        why = failures.get(node, "the leader cannot reach it")
+        nodes[node] = msgspec.structs.replace(nodes.get(node, NodeFacts(id=node)), unreachable=why)
+    return ClusterFacts(
+        nodes=list(nodes.values()),
+        cut_off=_cut_off(cluster.nodes),
+        no_leader=cluster.problem,
+        rules=max((each.number("rules") or FIRST for each in cluster.nodes), default=FIRST),
+        database_state=cluster.database_state,
+        database_lag=whole_number(info.get("database_lag", "")) or 0,
+        unmeasured=info.get("unmeasured", ""),
+        excused_intervals=whole_number(info.get("excused_intervals", "")) or 0,
+        log_time_ms=whole_number(info.get("log_time_ms", "")) or 0,
+        log_time_held=info.get("log_time_held") == "1",
+        clocks_ahead_s={
+            int(field[1]): whole_number(text) or 0
+            for name, text in info.items()
+            if (field := _CLOCK_FIELD.fullmatch(name))
+        },
+    )
+
+
+def _node_facts(cluster: ClusterReport, report: NodeReport) -> NodeFacts:
+    return NodeFacts(
+        id=report.member.id,
+        refusal=report.info.get("refusal", ""),
+        disk_free_bytes=report.number("disk_free_bytes"),
+        certificate_expires=report.number("certificate_expires") or 0,
+        users_digest=report.info.get("users_digest"),
+        newest_rules=report.newest_rules if report.info and cluster.lists(report) else None,
+    )
+
+
+def _cut_off(reports: Sequence[NodeReport]) -> list[tuple[Member, list[int]]]:
+    running = [each for each in reports if each.info.get("role") != "removed"]
+    settled = [each for each in running if (each.number("uptime_s") or 0) >= _SETTLED_S]
+    return [
+        (report.member, others)
+        for report in settled
+        if (others := [each.member.id for each in settled if report.member.id in each.ids("silent")])
+    ]

@@ -11,10 +11,10 @@ from super_node.security.pem import read_certificates
 from super_node.security.tls import Holder, stamp
 
 
-def expiring_files(ca: Path, now_s: float, days: int) -> Iterator[tuple[Path, str]]:
-    """Yield the CA file and each client certificate beside it that expires within these days, with the fix.
+def expiring_files(ca: Path, now_s: float, days: int) -> Iterator[tuple[Path, datetime, str]]:
+    """Yield the CA file and each client certificate beside it that expires soon, with the date and the fix.
 
-    A certificate that expired longer ago than that is no longer in use."""
+    A certificate that expired more than `days` ago is no longer in use."""
     for file in (ca, *sorted(ca.parent.glob("client-*.pem"))):
         try:
             ends = _ends(file, stamp(file))
@@ -24,7 +24,7 @@ def expiring_files(ca: Path, now_s: float, days: int) -> Iterator[tuple[Path, st
         if abs(end.timestamp() - now_s) < days * 86_400:
             renew = Holder("", "client", file.stem.removeprefix("client-")).cure
             fix = "rotate the CA, as docs/operating/tls.md describes" if file == ca else renew
-            yield file, f"{file} is valid until {end:%Y-%m-%d}: {fix}"
+            yield file, end, fix
 
 
 @lru_cache(maxsize=4096)

@@ -36,8 +36,10 @@ from super_node.runtime.sockets import Stream
 from super_node.security.tls import certificates_of
 from super_node.server.advice import why_unreachable
 from super_node.server.monitor import Monitor, alert_ban
+from super_node.server.problems import ProblemList
 from super_node.server.reload import CertificateWatch
-from super_node.settings import Member
+from super_node.settings import Member, Settings
+from super_node.status.problems import Problem
 from super_node.web.ingress_watch import IngressWatch
 from super_node.web.metrics import Metrics
 from super_node.web.server import HttpServer
@@ -116,10 +118,19 @@ class Assembly:
                 settings.database, settings.cluster.name, lambda: state.committed_configuration.cluster_id
             )
             opened.callback(records.close)
+            self.problems = ProblemList(node.status, node.current_settings)
             self.web = self._new_http_server(records)
             opened.callback(self.clients.close)
             opened.callback(self.web.stop)
-            self.monitor = Monitor(node, node.parts, self.clients, confirmed, self._certificates)
+            self.monitor = Monitor(
+                node,
+                node.parts,
+                self.clients,
+                confirmed,
+                self._certificates,
+                self.problems,
+                self._own_problems,
+            )
             self._opened = opened.pop_all()
 
     def listen(self) -> None:
@@ -148,6 +159,9 @@ class Assembly:
     def close(self) -> None:
         """Close everything. Idempotent."""
         self._opened.close()
+
+    def _own_problems(self) -> list[Problem]:
+        return self.ingress_watch.problems()
 
     def _publish(self, channel: str, payload: str) -> None:
         if isinstance(payload, BanEvent):
@@ -236,6 +250,7 @@ class Assembly:
             board=lambda: node.fleet.board.latest,
             has_logins=lambda: node.parts.machine.ledger.logins.in_use,
             has_owner_logins=lambda: node.parts.machine.ledger.logins.has_owners(),
+            problems=self.problems.current,
         )
         if warning := open_pages_warning(node.settings):
             log.warning("%s", warning)

@@ -6,21 +6,30 @@ import logging
 import os
 import threading
 import time
+from collections.abc import Callable, Iterable
 
 from super_node.clients.server import ClientServer
 from super_node.ledger.events import BanEvent
+from super_node.operations.diagnosis import disk_full, expiring_certificates
 from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.worker.parts import Owner, Parts
 from super_node.security.tls import Certificates
 from super_node.server.advice import why_no_election
+from super_node.server.problems import ProblemList
 from super_node.status import Figures, NodeStatus, why_no_quorum
 from super_node.status.meter import BAN, LOOK_S, NO_QUORUM, Meter
+from super_node.status.problems import Problem
 
 log = logging.getLogger(__name__)
 
+LIST_FILES_S = 60  # how often the certificate files are checked
+MOST_FILES = 5  # that are reported, because each pong carries their problems
+
 
 class Monitor:
-    """The body of the meter thread. It also saves confirmed.json, which keeps that write off the worker."""
+    """The body of the meter thread. It also saves confirmed.json, which keeps that write off the worker.
+
+    found_here(): the problems that the node's other threads have found."""
 
     def __init__(
         self,
@@ -29,12 +38,18 @@ class Monitor:
         clients: ClientServer,
         confirmed: ConfirmedFile,
         certificates: Certificates | None,
+        problems: ProblemList,
+        found_here: Callable[[], Iterable[Problem]],
     ) -> None:
         self._node = node
         self._parts = parts
         self._clients = clients
         self._confirmed = confirmed
         self._certificates = certificates
+        self._problems = problems
+        self._found_here = found_here
+        self._expiring: list[Problem] = []
+        self._list_files_at_s = 0.0
         self._samples_until_lost = 0
         self._samples_without_quorum = 0
         self._advice: str | None = None
@@ -46,6 +61,7 @@ class Monitor:
             status = board.current
             self._check_quorum(status)
             self._node.meter.look(time.monotonic(), self._sample(status))
+            self._node.meter.problems = self._problems.current()
             stops = stopping.wait(LOOK_S)
             self._confirmed.save(self._node.confirmations.marks, board.current.cluster_id)
             if stops:
@@ -77,7 +93,17 @@ class Monitor:
             applied_index=status.applied_index,
             certificate_expires=int(self._certificates.expires_s) if self._certificates else 0,
             users_digest=self._node.users.digest,
+            newest_rules=status.newest_rules,
+            database_state=status.database_state,
+            problems=self._own_problems(),
         )
+
+    def _own_problems(self) -> tuple[Problem, ...]:
+        if time.monotonic() >= self._list_files_at_s:
+            self._list_files_at_s = time.monotonic() + LIST_FILES_S
+            self._expiring = expiring_certificates(self._node.settings.security, time.time())[:MOST_FILES]
+        full = [disk_full(self._node.node_id)] if self._parts.core.state.log.low else []
+        return (*full, *self._found_here(), *self._expiring)
 
 
 def alert_ban(meter: Meter, ban: BanEvent) -> None:

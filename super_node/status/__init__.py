@@ -14,6 +14,7 @@ import msgspec
 from super_node.runtime.program import VERSION
 from super_node.runtime.rules import FIRST
 from super_node.settings import Member
+from super_node.status.problems import Problem
 
 ENDS_SOON_DAYS = 30  # before a certificate ends, operators are told
 LOW_DISK_BYTES = 10**9  # likewise, if less is free
@@ -33,6 +34,9 @@ class Figures(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     applied_index: int = 0
     certificate_expires: int = 0  # epoch s; 0: no certificate
     users_digest: str = ""  # of the users file; "" without one
+    newest_rules: int = 0  # that its release knows; 0 before release 0.11.0
+    database_state: str = "ok"  # of its projector
+    problems: tuple[Problem, ...] = ()  # those that only this node can find
 
 
 class Heard(msgspec.Struct, frozen=True):

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from super_node.runtime.program import VERSION, how_it_runs
 from super_node.status import Figures, History, Trouble
+from super_node.status.problems import Problem
 
 LOOK_S = 1.0  # how often look() is to be called
 WINDOW = 5  # looks that rates and percentiles are taken over
@@ -113,6 +114,7 @@ class Meter:
         self.database_state = "ok"  # see Projector
 
         self.figures = Figures()  # until the first look
+        self.problems: tuple[Problem, ...] = ()  # the cluster's, at the last look
         self.history = History()
         self.troubles: deque[Trouble] = deque(maxlen=KEPT_TROUBLES)  # the newest last
         self.told: dict[str, int] = dict.fromkeys(

@@ -2,17 +2,80 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from enum import StrEnum, auto
+
 import msgspec
+
+
+class Code(StrEnum):
+    """The kinds of problems. The values are public: docs/operating/monitoring.md lists them."""
+
+    NO_LEADER = auto()
+    NODE_UNREACHABLE = auto()
+    NODE_REJECTED = auto()
+    NODE_REMOVED = auto()
+    LINK_DOWN = auto()
+    DISK_LOW = auto()
+    DISK_FULL = auto()
+    NODE_CERTIFICATE = auto()
+    CERTIFICATE_FILE = auto()
+    USERS_DIFFER = auto()
+    UPGRADE_PENDING = auto()
+    CLOCKS_DIFFER = auto()
+    UNMEASURED = auto()
+    INTERVALS_EXCUSED = auto()
+    DATABASE_UNREACHABLE = auto()
+    DATABASE_BLOCKED = auto()
+    DATABASE_BEHIND = auto()
+    SITE_DOWN = auto()
+    SITE_CERTIFICATE = auto()
+    BACKUP_FAILED = auto()
+    BACKUP_OLD = auto()
 
 
 class Problem(msgspec.Struct, frozen=True, kw_only=True):
     """Something that a person must fix.
 
-    code: its kind, for programs. subject: what it is about, such as a node's id; with the code, it identifies
-    the problem. since: when it began, in epoch milliseconds; 0 if that is not known yet."""
+    code: its kind, for programs; a newer node may report an unknown one. subject: what it is about, such as a
+    node's id. since: when it began, in epoch milliseconds; 0 if that is not known. text: a short headline.
+    detail: the cause or the current figures. No text ends with a period."""
 
     code: str
     subject: str = ""
     since: int = 0
     text: str
+    detail: str = ""
     fix: str
+
+    @property
+    def key(self) -> tuple[str, str]:
+        """What identifies the problem while its detail changes."""
+        return self.code, self.subject
+
+    @property
+    def description(self) -> str:
+        """The headline with its detail."""
+        return f"{self.text}: {self.detail}" if self.detail else self.text
+
+    def sentence(self) -> str:
+        """Return the problem and its fix."""
+        return f"{self.description}. {self.fix}"
+
+    def to_json(self) -> dict[str, str | int | None]:
+        """Return the problem as `status --json` and the HTTP API show it."""
+        return {
+            "code": str(self.code),
+            "subject": self.subject,
+            "since": self.since or None,
+            "text": self.description,
+            "fix": self.fix,
+        }
+
+
+def distinct(problems: Iterable[Problem]) -> list[Problem]:
+    """Return the first report of each problem."""
+    found: dict[tuple[str, str], Problem] = {}
+    for problem in problems:
+        found.setdefault(problem.key, problem)
+    return list(found.values())

@@ -16,8 +16,9 @@ from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.views.board import RETIRED, Board, Row, Summary
 from super_node.pay.plan import thresholds
 from super_node.status import NodeStatus
+from super_node.status.problems import Problem
 from super_node.web.boards import Boards
-from super_node.web.overview import cluster_troubles, is_measuring
+from super_node.web.overview import headline_level, is_measuring
 from super_node.web.pages import Page, json_page, number
 
 PAGE = 100  # rows
@@ -93,11 +94,16 @@ class FleetView:
     period without a plan."""
 
     def __init__(
-        self, boards: Boards, status: Callable[[], NodeStatus], steps: tuple[Fraction, ...] = ()
+        self,
+        boards: Boards,
+        status: Callable[[], NodeStatus],
+        problems: Callable[[], Sequence[Problem]],
+        steps: tuple[Fraction, ...] = (),
     ) -> None:
         self._steps = steps
         self._boards = boards
         self._status = status
+        self._problems = problems
         self._board: Board | None = None
         # For one board, so that many dashboards with the same query cost what one does.
         self._scope = lru_cache(_KEPT)(_scope_of)
@@ -120,14 +126,15 @@ class FleetView:
             self._result.cache_clear()
         status, period = self._status(), board.period
         scope = self._scope(board, query.owner if query.scope == "owner" else "", with_names)
-        level, troubles = cluster_troubles(status, board)
+        problems = self._problems()
         shown = {
             "cluster": status.cluster_name,
             "node": status.node_id,
             "at": board.at,
             "measuring": is_measuring(status),
-            "cluster_health": level,
-            "cluster_troubles": [] if for_owner else troubles,
+            "cluster_health": headline_level(status, problems),
+            "cluster_troubles": [] if for_owner else [each.sentence() for each in problems],
+            "problems": [] if for_owner else [each.to_json() for each in problems],
             "period": period and {"name": period.name, "from": period.begins_at, "until": period.until},
             "owners": [] if for_owner else scope.owners,
             "owner_names": [] if for_owner else [*map(scope.name_of, scope.owners)],

@@ -1,4 +1,4 @@
-"""Tests whether pushes can reach the cluster through web.url, and puts each change into the log.
+"""Tests web.url from the leader. A failure is a problem, and is put into the log while any service pushes.
 
 Silence alone cannot distinguish a stopped proxy from stopped jobs. ledger/measurement/pushes.py decides what
 a result means.
@@ -18,14 +18,20 @@ from urllib.parse import urlsplit
 
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.pushes import Pushes
+from super_node.runtime.formatting import utc_minute
 from super_node.runtime.rules import Rules
+from super_node.status import ENDS_SOON_DAYS
+from super_node.status.problems import Code, Problem
 from super_node.web.site import Site
 
 log = logging.getLogger(__name__)
 
 TEST_PATH = "/push/-/test"
 PAUSE_S = 10  # between two tests, unless an interval is shorter
+IDLE_PAUSES = 6  # between two tests while they pass and no service pushes
 TIMEOUT_S = 10  # as in the printed cron line
+# Automatic renewal begins when about a third of a certificate's lifetime is left.
+RENEWAL_OVERDUE = 1 / 6
 
 
 class IngressWatch:
@@ -34,37 +40,67 @@ class IngressWatch:
     def __init__(self, site: Site, pushes: Callable[[], Pushes]) -> None:
         self._site = site
         self._pushes = pushes
-        self._url = site.settings.web.url or ""
+        self._url = ""  # that this node has last tested
         self._last_fault: str | None = None
-        self._good_s = time.monotonic()  # when a test last passed, or was not this node's task
+        self._validity: tuple[int, int] | None = None  # of the site's certificate, in epoch seconds
+        self._good_s = time.monotonic()  # when a test last passed, or no push depended on this node's test
+        self._pauses_left = 0
 
     def run(self, stopping: threading.Event) -> None:
-        """Test web.url while this node leads and any service pushes, until the node stops."""
+        """Test web.url while this node leads, until the node stops."""
         while not stopping.wait(min(PAUSE_S, self._site.settings.rewards.interval_ms / 1000)):
             began_s = time.monotonic()
-            fault = None
-            if self._is_due():
-                fault = self._fault() and self._fault()  # the cron line retries too
-                if self._is_due() and not stopping.is_set():
-                    with suppress(RefusedError):  # the next test repeats the result
-                        self._report(fault)
-            if fault is None:
+            self.step(stopping)
+            if self._last_fault is None or not self._has_pushes():
                 self._good_s = began_s
 
-    def _is_due(self) -> bool:
-        status = self._site.status()
-        return status.role == "leader" and status.rules >= Rules.PUSH_OUTAGES and bool(self._pushes().jobs)
+    def step(self, stopping: threading.Event) -> None:
+        """Run a test if one is due."""
+        url = self._url_to_test()
+        if url != self._url:
+            self._last_fault = self._validity = None
+            self._pauses_left = 0
+            self._url = url
+        self._pauses_left -= 1
+        if not url or (self._pauses_left > 0 and not self._has_pushes()):
+            return
+        fault = self._fault() and self._fault()  # the cron line retries too
+        if url != self._url_to_test() or stopping.is_set():
+            return
+        if fault and fault != self._last_fault:
+            log.warning("the test of web.url fails: %s%s: %s", url, TEST_PATH, fault)
+        elif self._last_fault and not fault:
+            log.info("the test of web.url passes again")
+        self._last_fault = fault
+        self._pauses_left = 0 if fault else IDLE_PAUSES
+        if self._has_pushes():
+            with suppress(RefusedError):  # the next test repeats the result
+                self._report(fault)
+
+    def problems(self) -> list[Problem]:
+        """Return the problems that the last test has found. Any thread."""
+        url, fault, validity = self._url, self._last_fault, self._validity
+        if url != self._url_to_test():
+            return []
+        found = [] if validity is None else certificate_problems(url, *validity, time.time())
+        if fault:
+            fix = "Check the reverse proxy, its certificate, DNS and the firewall. Every node must reach web.url"
+            detail = f"{url}{TEST_PATH}: {fault}"
+            found.append(Problem(code=Code.SITE_DOWN, text="web.url does not answer", detail=detail, fix=fix))
+        return found
+
+    def _url_to_test(self) -> str:
+        return (self._site.settings.web.url or "") if self._site.status().role == "leader" else ""
+
+    def _has_pushes(self) -> bool:
+        return self._site.status().rules >= Rules.PUSH_OUTAGES and bool(self._pushes().jobs)
 
     def _report(self, fault: str | None) -> None:
         known = self._pushes().ingress
-        if fault and (fault != self._last_fault or not known.is_failing):
-            log.warning("the test of web.url for pushes fails: %s%s: %s", self._url, TEST_PATH, fault)
-        self._last_fault = fault
         if fault and (known.url != self._url or not known.is_failing):
             ago_ms = round(1000 * (time.monotonic() - self._good_s))
             self._site.reader.ask("~INGRESS", self._url, str(ago_ms))
         elif not fault and (known.url != self._url or known.failed_at):
-            log.info("the test of web.url for pushes passes")
             self._site.reader.ask("~INGRESS", self._url)
 
     @cached_property
@@ -82,10 +118,37 @@ class IngressWatch:
                 else HTTPConnection(url.netloc, timeout=TIMEOUT_S)
             ) as connection:
                 connection.request("GET", url.path + TEST_PATH, headers={"User-Agent": "super-node"})
+                if isinstance(connection.sock, ssl.SSLSocket):
+                    self._validity = _validity_of(connection.sock)
                 with connection.getresponse() as response:
                     if response.status != 200:
                         return f"HTTP status {response.status}"
                     is_ours = response.read(len(expected) + 1) == expected
-        except (OSError, HTTPException, ValueError) as error:
-            return repr(error)
+        except ssl.SSLCertVerificationError as error:
+            return f"its certificate is not accepted: {error.verify_message}"
+        except OSError as error:
+            return error.strerror or str(error) or type(error).__name__
+        except (HTTPException, ValueError) as error:
+            return f"{error!r:.200}"
         return None if is_ours else "the response is not from this cluster"
+
+
+def _validity_of(connection: ssl.SSLSocket) -> tuple[int, int]:
+    certificate = connection.getpeercert() or {}
+    begins, ends = str(certificate.get("notBefore")), str(certificate.get("notAfter"))
+    return ssl.cert_time_to_seconds(begins), ssl.cert_time_to_seconds(ends)
+
+
+def certificate_problems(url: str, begins_s: int, ends_s: int, now_s: float) -> list[Problem]:
+    """Return a problem if the site's certificate should have been renewed by now."""
+    overdue_s = ends_s - min(ENDS_SOON_DAYS * 86400, (ends_s - begins_s) * RENEWAL_OVERDUE)
+    if now_s < overdue_s:
+        return []
+    problem = Problem(
+        code=Code.SITE_CERTIFICATE,
+        since=int(overdue_s * 1000),
+        text="The certificate of web.url expires soon",
+        detail=f"{url} serves a certificate that is valid until {utc_minute(ends_s * 1000)}",
+        fix="Renew the certificate, and reload the reverse proxy",
+    )
+    return [problem]

@@ -56,6 +56,10 @@ GROUPS = {
             "full_disk, database, certificate or clock",
             "kind",
         ),
+        "problems": _gauge("Open problems of the cluster, as this node sees them"),
+        "problem_since_timestamp_seconds": _gauge(
+            "Unix time at which each open problem began", "code", "subject"
+        ),
         "tls_certificate_expiry_timestamp_seconds": _gauge(
             "Unix time at which the node's certificate expires; no series without TLS", "use"
         ),

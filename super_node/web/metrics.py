@@ -82,6 +82,11 @@ def _server(status: NodeStatus, meter: Meter) -> Iterator[Metric]:
     yield _metric("server_proposals_failed_total", sum(meter.errors.get(code, 0) for code in _NOT_EXECUTED))
     yield _metric("server_proposals_pending", status.pending_requests)
     yield _labelled("troubles_total", meter.told)
+    problems = _family("problem_since_timestamp_seconds")
+    for problem in meter.problems:
+        problems.add_metric([problem.code, problem.subject], problem.since / 1000)
+    yield problems
+    yield _metric("problems", len(meter.problems))
     expiry = {"node": figures.certificate_expires} if figures.certificate_expires else {}
     yield _labelled("tls_certificate_expiry_timestamp_seconds", expiry)
 

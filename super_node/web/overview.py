@@ -7,20 +7,16 @@ node's own worker (~LEDGER) and is kept for a second, so that many dashboards co
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
 import msgspec
 
 from super_node.commands import RefusedError
-from super_node.ledger.views.board import Board
 from super_node.runtime.formatting import counted
-from super_node.runtime.program import PROGRAM
 from super_node.settings import Member
 from super_node.status import (
-    ENDS_SOON_DAYS,
-    LOW_DISK_BYTES,
     Figures,
     History,
     NodeStatus,
@@ -28,12 +24,12 @@ from super_node.status import (
     why_not_ready,
 )
 from super_node.status.meter import Meter
+from super_node.status.problems import Code, Problem
 from super_node.web.pages import Page, json_page
 from super_node.web.reader import WorkerAsker
 
 FRESH_S = 1.0
 PATIENCE_S = 0.5  # a worker that hangs: show what it said before
-UNSTORED_MS = 120_000  # for so long an interval may wait for MongoDB before that is a trouble
 
 _NULL = msgspec.Raw(b"null")
 
@@ -50,10 +46,17 @@ class Overview:
     """Use it in the shared lane (web/lanes.py). secure: whether the HTTP ports speak TLS."""
 
     def __init__(
-        self, status: Callable[[], NodeStatus], meter: Meter, reader: WorkerAsker, *, secure: bool = False
+        self,
+        status: Callable[[], NodeStatus],
+        meter: Meter,
+        reader: WorkerAsker,
+        *,
+        problems: Callable[[], Sequence[Problem]],
+        secure: bool = False,
     ) -> None:
         self._status = status
         self._meter = meter
+        self._problems = problems
         self._reader = reader
         self._scheme = "https" if secure else "http"
         self._ledger = Ledger()
@@ -78,6 +81,7 @@ class Overview:
             "leader": status.leader_id,
             "term": status.term,
             "health": {"level": level, "text": text},
+            "problems": [each.to_json() for each in self._problems()],
             "members": self.members(),
             "interval": ledger.interval,
             "intervals": ledger.intervals,
@@ -177,25 +181,10 @@ def is_measuring(status: NodeStatus) -> bool:
     return health(status)[0] != "critical" and why_not_ready(status) is None
 
 
-def cluster_troubles(status: NodeStatus, board: Board) -> tuple[str, list[str]]:
-    """Return the cluster's level for the dashboard's headline, and everything that needs the operator."""
-    level, text = health(status)
-    troubles = [*([text] if level != "ok" else []), *_warnings(status)]
-    if troubles and level == "ok":
-        level = "warning"
-    # This does not change the level, because a cluster may run without MongoDB for good.
-    if board.unstored_since is not None and board.at - board.unstored_since > UNSTORED_MS:
-        troubles.append("MongoDB is not receiving the history. Measuring and payouts work without it")
-    return level, troubles
-
-
-def _warnings(status: NodeStatus) -> Iterator[str]:
-    heard = {each.peer: each.figures for each in status.heard if each.peer not in status.silent}
-    for node, figures in sorted({**heard, status.node_id: status.figures}.items()):
-        if figures.version and figures.disk_free_bytes < LOW_DISK_BYTES:
-            yield f"The disk of node {node} is nearly full"
-        if 0 < figures.certificate_expires < time.time() + ENDS_SOON_DAYS * 86400:
-            day = time.strftime("%Y-%m-%d", time.gmtime(figures.certificate_expires))
-            yield f"The certificate of node {node} expires on {day}"
-    if status.unmeasured:  # for several turns, so it does not depend on the latest one
-        yield f"Some services or checks cannot be measured. `{PROGRAM} status` has the cause and the fix"
+def headline_level(status: NodeStatus, problems: Sequence[Problem]) -> str:
+    """Return the cluster's level for the dashboard's headline."""
+    level, _ = health(status)
+    # An unreachable MongoDB does not change the level, because the cluster may never have had one.
+    if level == "ok" and any(each.code != Code.DATABASE_UNREACHABLE for each in problems):
+        return "warning"
+    return level

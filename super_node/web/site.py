@@ -16,6 +16,7 @@ from super_node.security.users import Users
 from super_node.settings import Settings
 from super_node.status import NodeStatus
 from super_node.status.meter import Meter
+from super_node.status.problems import Problem
 from super_node.web.boards import Boards
 from super_node.web.files import read_logo
 from super_node.web.fleet_view import FleetView
@@ -49,6 +50,7 @@ class Site:
     board: Callable[[], Board | None] = lambda: None
     has_logins: Callable[[], bool] = lambda: False
     has_owner_logins: Callable[[], bool] = lambda: False
+    problems: Callable[[], tuple[Problem, ...]] = lambda: ()
 
     def __post_init__(self) -> None:
         settings, status = self.settings, self.status
@@ -59,8 +61,10 @@ class Site:
         self.reader = reader = WorkerAsker(self.submit)
         self.boards = Boards(self.board, reader)
         self.history = History(self.records)
-        self.fleet = FleetView(self.boards, status, thresholds(settings.payouts))
-        self.overview = Overview(status, self.meter, reader, secure=settings.security.client_tls)
+        self.fleet = FleetView(self.boards, status, self.problems, thresholds(settings.payouts))
+        self.overview = Overview(
+            status, self.meter, reader, problems=self.problems, secure=settings.security.client_tls
+        )
         self.owners = OwnerPages(reader, self.boards, self.records, settings, lambda: status().cluster_name)
         self.public = PublicStatus(self.boards, status, self.records)
 

@@ -7,7 +7,7 @@ import pytest
 
 from super_node.checks.result import Result, combine
 from super_node.ledger.measurement.findings import Findings, Saw, pack
-from super_node.remote.reports import UnmeasuredServices
+from super_node.operations.unmeasured import UnmeasuredServices
 from tests.ledger.ledger_driver import Driver
 
 RESULTS = {

@@ -4,6 +4,7 @@ import { keepAsking } from "./asking.js";
 import { SAMPLES, bar, hourChart, intervalStrip } from "./charts.js";
 import { element, followerLink, show } from "./elements.js";
 import { drawHeader, drawStale } from "./header.js";
+import { drawProblems } from "./problems.js";
 import { bytes, count, duration, number, time } from "./words.js";
 import { title } from "./site.js";
 
@@ -24,6 +25,7 @@ function draw(overview) {
   document.title = `${TITLES[health.level]} – ${cluster}`;
   show("place", cluster);
   drawHeader(health.level, health.text, `Reported by node ${node} in term ${term}, at ${time(at)}`);
+  drawProblems(overview.problems);
   drawMembers(overview);
   drawIntervals(overview);
   if (overview.fleet) drawFleet(overview.fleet);
@@ -35,6 +37,7 @@ function draw(overview) {
 function drawSilence(error) {
   history = null; // the node may have been started anew: ask for all of it
   document.title = `Unreachable – ${title}`;
+  drawProblems([]);
   const others = latest?.members.filter((member) => member.id !== latest.node) ?? [];
   const links = others.map(({ id, url }, n) => [n > 0 && " or ", element("a", { href: `${url}cluster` }, `node ${id}`)]);
   drawStale(latest && !error.code ? `Node ${latest.node} is unreachable` : error.message, links.length > 0 && "Try ", links);

@@ -55,6 +55,11 @@ def overview() -> Page:
     return visit.site.overview.answer(number(_given(), "since", 0))
 
 
+@pages.get("/api/v1/problems", WHOLE_FLEET)
+def problems() -> Page:
+    return json_page({"problems": [each.to_json() for each in visit.site.problems()]})
+
+
 @pages.get("/api/v1/members", WHOLE_FLEET)
 def members() -> Page:
     visit.read("~VERSION")  # proves that this node knows the latest members

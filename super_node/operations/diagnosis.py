@@ -1,0 +1,260 @@
+"""Derives a cluster's problems from facts about its nodes.
+
+A node takes the facts from its status and its peers' pongs (server/problems.py). A program takes them from
+RAFT INFO (remote/reports.py), which also works with older nodes and with none. Both add the problems that
+only one node can find, such as a failed backup, which that node reports in `Figures.problems`.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+
+from super_node.ledger.field_types import LAST_MS
+from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW
+from super_node.operations.unmeasured import explain_unmeasured, parse_unmeasured
+from super_node.runtime.formatting import duration, numbered, utc_minute
+from super_node.runtime.program import PROGRAM
+from super_node.security.expiry import expiring_files
+from super_node.settings import Member, SecuritySettings
+from super_node.status import ENDS_SOON_DAYS, LOW_DISK_BYTES
+from super_node.status.problems import Code, Problem
+
+MAX_DATABASE_LAG = 50_000  # rows: more than one interval queues for MongoDB
+_CLOCK_TOLERANCE_S = 4
+_DATABASE_BLOCKED = {
+    "refused": ("MongoDB rejects the leader's writes", "The leader's log has the cause"),
+    "foreign": (
+        "MongoDB has another cluster's ledger",
+        "Set database.name to a new name on every node, or restore a backup if this cluster has lost its "
+        "data",
+    ),
+    "newer": ("a newer release has written to MongoDB", "Upgrade the nodes"),
+}
+
+
+class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """What is known about one node. None means unknown. `unreachable` and `refusal` are reasons."""
+
+    id: int
+    unreachable: str = ""
+    refusal: str = ""
+    disk_free_bytes: int | None = None
+    certificate_expires: int = 0
+    users_digest: str | None = None
+    newest_rules: int | None = None
+
+
+class ClusterFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """What is known about the cluster. `no_leader` is a reason; the other fields are as in NodeStatus.
+
+    cut_off: running nodes, each with the ids of the running nodes that cannot reach it."""
+
+    nodes: Sequence[NodeFacts]
+    cut_off: Sequence[tuple[Member, Sequence[int]]] = ()
+    no_leader: str | None
+    rules: int
+    database_state: str
+    database_lag: int
+    unmeasured: str
+    excused_intervals: int
+    log_time_ms: int
+    log_time_held: bool
+    clocks_ahead_s: Mapping[int, int]
+
+
+def diagnose(cluster: ClusterFacts, now_s: float) -> list[Problem]:
+    """Return the problems that follow from the facts."""
+    found = list(_availability(cluster))
+    for node in cluster.nodes:
+        found += _resources(node, now_s)
+    found += _differences(cluster)
+    if cluster.no_leader is None:  # otherwise these facts are out of date
+        found += [*_measurement(cluster), *_clocks(cluster), *_database(cluster)]
+    return found
+
+
+def rejected(node: int, refusal: str, fix: str = "") -> Problem:
+    """Return the problem of a node that the other nodes reject."""
+    return Problem(
+        code=Code.NODE_REJECTED,
+        subject=str(node),
+        text=f"The cluster rejects node {node}",
+        detail=refusal,
+        fix=fix or "Replace the node's data: see docs/operating/troubleshooting.md",
+    )
+
+
+def removed(node: int) -> Problem:
+    """Return the problem of a node that runs, but is not a member."""
+    return Problem(
+        code=Code.NODE_REMOVED,
+        subject=str(node),
+        text=f"Node {node} does not belong to the cluster",
+        fix="Stop the node, or add it with RAFT ADD",
+    )
+
+
+def disk_full(node: int) -> Problem:
+    """Return the problem of a node that has no space for its log."""
+    return Problem(
+        code=Code.DISK_FULL,
+        subject=str(node),
+        text=f"The disk of node {node} is full",
+        detail="the node cannot store writes",
+        fix="Free some space on the disk of storage.data_dir. The node then resumes by itself",
+    )
+
+
+def expiring_certificates(security: SecuritySettings, now_s: float) -> list[Problem]:
+    """Return the problems of the CA and the client certificates on this machine."""
+    if not security.tls.ca:
+        return []
+    return [
+        Problem(
+            code=Code.CERTIFICATE_FILE,
+            subject=file.name,
+            text=f"The certificate {file.name} expires soon",
+            detail=f"{file} is valid until {end:%Y-%m-%d}",
+            fix=f"To renew it, {fix}",
+        )
+        for file, end, fix in expiring_files(Path(security.tls.ca), now_s, ENDS_SOON_DAYS)
+    ]
+
+
+def _availability(cluster: ClusterFacts) -> Iterator[Problem]:
+    if cluster.no_leader is not None:
+        yield Problem(
+            code=Code.NO_LEADER,
+            text="No leader with a quorum",
+            detail=f"{cluster.no_leader}. Writes fail, and nothing is measured",
+            fix="Make sure that a majority of the nodes run and reach each other, and check their logs",
+        )
+    rejections = []
+    for node in cluster.nodes:
+        if node.unreachable:
+            yield Problem(
+                code=Code.NODE_UNREACHABLE,
+                subject=str(node.id),
+                text=f"Node {node.id} is unreachable",
+                detail=node.unreachable,
+                fix="Start the node, or check its log",
+            )
+        if node.refusal:
+            rejections.append(rejected(node.id, node.refusal))
+        elif node.newest_rules is not None and node.newest_rules < cluster.rules:
+            why = "rejected by the other nodes, because its release is too old for their rules: upgrade it"
+            rejections.append(rejected(node.id, why, "Install the release that the other nodes run"))
+    if rejections:  # they explain the broken links
+        yield from rejections
+        return
+    for member, others in cluster.cut_off:
+        yield Problem(
+            code=Code.LINK_DOWN,
+            subject=str(member.id),
+            text=f"Node {member.id} is running, but {numbered('node', others)} cannot reach it",
+            fix=f"If this persists, open port {member.raft_port} of {member.host} for the other nodes, and "
+            "check their logs",
+        )
+
+
+def _resources(node: NodeFacts, now_s: float) -> Iterator[Problem]:
+    if node.disk_free_bytes is not None and node.disk_free_bytes < LOW_DISK_BYTES:
+        yield Problem(
+            code=Code.DISK_LOW,
+            subject=str(node.id),
+            text=f"The disk of node {node.id} is nearly full",
+            detail=f"{node.disk_free_bytes // 10**6} MB are left",
+            fix="Free some space",
+        )
+    if 0 < node.certificate_expires < now_s + ENDS_SOON_DAYS * 86400:
+        yield Problem(
+            code=Code.NODE_CERTIFICATE,
+            subject=str(node.id),
+            text=f"The certificate of node {node.id} expires soon",
+            detail=time.strftime("it is valid until %Y-%m-%d", time.gmtime(node.certificate_expires)),
+            fix=f"`{PROGRAM} certs node {node.id}` issues a new one",
+        )
+
+
+def _differences(cluster: ClusterFacts) -> Iterator[Problem]:
+    files: dict[str, list[str]] = {}
+    for node in cluster.nodes:
+        if node.users_digest is not None:
+            files.setdefault(node.users_digest, []).append(str(node.id))
+    if len(files) > 1:
+        groups = " / ".join(", ".join(ids) for ids in files.values())
+        yield Problem(
+            code=Code.USERS_DIFFER,
+            text=f"security.users_file differs between nodes {groups}",
+            fix="Copy the correct file to the other nodes, then run ACL LOAD on them",
+        )
+    known = {node.id: node.newest_rules for node in cluster.nodes if node.newest_rules is not None}
+    newest = max(known.values(), default=cluster.rules)
+    older = [node for node, rules in known.items() if rules < newest]
+    if older and newest > cluster.rules:
+        yield Problem(
+            code=Code.UPGRADE_PENDING,
+            text="The upgrade is incomplete",
+            fix=f"The newer release's rules take effect once you upgrade {numbered('node', older)}",
+        )
+
+
+def _measurement(cluster: ClusterFacts) -> Iterator[Problem]:
+    for services in parse_unmeasured(cluster.unmeasured):
+        _, fix = explain_unmeasured(services.cause)
+        yield Problem(code=Code.UNMEASURED, subject=services.cause, text=services.problem(), fix=fix)
+    if cluster.excused_intervals >= EXCUSED_IN_ROW:
+        yield Problem(
+            code=Code.INTERVALS_EXCUSED,
+            text="Too many followers miss their turns",
+            detail=f"the last {cluster.excused_intervals:,} intervals are excused",
+            fix="Check their network. Self-reporting followers are unmeasured while no report at all arrives",
+        )
+
+
+def _clocks(cluster: ClusterFacts) -> Iterator[Problem]:
+    ahead_s = cluster.clocks_ahead_s
+    if cluster.log_time_held:
+        fix = (
+            "No majority of the clocks agree, so log time continues from the last entry. Correct the "
+            "wrong clocks, or start the other nodes"
+        )
+    elif all(abs(seconds) <= _CLOCK_TOLERANCE_S for seconds in ahead_s.values()):
+        return
+    elif max(ahead_s.values()) < -_CLOCK_TOLERANCE_S:
+        fix = "If these clocks are right, log time is ahead: see docs/operating/clocks.md"
+    else:
+        fix = "Correct the wrong clocks, for example with NTP"
+    clocks = ", ".join(
+        f"node {node} is {duration(str(abs(seconds)))} {'behind' if seconds < 0 else 'ahead'}"
+        for node, seconds in ahead_s.items()
+    )
+    log_time = utc_minute(min(cluster.log_time_ms, LAST_MS) if cluster.log_time_ms > 0 else None)
+    detail = f"at {log_time}, {clocks}"
+    yield Problem(code=Code.CLOCKS_DIFFER, text="The clocks differ from log time", detail=detail, fix=fix)
+
+
+def _database(cluster: ClusterFacts) -> Iterator[Problem]:
+    if cluster.database_state == "away":
+        yield Problem(
+            code=Code.DATABASE_UNREACHABLE,
+            text="MongoDB is unreachable",
+            detail="measuring and payouts work without it, and it catches up later",
+            fix="Start it, or correct database.uri. To run without MongoDB, set database.enabled to false",
+        )
+    elif cluster.database_state in _DATABASE_BLOCKED:
+        detail, fix = _DATABASE_BLOCKED[cluster.database_state]
+        yield Problem(
+            code=Code.DATABASE_BLOCKED, text="Writes to MongoDB are blocked", detail=detail, fix=fix
+        )
+    elif cluster.database_state == "ok" and cluster.database_lag > MAX_DATABASE_LAG:
+        yield Problem(
+            code=Code.DATABASE_BEHIND,
+            text="MongoDB is behind",
+            detail=f"{cluster.database_lag:,} rows are queued",
+            fix="Check whether MongoDB is overloaded",
+        )

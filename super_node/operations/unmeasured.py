@@ -1,0 +1,87 @@
+"""Explains why services cannot be measured."""
+
+from __future__ import annotations
+
+import re
+
+import msgspec
+
+from super_node.ledger.measurement import unmeasured
+from super_node.runtime.formatting import counted
+
+# Why services cannot be measured, and the fix.
+_UNMEASURED = {
+    unmeasured.FORBIDDEN: (
+        "the nodes may not connect to the address",
+        "Add its network to checks.networks on every node, or correct the URL",
+    ),
+    unmeasured.UNDIALABLE: (
+        "the nodes have no route to the address, or no IPv6",
+        "Check the nodes' network, or give the service an IPv4 address",
+    ),
+    unmeasured.UNUSABLE: ("the nodes cannot run the health check", "Their logs name the cause"),
+    unmeasured.OFFLINE: (
+        "the nodes' resolver or a part of their network is down",
+        "Their logs name the cause",
+    ),
+    unmeasured.SECRETS: (
+        "a restore lost the secrets of the health check",
+        "Apply the fleet file again, or repeat FOLLOWER CHECK",
+    ),
+    unmeasured.TOKENS: (
+        "a transfer or a restore has ended the push token",
+        "Create a new token with `fleet push NAME`, and give the cron line to the owner",
+    ),
+    unmeasured.INGRESS: (
+        "pushes do not reach the cluster",
+        "Check the reverse proxy, its certificate, DNS and the firewall. Every node must reach web.url; "
+        "the leader's log has the result of its test",
+    ),
+    unmeasured.DARK: (
+        "the nodes reach no service, so either the fleet or their own network is down",
+        "Check both. Set checks.reference so that the nodes can tell the difference",
+    ),
+    unmeasured.OVERLOADED: (
+        "nodes are overloaded, or their results do not reach the leader",
+        "Check their load and their logs. Raising rewards.turn_every reduces the load",
+    ),
+    unmeasured.SPLIT: (
+        "the nodes disagree, and there is no majority",
+        "Check that all nodes are running. A service's page shows what each node saw",
+    ),
+}
+
+
+def explain_unmeasured(cause: str) -> tuple[str, str]:
+    """Return why services cannot be measured, and the fix. A newer node may report an unknown cause."""
+    unknown = cause, "Upgrade this program for an explanation"
+    return _UNMEASURED.get(cause.removeprefix(unmeasured.PARTLY), unknown)
+
+
+class UnmeasuredServices(msgspec.Struct, frozen=True):
+    """The number of `services` that this cause left unmeasured, out of all that were `probed`."""
+
+    cause: str
+    services: int
+    probed: int
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether the cause affects only some of each service's checks."""
+        return self.cause.startswith(unmeasured.PARTLY)
+
+    def problem(self) -> str:
+        """Return how many services cannot be measured, and why."""
+        why, _ = explain_unmeasured(self.cause)
+        measured = "fully measured" if self.is_partial else "measured"
+        return f"{self.services:,} of {counted(self.probed, 'service')} cannot be {measured}: {why}"
+
+    def sentence(self) -> str:
+        """Return the problem and its fix."""
+        return f"{self.problem()}. {explain_unmeasured(self.cause)[1]}"
+
+
+def parse_unmeasured(field: str) -> list[UnmeasuredServices]:
+    """Read the field `unmeasured` of a node's status."""
+    found = re.findall(r"(\w+)=([0-9]{1,9})/([0-9]{1,9})", field)
+    return [UnmeasuredServices(cause, int(services), int(probed)) for cause, services, probed in found]

@@ -1,0 +1,102 @@
+"""The list of problems as one node sees it, from its own status and its peers' pongs. It needs no quorum."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Iterable
+
+from msgspec.structs import replace
+
+from super_node.operations.diagnosis import ClusterFacts, NodeFacts, diagnose, rejected, removed
+from super_node.settings import Settings
+from super_node.status import Figures, NodeStatus, why_no_quorum
+from super_node.status.problems import Code, Problem, distinct
+
+HANDOVER_MS = 60_000  # a new leader needs up to this long to find what only a leader can find
+_FOUND_BY_LEADER = (Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.SITE_DOWN, Code.SITE_CERTIFICATE)
+
+
+class ProblemList:
+    """Derives the current problems, and remembers when each began. Any thread may call current().
+
+    more(now_ms): the problems that the ledger knows of. wall: returns seconds since the epoch."""
+
+    def __init__(
+        self,
+        status: Callable[[], NodeStatus],
+        settings: Callable[[], Settings],
+        more: Callable[[int], Iterable[Problem]] = lambda _now_ms: (),
+        wall: Callable[[], float] = time.time,
+    ) -> None:
+        self._status = status
+        self._settings = settings
+        self._more = more
+        self._wall = wall
+        self._lock = threading.Lock()
+        self._seen: dict[tuple[str, str], tuple[int, int]] = {}  # first and last time, by Problem.key
+
+    def current(self) -> tuple[Problem, ...]:
+        """Return the problems that exist now."""
+        with self._lock:
+            now_ms = int(self._wall() * 1000)
+            found = tuple(self._dated(each, now_ms) for each in self._find(now_ms))
+            self._seen = {
+                key: (first, last)
+                for key, (first, last) in self._seen.items()
+                if key[0] in _FOUND_BY_LEADER and now_ms < last + HANDOVER_MS
+            }
+            self._seen.update({each.key: (each.since, now_ms) for each in found})
+            return found
+
+    def _dated(self, problem: Problem, now_ms: int) -> Problem:
+        if problem.key in self._seen:
+            return replace(problem, since=self._seen[problem.key][0])
+        return replace(problem, since=problem.since or now_ms)
+
+    def _find(self, now_ms: int) -> list[Problem]:
+        status = self._status()
+        # The members do not talk to such a node, so it knows nothing about them.
+        if status.refusal:
+            return [rejected(status.node_id, status.refusal)]
+        if status.role == "removed":
+            return [removed(status.node_id)]
+        figures = {each.peer: each.figures for each in status.heard if each.peer not in status.silent}
+        figures[status.node_id] = status.figures
+        found = diagnose(_cluster_facts(status, figures, self._settings()), now_ms / 1000)
+        for node in sorted(figures):
+            found += figures[node].problems
+        return distinct([*found, *self._more(now_ms)])
+
+
+def _cluster_facts(status: NodeStatus, figures: dict[int, Figures], settings: Settings) -> ClusterFacts:
+    no_leader = why_no_quorum(status)
+    if no_leader is None and status.leader_id in status.silent:
+        no_leader = f"node {status.leader_id} leads term {status.term}, but is unreachable"
+    leader = figures.get(status.leader_id or 0, Figures())
+    return ClusterFacts(
+        nodes=[_node_facts(status, each.id, figures.get(each.id)) for each in status.members],
+        no_leader=no_leader,
+        rules=status.rules,
+        database_state=leader.database_state if settings.database.enabled else "disabled",
+        database_lag=status.database_lag,
+        unmeasured=status.unmeasured,
+        excused_intervals=status.excused_intervals,
+        log_time_ms=status.log_time_ms,
+        log_time_held=status.log_time_held,
+        clocks_ahead_s=dict(status.clocks_ahead_s),
+    )
+
+
+def _node_facts(status: NodeStatus, node: int, figures: Figures | None) -> NodeFacts:
+    if node in status.silent:
+        return NodeFacts(id=node, unreachable=f"it does not respond to node {status.node_id}")
+    if figures is None or not figures.version:  # not measured yet
+        return NodeFacts(id=node)
+    return NodeFacts(
+        id=node,
+        disk_free_bytes=figures.disk_free_bytes,
+        certificate_expires=figures.certificate_expires,
+        users_digest=figures.users_digest,
+        newest_rules=figures.newest_rules or status.rules,
+    )

@@ -73,6 +73,9 @@ shared:
       figures.applied_index: &applied (integer) The applied index at the time of the measurement
       figures.certificate_expires: &expires (integer) When the node's certificate expires, in Unix seconds; 0 without TLS
       figures.users_digest: &users (string) A hash of the node's users file; empty without a users file
+      figures.newest_rules: &newest_known (integer) The newest rules version that the node knows; 0 before release 0.11.0
+      figures.database_state: &own_database (string) The node's `database_state`
+      figures.problems: &own_problems (array) The problems that only this node can find. Internal; use `/api/v1/problems`
       priority: (integer) This node's `priority` in `cluster.nodes`
       timing: (object) The [timeouts in force](../operating/sites.md#timeouts) on this node
       timing.round_trip_ms: (integer) The round trip to the farthest member, for which the timeouts are extended
@@ -93,6 +96,9 @@ shared:
       heard.ID.applied_index: *applied
       heard.ID.certificate_expires: *expires
       heard.ID.users_digest: *users
+      heard.ID.newest_rules: *newest_known
+      heard.ID.database_state: *own_database
+      heard.ID.problems: *own_problems
       uptime_s: (integer) Seconds since the process started
       ready: (boolean) Whether `/health/ready` returns 200
   payout:
@@ -1330,6 +1336,7 @@ commands:
       disk_free_bytes: *disk_free
       certificate_expires: *expires
       users_digest: *users
+      problems: (string) The [open problems](../operating/monitoring.md#problems) as this node sees them, as a JSON array
       uptime_s:
       version:
       rules:

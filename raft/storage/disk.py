@@ -180,6 +180,37 @@ class Disk:
         return fd
 
 
+class ReadOnlyDisk(Disk):
+    """A disk that skips the repairs of a normal start, and rejects writes."""
+
+    def open(self, path: Path, *, create: bool = False) -> int:
+        if create:
+            self._refuse(path)
+        return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+
+    def pwrite(self, fd: int, data: bytes, offset: int) -> int:  # noqa: ARG002 - as in Disk
+        self._refuse(fd)
+
+    def mkdir(self, directory: Path) -> None:
+        self._refuse(directory)
+
+    def rename(self, old: Path, new: Path) -> None:  # noqa: ARG002 - as in Disk
+        self._refuse(new)
+
+    def truncate(self, fd: int, length: int) -> None: ...
+    def unlink(self, path: Path) -> None: ...
+    def fsync(self, fd: int) -> None: ...
+    def fdatasync(self, fd: int) -> None: ...
+    def fsync_dir(self, directory: Path) -> None: ...
+
+    def lock(self, path: Path) -> int | None:
+        """The lock is taken only if its file is there: without it nobody can hold it."""
+        return super().lock(path) if self.exists(path) else os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
+
+    def _refuse(self, what: object) -> NoReturn:
+        raise PermissionError(f"verify is read-only, but tried to write {what}")
+
+
 def is_full(error: OSError) -> bool:
     """Whether the error says that there is no space left (on the disk or in the quota)."""
     return error.errno in FULL

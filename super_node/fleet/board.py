@@ -49,8 +49,6 @@ class BoardScan:
         self._cpu_s += time.thread_time() - began_s
         if self._next < len(followers):
             return True
-        unstored = ledger.outbox.records
-        since = unstored[0].interval.closed_at if unstored else None
         change = ledger.plans.at(at_ms)
         plan = read_plan(change.plan) if change else None
         self.latest = Board(
@@ -58,7 +56,6 @@ class BoardScan:
             period,
             self._rows,
             self._summary,
-            since,
             time.monotonic(),
             self._cpu_s,
             plan,

@@ -22,6 +22,9 @@ _NAMES: dict[str, str] = {
     Code.DATABASE_UNREACHABLE: "MongoDB is away",
     Code.DATABASE_BLOCKED: "MongoDB gets nothing",
     Code.DATABASE_BEHIND: "MongoDB is behind",
+    Code.UNMEASURED: "Services cannot be measured ({})",
+    "mail_failing": "Messages wait for the mail server",
+    "alerts_failing": "Alerts cannot be delivered",
     Code.SITE_DOWN: "web.url does not answer",
     Code.SITE_CERTIFICATE: "The certificate of web.url expires soon",
     Code.BACKUP_FAILED: "The backup of node {} failed",
@@ -32,6 +35,7 @@ _HIDES: dict[str, tuple[Code, ...]] = {
     Code.NO_LEADER: (
         *(Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.DATABASE_BEHIND),
         *(Code.SITE_DOWN, Code.SITE_CERTIFICATE, Code.CLOCKS_DIFFER, Code.USERS_DIFFER),
+        *(Code.UNMEASURED, Code.INTERVALS_EXCUSED),
     ),
     Code.NODE_UNREACHABLE: (
         Code.DISK_LOW,
@@ -42,8 +46,7 @@ _HIDES: dict[str, tuple[Code, ...]] = {
     ),
     Code.SITE_DOWN: (Code.SITE_CERTIFICATE,),
 }
-# The ledger's notices announce the first two. The others are steps of an operator's own work.
-_NOT_ALERTED = (Code.UNMEASURED, Code.INTERVALS_EXCUSED, Code.UPGRADE_PENDING, Code.NODE_REMOVED)
+_NOT_ALERTED = (Code.UPGRADE_PENDING, Code.NODE_REMOVED)  # steps of the operator's own work
 
 
 class Alert(NamedTuple):
@@ -57,20 +60,27 @@ class Alert(NamedTuple):
     name: str
     detail: str
     title: str = ""
+    code: str = ""  # of its Problem
+    subject: str = ""
 
 
 def alerts_of(problems: Sequence[Problem], active: Iterable[Alert] = ()) -> list[Alert]:
     """Return the alerts for the problems. An `active` alert is kept while no node can report on it."""
     found = [_alert(each) for each in problems if each.code not in _NOT_ALERTED]
-    unknown = {_NAMES[code].format(each.subject) for each in problems for code in _HIDES.get(each.code, ())}
-    unknown -= {each.name for each in found}
-    return found + [each for each in active if each.name in unknown]
+    names = {each.name for each in found}
+    return found + [each for each in active if each.name not in names and _is_hidden(each, problems)]
+
+
+def _is_hidden(alert: Alert, problems: Sequence[Problem]) -> bool:
+    return any(
+        alert.code in _HIDES.get(each.code, ()) and each.subject in ("", alert.subject) for each in problems
+    )
 
 
 def _alert(problem: Problem) -> Alert:
     name = _NAMES[problem.code].format(problem.subject) if problem.code in _NAMES else problem.text
     detail = f"{problem.detail}. {problem.fix}" if problem.detail else problem.fix
-    return Alert(name, detail, problem.text)
+    return Alert(name, detail, problem.text, problem.code, problem.subject)
 
 
 class AlertTracker:

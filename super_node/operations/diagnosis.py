@@ -119,7 +119,7 @@ def expiring_certificates(security: SecuritySettings, now_s: float) -> list[Prob
             subject=file.name,
             text=f"The certificate {file.name} expires soon",
             detail=f"{file} is valid until {end:%Y-%m-%d}",
-            fix=f"To renew it, {fix}",
+            fix=fix[0].upper() + fix[1:],
         )
         for file, end, fix in expiring_files(Path(security.tls.ca), now_s, ENDS_SOON_DAYS)
     ]

@@ -19,6 +19,7 @@ from super_node.database.report import Records
 from super_node.fleet.fleet import Fleet
 from super_node.ledger import paged_list
 from super_node.ledger.events import BanEvent
+from super_node.ledger.notification.sender import mail_problems
 from super_node.operations.people import open_pages_warning
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers.confirmations import Confirmations
@@ -118,7 +119,7 @@ class Assembly:
                 settings.database, settings.cluster.name, lambda: state.committed_configuration.cluster_id
             )
             opened.callback(records.close)
-            self.problems = ProblemList(node.status, node.current_settings)
+            self.problems = ProblemList(node.status, node.current_settings, self._mail_problems)
             self.web = self._new_http_server(records)
             opened.callback(self.clients.close)
             opened.callback(self.web.stop)
@@ -159,6 +160,9 @@ class Assembly:
     def close(self) -> None:
         """Close everything. Idempotent."""
         self._opened.close()
+
+    def _mail_problems(self, now_ms: int) -> list[Problem]:
+        return mail_problems(self._node.parts.machine.ledger, self._node.current_settings(), now_ms)
 
     def _own_problems(self) -> list[Problem]:
         return self.ingress_watch.problems()

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from super_node.operations.diagnosis import ClusterFacts, NodeFacts, diagnose, rejected, removed
 from super_node.settings import Settings
-from super_node.status import Figures, NodeStatus, why_no_quorum
+from super_node.status import Figures, NodeStatus, is_recovering, why_no_quorum
 from super_node.status.problems import Code, Problem, distinct
 
 HANDOVER_MS = 60_000  # a new leader needs up to this long to find what only a leader can find
@@ -20,7 +20,7 @@ _FOUND_BY_LEADER = (Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.SITE_
 class ProblemList:
     """Derives the current problems, and remembers when each began. Any thread may call current().
 
-    more(now_ms): the problems that the ledger knows of. wall: returns seconds since the epoch."""
+    more(now_ms): the ledger's problems at this log time. wall: returns seconds since the epoch."""
 
     def __init__(
         self,
@@ -33,6 +33,7 @@ class ProblemList:
         self._settings = settings
         self._more = more
         self._wall = wall
+        self._from_ledger: list[Problem] = []
         self._lock = threading.Lock()
         self._seen: dict[tuple[str, str], tuple[int, int]] = {}  # first and last time, by Problem.key
 
@@ -63,10 +64,15 @@ class ProblemList:
             return [removed(status.node_id)]
         figures = {each.peer: each.figures for each in status.heard if each.peer not in status.silent}
         figures[status.node_id] = status.figures
-        found = diagnose(_cluster_facts(status, figures, self._settings()), now_ms / 1000)
+        facts = _cluster_facts(status, figures, self._settings())
+        found = diagnose(facts, now_ms / 1000)
         for node in sorted(figures):
             found += figures[node].problems
-        return distinct([*found, *self._more(now_ms)])
+        is_full = any(each.code == Code.DISK_FULL for each in status.figures.problems)
+        if facts.no_leader is None and not is_recovering(status) and not is_full:  # so the ledger is current
+            ahead_ms = 1000 * facts.clocks_ahead_s.get(status.node_id, 0)
+            self._from_ledger = list(self._more(now_ms - ahead_ms))
+        return distinct([*found, *self._from_ledger])
 
 
 def _cluster_facts(status: NodeStatus, figures: dict[int, Figures], settings: Settings) -> ClusterFacts:
@@ -91,7 +97,7 @@ def _cluster_facts(status: NodeStatus, figures: dict[int, Figures], settings: Se
 def _node_facts(status: NodeStatus, node: int, figures: Figures | None) -> NodeFacts:
     if node in status.silent:
         return NodeFacts(id=node, unreachable=f"it does not respond to node {status.node_id}")
-    if figures is None or not figures.version:  # not measured yet
+    if figures is None or figures == Figures():  # not measured yet
         return NodeFacts(id=node)
     return NodeFacts(
         id=node,

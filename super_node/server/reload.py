@@ -5,9 +5,9 @@ from __future__ import annotations
 import logging
 import time
 
+from super_node.operations.diagnosis import expiring_certificates
 from super_node.raft.worker.parts import Owner
 from super_node.runtime.program import PROGRAM
-from super_node.security.expiry import expiring_files
 from super_node.security.tls import Certificates
 from super_node.security.users import Users
 from super_node.settings import Settings
@@ -37,9 +37,7 @@ class CertificateWatch:
         now = node.clock.monotonic_ms()
         if now < self._next_alert_ms:
             return
-        alerts = [
-            text for _, text in expiring_files(self._certificates.files.ca, time.time(), ENDS_SOON_DAYS)
-        ]
+        alerts = [each.sentence() for each in expiring_certificates(node.settings.security, time.time())]
         if left_days < ENDS_SOON_DAYS:
             fix = f"`{PROGRAM} certs node {node.node_id}` issues a new one"
             alerts.append(f"this node's certificate expires in {left_days} days: {fix}")

@@ -50,17 +50,20 @@ class IngressWatch:
         """Test web.url while this node leads, until the node stops."""
         while not stopping.wait(min(PAUSE_S, self._site.settings.rewards.interval_ms / 1000)):
             began_s = time.monotonic()
-            self.step(stopping)
+            with suppress(RefusedError):  # the next test repeats the result
+                self.step(stopping)
             if self._last_fault is None or not self._has_pushes():
                 self._good_s = began_s
 
     def step(self, stopping: threading.Event) -> None:
-        """Run a test if one is due."""
+        """Run a test if one is due. Raises RefusedError if its result cannot be logged."""
         url = self._url_to_test()
         if url != self._url:
             self._last_fault = self._validity = None
             self._pauses_left = 0
             self._url = url
+        if not url and self._site.status().role == "leader" and self._pushes().ingress.is_failing:
+            self._report(None)  # web.url has been removed, which ends its outage
         self._pauses_left -= 1
         if not url or (self._pauses_left > 0 and not self._has_pushes()):
             return
@@ -74,8 +77,7 @@ class IngressWatch:
         self._last_fault = fault
         self._pauses_left = 0 if fault else IDLE_PAUSES
         if self._has_pushes():
-            with suppress(RefusedError):  # the next test repeats the result
-                self._report(fault)
+            self._report(fault)
 
     def problems(self) -> list[Problem]:
         """Return the problems that the last test has found. Any thread."""
@@ -84,7 +86,8 @@ class IngressWatch:
             return []
         found = [] if validity is None else certificate_problems(url, *validity, time.time())
         if fault:
-            fix = "Check the reverse proxy, its certificate, DNS and the firewall. Every node must reach web.url"
+            fix = "Check the reverse proxy, its certificate, DNS and the firewall. If browsers reach the site, "
+"let the nodes reach it too: see docs/operating/reverse-proxy.md"
             detail = f"{url}{TEST_PATH}: {fault}"
             found.append(Problem(code=Code.SITE_DOWN, text="web.url does not answer", detail=detail, fix=fix))
         return found

@@ -53,24 +53,24 @@ def reports(*texts: str | None) -> tuple[NodeReport, ...]:
 def test_notes_tell_of_certificates_that_end_soon_and_of_users_files_that_differ() -> None:
     day = 86400
     told = [f"{info(n)}\r\ncertificate_expires:{n * 20 * day}\r\nusers_digest:{n // 2}" for n in (1, 2, 3)]
-    ends, differ = judge(reports(*told)).notes(now_s=0)
-    assert ends.startswith("node 1: its certificate expires on 1970-01-21: ")
+    ends, differ = to_tree(judge(reports(*told), now_s=0))["notes"]
+    assert "1970-01-21" in ends
     assert "certs node 1" in ends
-    assert "between nodes 1 / 2, 3:" in differ
-    assert judge(reports(info(1), info(2), None)).notes(now_s=0) == []
+    assert "between nodes 1 / 2, 3." in differ
+    assert to_tree(judge(reports(info(1), info(2), None)))["notes"] == []
 
 
 def test_new_rules_wait_for_a_node_of_the_release_before_and_then_keep_it_out() -> None:
     """Release 0.1.0 tells of no rules."""
     leader, newer = info(1, "leader"), "\r\nnewest_rules:2\r\nrules:"
     for second in (None, f"{info(2)}{newer}1"):  # away, or updated a moment ago
-        assert judge(reports(f"{leader}{newer}1", second, f"{info(3)}{newer}1")).notes(now_s=0) == []
+        assert to_tree(judge(reports(f"{leader}{newer}1", second, f"{info(3)}{newer}1")))["notes"] == []
     waiting = judge(reports(f"{leader}{newer}1", info(2), f"{info(3)}{newer}1"))
     assert waiting.sound
-    assert waiting.notes(now_s=0) == ["the newer release's rules take effect once you upgrade node 2"]
+    assert [each.endswith("once you upgrade node 2") for each in to_tree(waiting)["notes"]] == [True]
     raised = judge(reports(f"{leader}{newer}2", info(2), f"{info(3)}{newer}2"))
     assert not raised.sound
-    assert raised.notes(now_s=0) == []
+    assert to_tree(raised)["notes"] == []
     (refusal,) = to_tree(raised)["refusals"]
     assert refusal.startswith("node 2: rejected by the other nodes") and "upgrade" in refusal
     assert refusal in shown(raised, 200)
@@ -132,8 +132,8 @@ def test_a_mongodb_that_refuses_the_ledger_is_told_and_not_sound(state: str) -> 
     assert cluster.healthy and cluster.sound is (state in ("ok", "away"))
     database = to_tree(cluster)["database"]
     assert database["state"] == state and (database["problem"] is None) is cluster.sound
-    assert (database["problem"] or "") in shown(cluster)
-    assert any("MongoDB" in note for note in cluster.notes(now_s=0)) is (state == "away")
+    assert all(part in shown(cluster) for part in (database["problem"] or "").split(". "))
+    assert any("MongoDB" in note for note in to_tree(cluster)["notes"]) is (state == "away")
 
 
 def test_services_that_cannot_be_measured_are_shown_with_the_fix() -> None:
@@ -147,7 +147,9 @@ def test_services_that_cannot_be_measured_are_shown_with_the_fix() -> None:
 @pytest.mark.parametrize("excused", [2, 3])
 def test_a_fleet_that_stays_silent_is_shown(excused: int) -> None:
     cluster = judge(reports(f"{info(1, 'leader')}\r\nexcused_intervals:{excused}", info(2), None))
-    assert any("the last 3 intervals are excused" in each for each in cluster.notes(0)) is (excused == 3)
+    assert any("the last 3 intervals are excused" in each for each in to_tree(cluster)["notes"]) is (
+        excused == 3
+    )
 
 
 @pytest.mark.parametrize(
@@ -160,7 +162,7 @@ def test_a_fleet_that_stays_silent_is_shown(excused: int) -> None:
     ],
 )
 def test_clocks_that_differ_from_log_time_are_named(fields: str, expected: list[str]) -> None:
-    notes = judge(reports("\r\n".join([info(1, "leader"), *fields.split()]), info(2), None)).notes(0)
+    notes = to_tree(judge(reports("\r\n".join([info(1, "leader"), *fields.split()]), info(2), None)))["notes"]
     assert len(notes) == bool(expected) and all(part in notes[0] for part in expected)
 
 

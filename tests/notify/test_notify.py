@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -12,7 +13,7 @@ from hypothesis import strategies as st
 
 import super_node
 from super_node.notify.addresses import Addresses, Row, read_addresses
-from super_node.notify.alerts import Alert, cluster_alerts
+from super_node.notify.alerts import Alert, alerts_of
 from super_node.notify.daemon import AddressFile
 from super_node.notify.delivery import AddressError, Message, send, service_for
 from super_node.notify.messages import Event, of_events
@@ -236,8 +237,8 @@ def test_a_trial_message_says_what_became_of_each(tmp_path: Path, capsys: pytest
     )
 
 
-def troubles(*said: str | None, known: tuple[str, ...] = ()) -> list[str]:
-    """Their names. said: each node's lines of RAFT INFO besides the usual ones; None: it does not answer."""
+def alerts(*said: str | None, known: Sequence[Alert] = ()) -> list[Alert]:
+    """said: each node's lines of RAFT INFO besides the usual ones; None: it does not answer."""
     reports = []
     for n, lines in enumerate(said, 1):
         member, role = Member(n, "127.0.0.1", 1, 2, 3), "leader" if n == 1 else "follower"
@@ -245,9 +246,11 @@ def troubles(*said: str | None, known: tuple[str, ...] = ()) -> list[str]:
         reports.append(
             NodeReport(member, {}, "connection refused") if lines is None else NodeReport(member, info)
         )
-    return [
-        each.name for each in cluster_alerts(judge(tuple(reports)), [Alert(name, "") for name in known], 1000)
-    ]
+    return alerts_of(judge(tuple(reports), 1000).problems, known)
+
+
+def troubles(*said: str | None, known: Sequence[Alert] = ()) -> list[str]:
+    return [each.name for each in alerts(*said, known=known)]
 
 
 def test_what_is_a_trouble() -> None:
@@ -257,17 +260,20 @@ def test_what_is_a_trouble() -> None:
     assert troubles("", None, None) == ["No leader with a quorum", "Node 2 is away", "Node 3 is away"]
     assert troubles("database_state:away", "", "") == ["MongoDB is away"]
     assert troubles("database_state:foreign", "", "refusal:why") == [
-        "MongoDB gets nothing",
         "Node 3 is refused",
+        "MongoDB gets nothing",
     ]
     assert troubles("database_lag:60000", "disk_free_bytes:5", "certificate_expires:2000") == [
-        "MongoDB is behind",
         "The disk of node 2 is nearly full",
         "The certificate of node 3 ends soon",
+        "MongoDB is behind",
     ]
 
 
 def test_a_trouble_goes_on_while_nobody_can_tell() -> None:
-    known = ("MongoDB is away", "The disk of node 2 is nearly full", "The disk of node 1 is nearly full")
-    assert troubles("", None, None, known=known)[3:] == [*known[:2]]
+    known = alerts("database_state:away\ndisk_free_bytes:5", "disk_free_bytes:5", "")
+    assert troubles("", None, None, known=known)[3:] == [
+        "The disk of node 2 is nearly full",
+        "MongoDB is away",
+    ]
     assert troubles("", "", "", known=known) == []

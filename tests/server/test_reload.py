@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 import time_machine
 
-from super_node.notify.alerts import certificate_alerts
+from super_node.operations.diagnosis import expiring_certificates
 from super_node.raft import RaftNode
 from super_node.raft.worker.clock import SystemClock
 from super_node.security.authority import CA_DAYS, DAYS, make_certificate
@@ -59,8 +59,9 @@ def test_the_node_and_notify_warn_of_the_ca_and_of_client_certificates(
     later = datetime.now(UTC) + timedelta(days=days)
     with time_machine.travel(later):
         node.refresh()
-    details = [each.detail for each in certificate_alerts(node.settings.security, later.timestamp())]
-    assert [Path(each.split()[0]).name for each in details] == expiring
+    problems = expiring_certificates(node.settings.security, later.timestamp())
+    details = [each.sentence() for each in problems]
+    assert [each.subject for each in problems] == expiring
     assert [each.what for each in node.meter.troubles][:-1] == details  # the last is the node's own
 
 

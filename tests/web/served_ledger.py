@@ -15,6 +15,8 @@ from super_node.database.report import Records
 from super_node.fleet.board import BoardScan
 from super_node.ledger.views.board import Board
 from super_node.security.users import Users
+from super_node.server.problems import ProblemList
+from super_node.settings import Settings
 from super_node.status.meter import Meter
 from super_node.web.pages import Page
 from super_node.web.site import Site
@@ -89,6 +91,7 @@ class ServedLedger:
             records=records,
             submit=worker(self._reply),
             board=lambda: self._board,
+            problems=ProblemList(lambda: status(**self.status), Settings).current,
         )
 
     def get(self, target: str, user: str = "", accept: str = "") -> Page:

@@ -63,6 +63,7 @@ def overview(name: str = "w-1", balance: int = 120) -> dict[str, Any]:
             "active": 12, "banned": 1, "left": 0, "top": [{"id": name, "balance": balance}],
             "close_to_ban": [{"id": name, "misses_in_row": 7, "ban_threshold": 10}],
         },
+        "problems": [],
         "database": {"waiting_rows": 0}, "troubles": [{"at": NOW, "what": f"{name} is banned"}],
         "history": {
             "step_s": 5, "next": 3, "commands_s": [1, None, 3], "latency_p99_ms": [1, 2, 3],
@@ -543,7 +544,7 @@ def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> 
         expect(leads).to_have_text(f"Node {successor}", timeout=4000)
 
         page.get_by_role("link", name="Fleet").click()
-        expect(page.locator("#cluster-troubles")).to_contain_text(f"No response from node {leader}")
+        expect(page.locator("#problems")).to_contain_text(f"Node {leader} is unreachable")
         page.get_by_label("Search").fill("KER-17")
         page.locator("#services").get_by_role("link", name="worker-17").click()
         expect(page).to_have_url(re.compile("/f/worker-17$"))

@@ -53,7 +53,8 @@ def test_the_headline_is_green_only_when_nothing_is_down_or_unmeasured(page: Pag
     shows("ok", "4 of 5 services are up, 1 in maintenance")
     served.status = {"silent": (3,)}
     shows("warning", "4 of 5 services are up, 1 in maintenance")
-    expect(page.locator("#cluster-troubles")).to_contain_text("Cluster: No response from node 3")
+    expect(page.locator("#problems")).to_contain_text("Node 3 is unreachable")
+    expect(page.locator("#problems p")).to_contain_text("Start the node")
     served.status = {"leader_id": None}
     shows("critical", "The cluster is not measuring")
     page.route("**/fleet?*", lambda route: route.abort())

@@ -15,7 +15,6 @@ from super_node.status import Figures, Heard
 from super_node.status.meter import Meter
 from super_node.web.boards import REST, Boards
 from super_node.web.fleet_view import PAGE
-from super_node.web.overview import UNSTORED_MS
 from super_node.web.pages import JSON, TEXT
 from super_node.web.reader import WorkerAsker
 from super_node.web.site import Site
@@ -81,7 +80,7 @@ def test_an_owner_sees_only_its_own_services(tmp_path: Path) -> None:
         shown = served.json(f"fleet{query}", "ann")
         assert [each["id"] for each in shown["services"]] == ["db", "api"]
         assert (sum(shown["counts"].values()), shown["uptime_percent"]) == (2, 87.5)
-        assert shown["owners"] == shown["cluster_troubles"] == []
+        assert shown["owners"] == shown["cluster_troubles"] == shown["problems"] == []
     assert served.json("fleet?owner=ann&scope=owner", "admin")["counts"] == shown["counts"]
     assert served.json("fleet?q=bob", "ann")["services"] == []
     for target, user in (("fleet?owner=bob", "ann"), ("overview", "ann"), ("fleet", "api")):
@@ -122,6 +121,9 @@ def test_a_person_gets_a_page_and_a_program_does_not(
     assert served.get("/api/v1/nothing", user, BROWSER).kind == JSON
 
 
+NO_MONGODB = {"node_id": 1, "leader_id": 1, "figures": Figures(disk_free_bytes=10**10, database_state="away")}
+
+
 def test_trouble_in_the_cluster_is_told() -> None:
     served = ServedLedger(small_fleet())
     assert served.json("fleet")["cluster_troubles"] == []
@@ -130,15 +132,13 @@ def test_trouble_in_the_cluster_is_told() -> None:
     assert shown["cluster_health"] == "warning" and "cannot be measured" in shown["cluster_troubles"][0]
     figures = Figures(version="0.9.0", disk_free_bytes=10**6, certificate_expires=86_400)
     served.status = {"silent": (3,), "heard": (Heard(2, 1.0, 0.0, figures),)}
-    served.book.at_ms += UNSTORED_MS
+    served.status |= NO_MONGODB
     shown = served.json("fleet")
     assert shown["cluster_health"] == "warning"
-    assert [each.partition(":")[0].partition(".")[0] for each in shown["cluster_troubles"]] == [
-        "No response from node 3",
-        "The disk of node 2 is nearly full",
-        "The certificate of node 2 expires on 1970-01-02",
-        "MongoDB is not receiving the history",
-    ]
+    codes = ["node_unreachable", "disk_low", "node_certificate", "database_unreachable"]
+    assert [each["code"] for each in shown["problems"]] == codes
+    assert shown["cluster_troubles"] == [f"{each['text']}. {each['fix']}" for each in shown["problems"]]
+    assert served.json("problems")["problems"] == shown["problems"]
 
 
 @pytest.mark.parametrize(("age_s", "cpu_s", "reused"), [(0, 0, True), (2, 0, False), (2, 100 / REST, True)])
@@ -165,7 +165,7 @@ def test_without_a_recent_board_the_client_is_asked_to_try_again(is_old: bool) -
 )
 def test_a_member_that_needs_attention_is_a_warning(figures: Figures) -> None:
     served = ServedLedger(small_fleet())
-    served.book.at_ms += UNSTORED_MS
+    served.status |= NO_MONGODB
     assert served.json("fleet")["cluster_health"] == "ok", "MongoDB is optional"
     served.status = {"heard": (Heard(2, 1.0, 0.0, figures),)}
     assert served.json("fleet")["cluster_health"] == "warning"

@@ -26,6 +26,7 @@ from super_node.web.pages import MAX_BODY_BYTES
 from super_node.web.site import Site
 from super_node.web.views import login
 from super_node.web.visit import visit
+from tests.support.services import service
 from tests.support.waiting import eventually
 from tests.web.browsing import Network, Visitor, network
 from tests.web.test_site import SECRET, basic
@@ -343,7 +344,7 @@ def test_a_refused_upload_is_freed_without_the_garbage_collector(net: Network, p
 def test_a_web_url_without_users_causes_a_warning(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture
 ) -> None:
-    with network(tmp_path, web={"url": "https://fleet.test"}) as open_net:
+    with service() as proxy, network(tmp_path, web={"url": proxy.url(path="/fleet")}) as open_net:
         assert "security.users_file" in caplog.text
         assert main(["login-link", "olga", "--config", str(open_net.nodes.cluster.config)]) == 0
         assert "security.users_file" in capsys.readouterr().err

@@ -66,7 +66,7 @@ class Club:
 
 
 @pytest.fixture
-def club(tmp_path: Path, browser: Browser, server: Any) -> Iterator[Club]:
+def club(tmp_path: Path, browser: Browser, server: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[Club]:
     with ExitStack() as stack:
         mail, port, certs = stack.enter_context(inbox(MailServer)), free_port(), tmp_path / "certs"
         url = f"https://localhost:{port}/fleet"
@@ -78,6 +78,7 @@ def club(tmp_path: Path, browser: Browser, server: Any) -> Iterator[Club]:
             "payouts": {"period": "day", "timezone": "Europe/Berlin"},
             "raft": {"election_timeout_ms": [1000, 2000]},
         }
+        monkeypatch.setenv("SSL_CERT_FILE", str(certs / "ca.pem"))  # for the leader's test of web.url
         program = node_ending_on_demand(tmp_path / "end")
         cluster = stack.enter_context(running(tmp_path, secure=True, program=program, **settings))
         (certs / "fleet.pem").write_text(

@@ -50,7 +50,9 @@ def test_the_sentence_on_health_agrees_with_the_probe(
 
 
 def members(**changes: object) -> dict[int, dict[str, Any]]:
-    overview = Overview(lambda: status(**changes), Meter(), WorkerAsker(lambda _request: False), secure=True)
+    overview = Overview(
+        lambda: status(**changes), Meter(), WorkerAsker(lambda _request: False), problems=tuple, secure=True
+    )
     return {each["id"]: each for each in overview.members()}
 
 

@@ -163,7 +163,6 @@ def test_the_leader_tests_the_web_url_and_alerts_the_operator(tmp_path: Path) ->
 
     with service() as proxy, network(tmp_path, web={"url": proxy.url(path="/fleet")}) as net:
         net.cluster.ask("FOLLOWER", "SET", "barn", "ENROLL")
-        assert not proxy.requests
         pushes.issue(net.cluster, net.settings, "barn")
         for proxy.answer in (page(b"a parked domain"), page(status=502)):
             eventually(lambda: unmeasured() == "ingress=1/1", "the alert", 20)

@@ -72,8 +72,12 @@ def documented(directory: Path, port: int, nodes: dict[str, int]) -> str:
 
 
 @pytest.fixture
-def site(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[Nodes, Port, Port]]:
+def site(
+    tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
+) -> Iterator[tuple[Nodes, Port, Port]]:
     """A cluster of `request.param` members, of which only node 1 runs, with its port and the proxy's."""
+    # HOST does not resolve to this proxy, so the node must not request web.url.
+    monkeypatch.setattr("super_node.web.ingress_watch.IngressWatch.run", lambda *_: None)
     cert, key, ca = Authority(tmp_path, "test-cluster").files("node-1", node_name("test-cluster", 1))
     (tmp_path / "users").write_text(USERS)
     tls = {"cert": str(cert), "key": str(key), "ca": str(ca)}

@@ -20,8 +20,6 @@ from typing import Any
 import msgspec
 from rich.markup import escape
 
-from super_node.cli.backup.retention import drop_oldest, new_name, of_other_clusters, origin_of, set_aside
-from super_node.cli.backup.verify import ReadOnlyDisk
 from super_node.cli.options import Between, add_config, add_json
 from super_node.cli.output import (
     Advance,
@@ -33,8 +31,9 @@ from super_node.cli.output import (
     print_json,
     progress_bar,
 )
-from super_node.raft.storage.disk import Disk, ensure_directory
+from super_node.raft.storage.disk import Disk, ReadOnlyDisk, ensure_directory
 from super_node.raft.storage.errors import CorruptFileError, DiskFullError, StorageError
+from super_node.raft.storage.retention import drop_oldest, new_name, of_other_clusters, origin_of, set_aside
 from super_node.raft.storage.snapshot_format import SnapshotHeader
 from super_node.raft.storage.snapshots import NewSnapshotFile, SnapshotFile
 from super_node.raft.worker.admin import PIECE_BYTES

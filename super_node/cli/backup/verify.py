@@ -13,7 +13,7 @@ import logging
 import os
 from itertools import chain
 from pathlib import Path
-from typing import NamedTuple, NoReturn
+from typing import NamedTuple
 
 import msgspec
 from rich.text import Text
@@ -33,7 +33,7 @@ from super_node.machine.machine import Machine
 from super_node.machine.snapshot import SnapshotFormatError
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
 from super_node.raft.storage import hard_state, identity, segments, snapshot_format
-from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.disk import Disk, ReadOnlyDisk
 from super_node.raft.storage.errors import (
     CorruptFileError,
     DirectoryLockedError,
@@ -86,37 +86,6 @@ class LoadedFile(NamedTuple):
         """What it holds, for people."""
         old = f", of {prerelease.NAME}: `restore` migrates it" if self.of_prerelease else ""
         return f"up to entry {self.header.index}, term {self.header.term}{old}"
-
-
-class ReadOnlyDisk(Disk):
-    """A disk that skips the repairs of a normal start, and rejects writes."""
-
-    def open(self, path: Path, *, create: bool = False) -> int:
-        if create:
-            self._refuse(path)
-        return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-
-    def pwrite(self, fd: int, data: bytes, offset: int) -> int:  # noqa: ARG002 - as in Disk
-        self._refuse(fd)
-
-    def mkdir(self, directory: Path) -> None:
-        self._refuse(directory)
-
-    def rename(self, old: Path, new: Path) -> None:  # noqa: ARG002 - as in Disk
-        self._refuse(new)
-
-    def truncate(self, fd: int, length: int) -> None: ...
-    def unlink(self, path: Path) -> None: ...
-    def fsync(self, fd: int) -> None: ...
-    def fdatasync(self, fd: int) -> None: ...
-    def fsync_dir(self, directory: Path) -> None: ...
-
-    def lock(self, path: Path) -> int | None:
-        """The lock is taken only if its file is there: without it nobody can hold it."""
-        return super().lock(path) if self.exists(path) else os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
-
-    def _refuse(self, what: object) -> NoReturn:
-        raise PermissionError(f"verify is read-only, but tried to write {what}")
 
 
 def verify(directory: Path, on_total: Advance, advance: Advance) -> DirectoryReport:

@@ -87,14 +87,12 @@ class Summary(msgspec.Struct):
 
 class Board(msgspec.Struct, frozen=True, eq=False):
     """at: the log's time. period: the running one. rows: in join order, without the cluster's members.
-    unstored_since: when the oldest interval closed that MongoDB lacks. made_s: when the scan
-    ended, by the monotonic clock. cpu_s: what it took."""
+    made_s: when the scan ended, by the monotonic clock. cpu_s: what it took."""
 
     at: int
     period: Period | None
     rows: Sequence[Row]
     summary: Summary
-    unstored_since: int | None = None
     made_s: float = 0.0
     cpu_s: float = 0.0
     plan: Plan | None = None  # of the running period

@@ -14,8 +14,8 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from super_node.cli.backup.verify import ReadOnlyDisk
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
+from super_node.raft.storage.disk import ReadOnlyDisk
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotFile
 

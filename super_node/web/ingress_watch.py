@@ -86,8 +86,10 @@ class IngressWatch:
             return []
         found = [] if validity is None else certificate_problems(url, *validity, time.time())
         if fault:
-            fix = "Check the reverse proxy, its certificate, DNS and the firewall. If browsers reach the site, "
-"let the nodes reach it too: see docs/operating/reverse-proxy.md"
+            fix = (
+                "Check the reverse proxy, its certificate, DNS and the firewall. If browsers reach the site, "
+                "let the nodes reach it too: see docs/operating/reverse-proxy.md"
+            )
             detail = f"{url}{TEST_PATH}: {fault}"
             found.append(Problem(code=Code.SITE_DOWN, text="web.url does not answer", detail=detail, fix=fix))
         return found

@@ -48,6 +48,7 @@ from super_node.clients.mailbox import Mailbox
 from super_node.clients.port import ClientPort
 from super_node.clients.request import NEVER, Request
 from super_node.fleet.fleet import Fleet
+from super_node.operations.settings import NodeSettings
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.effects import Effects
 from super_node.raft.core.invariants import ProtocolViolation
@@ -128,6 +129,7 @@ class RaftNode:
         self.settings = settings if settings is not None else load_settings("config.yaml")
         self.member: Member = self.settings.member(node_id)
         self.node_id = node_id
+        self._shared = NodeSettings(self.settings)
         self.users = Users(self.settings.security.users_file)
         self.exit_code = 0
         self.clock = clock or SystemClock()
@@ -212,7 +214,7 @@ class RaftNode:
     def current_settings(self) -> Settings:
         """Return `settings` with the cluster's shared settings in place of the file's. Any thread may call
         it. The result is the same object until a setting changes."""
-        return self.settings
+        return self._shared.current(self.machine.ledger)
 
     def refresh(self) -> None:
         """Load a renewed certificate, check this node's address, and free the reference cycles of old web

@@ -114,8 +114,8 @@ class Found(msgspec.Struct, frozen=True, array_like=True, tag="fo"):
 
 
 class Configured(msgspec.Struct, frozen=True, array_like=True, tag="cf", gc=False):
-    """For the leader: the pay plan in the sender's config.yaml, as JSON (fleet/plan_files.py). Only once
-    version 10 of the rules is in force."""
+    """For the leader: the sender's config.yaml as the JSON of a SettingsFile, or of a PlanFile under rules 10
+    (fleet/config_files.py)."""
 
     file: bytes
 

@@ -28,6 +28,7 @@ from super_node.cli.output import failed, print_json, printable
 from super_node.commands import RefusedError
 from super_node.follower.access_file import Access, file_name, to_text
 from super_node.ledger.arguments import outside_id
+from super_node.operations.settings import in_force
 from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError
 from super_node.remote.link import REPLY_TIMEOUT_S, Link, client_address, client_settings, error_text, fields
 from super_node.runtime.asking import TRY_AGAIN, is_unknown_command
@@ -36,6 +37,7 @@ from super_node.runtime.program import PROGRAM
 from super_node.security.pem import for_openssl, read_certificates
 from super_node.security.users import hash_of
 from super_node.settings import Settings
+from super_node.settings.shared import keys_in
 
 RETRY_S = 10.0  # for a leader, and for a new cluster to put its rules in force
 AT_ONCE = 500  # followers
@@ -267,6 +269,7 @@ def give_access(
     cluster = ClusterClient(map(client_address, settings.cluster.nodes), settings.security, RETRY_S)
     directory = options.dir
     try:
+        settings = in_force(cluster, settings, keys_in(os.environ))
         logins = list(logins_of(cluster, _for_all(command, cluster, settings)))
         if directory is not None:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 
 from super_node.cli.options import Between, add_config, add_json
@@ -11,11 +12,13 @@ from super_node.ledger.enrollment.logins import OPERATOR
 from super_node.machine.logins import LINK_S, LONGEST_LINK_S
 from super_node.operations import people
 from super_node.operations.fleet.roster import read_roster
+from super_node.operations.settings import in_force
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_address, client_settings
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import duration
 from super_node.settings import ConfigError, Settings
+from super_node.settings.shared import keys_in
 
 _COMMAND = "login-link"
 _RETRY_S = 10.0
@@ -51,6 +54,7 @@ def run(options: argparse.Namespace) -> int:
     nodes = settings.cluster.nodes
     try:
         with connect(settings, _RETRY_S) as cluster:
+            settings = in_force(cluster, settings, keys_in(os.environ))
             user = _user(cluster, settings, options)
             node = next((each for each in nodes if client_address(each) == cluster.address), nodes[0])
             url = people.make_link(cluster, people.site_url(settings, node), user, options.valid)

@@ -30,6 +30,7 @@ COMMANDS = {
     "login-link": ("cli.login_link", "print a link that logs a user or an owner in to the pages"),
     "audit": ("cli.audit", "show who changed what, and when"),
     "status": ("cli.status", "show the state of every node and the health of the cluster"),
+    "settings": ("cli.settings", "show or change the settings that all nodes share"),
     "cli": ("cli.shell.shell", "send a command to the cluster, or open an interactive shell"),
     "rewards": ("cli.payouts.rewards", "report each follower's turns, points and uptime from MongoDB"),
     "payout": ("cli.payouts.payout", "pay a period, what is owed, or all followers' points"),

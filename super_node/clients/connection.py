@@ -368,7 +368,14 @@ class ServerState:
 
 
 # An address, a URL or a header can hold a secret, and an owner's account is private.
-_WITH_SECRETS = (b"FOLLOWER NOTIFY", b"FOLLOWER CHECK", b"FOLLOWER SET", b"FLEET APPLY", b"OWNER SET")
+_WITH_SECRETS = (
+    b"FOLLOWER NOTIFY",
+    b"FOLLOWER CHECK",
+    b"FOLLOWER SET",
+    b"FLEET APPLY",
+    b"OWNER SET",
+    b"SETTINGS SET",
+)
 _MINUS: Final = ord("-")
 _DOLLAR: Final = ord("$")
 _UNDERSCORE: Final = ord("_")

@@ -19,10 +19,14 @@ from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.check_parser import MOST_WORDS_8, SCHEMES_9, parse_check, parse_check_8
 from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
 from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.settings import PAYER_IBAN, PLAN_KEYS
+from super_node.ledger.settings_commands import MAX_VALUE_BYTES
 from super_node.ledger.versioned import rules_needed
 from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
 from super_node.security.users import checked_rule
+from super_node.settings import ConfigError
+from super_node.settings.shared import to_json, valid_value
 
 log = logging.getLogger(__name__)
 
@@ -146,10 +150,31 @@ def _login(connection: Connection, words: Words) -> Error | None:
     return None
 
 
+def _settings_set(connection: Connection, words: Words) -> Error | None:
+    """Whoever chooses the mail server or the pages' address can receive other users' login links."""
+    key = words[2].decode("latin-1")
+    equivalent = b"PLAN SET" if key.startswith("payouts.") else b"ACL SETUSER"
+    if denied := connection.user.refusal(COMMANDS[equivalent], words):
+        return denied
+    if len(words[3]) > MAX_VALUE_BYTES:
+        return None  # the ledger refuses it
+    given = arguments.json(words[3], object, "value")
+    try:
+        value = valid_value(key, given)
+        if key == PAYER_IBAN and value:
+            return _checksum("".join(value.split()).upper())
+    except ConfigError as error:
+        return Error(f"ERR {error}")
+    if key not in PLAN_KEYS and to_json(value) != to_json(given):  # rules read "no" as true
+        return Error(f"ERR {key}: give the value as JSON of the key's type, or use `settings set`")
+    return None
+
+
 _VERIFIERS: dict[bytes, Callable[[Connection, Words], Error | None]] = {
     **dict.fromkeys((b"LOGIN ADD", b"LOGIN LINK", b"LOGIN REVOKE", b"LOGIN RESTORE"), _login),
     b"FOLLOWER CHECK": _follower_check,
     b"FOLLOWER SET": _follower_set,
+    b"SETTINGS SET": _settings_set,
     b"OWNER SET": _owner_set,
     b"REQUEST ACCOUNT": _request_account,
     b"FLEET ANNOUNCE": _fleet_announce,

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
-from contextlib import suppress
 from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -23,6 +22,7 @@ from super_node.demo.fleet import AWAY, DISPUTED, DOWN, PROBED, Service, fleet_f
 from super_node.demo.plan import DemoError, services_address
 from super_node.fleet.calendar import due_plan, period_at
 from super_node.fleet.intervals import policy
+from super_node.fleet.shared_settings import due_update, settings_file
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.logins import OPERATOR, OWNER_PREFIX
 from super_node.ledger.enrollment.terms import AwayRules
@@ -36,14 +36,13 @@ from super_node.operations.announcements import post_announcement
 from super_node.operations.fleet.apply import apply_sheet
 from super_node.operations.fleet.sheet import read_sheet
 from super_node.operations.requests import dispute
-from super_node.pay.plan import file_of
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.runtime.asking import ClusterError, cluster_error
 from super_node.runtime.rules import NEWEST
 from super_node.runtime.zones import zone_named
-from super_node.settings import ConfigError, Settings
+from super_node.settings import Settings
 
 MINUTE_MS = 60_000
 _MOST_RELAYS = 50  # that have a past; the others are enrolled at its end
@@ -155,9 +154,9 @@ class _Leader:
         cluster.ask("~BUDGET", msgspec.json.encode(away_rules))
         if periods := due_plan(self._ledger.periods, settings.payouts, at_ms):
             cluster.ask(*periods)
-        with suppress(ConfigError):  # the nodes also run without the user's plan if it is invalid
-            for member in self._members:
-                cluster.ask("~PLAN", member, msgspec.json.encode(file_of(settings.payouts)))
+        files = dict.fromkeys(self._members, settings_file(settings, ""))
+        update = due_update(self._ledger, files, dict.fromkeys(files, ""), at_ms)
+        cluster.ask("~SETTINGS", msgspec.json.encode(update))
 
     def enroll(self, services: Sequence[Service]) -> None:
         file = fleet_file(services, services_address(self._settings.cluster.nodes))

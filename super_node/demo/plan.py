@@ -63,7 +63,8 @@ def plan_settings(
     tree["payouts"] = {key: it for key, it in tree["payouts"].items() if not key.startswith("payer_")} | PAYER
     if base.payouts.currency is None:
         tree["payouts"] |= PAY_PLAN
-    del tree["database"]["uri"], tree["security"]
+    # The demo must not mail its invented owners, or use a real cluster's heartbeat and backups.
+    del tree["database"]["uri"], tree["security"], tree["notify"], tree["backup"]
     return tree
 
 

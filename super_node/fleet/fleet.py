@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable
 
 from super_node.checks.rounds import Tester
 from super_node.fleet.board import BoardScan
+from super_node.fleet.config_files import ConfigFiles
 from super_node.fleet.health_checks import HealthChecks
 from super_node.fleet.intervals import IntervalKeeper
-from super_node.fleet.plan_files import PlanFiles
 from super_node.fleet.projector_feed import ProjectorFeed
 from super_node.fleet.summary import LedgerSummary
 from super_node.fleet.trials import Trials
@@ -39,8 +39,8 @@ class Fleet:
         self._parts = parts
         self._state = parts.core.state
         self.health_checks = HealthChecks(parts, tester, ping)
-        self._plan_files = PlanFiles(settings.payouts, parts)
-        self.intervals = IntervalKeeper(settings, parts, self.health_checks, self._plan_files, ping)
+        self._config_files = ConfigFiles(settings, parts)
+        self.intervals = IntervalKeeper(settings, parts, self.health_checks, self._config_files, ping)
         self.feed = ProjectorFeed(wake)
         self._summary = LedgerSummary(parts.machine)
         parts.router.takers[LedgerSummary] = self._summary.take
@@ -66,7 +66,7 @@ class Fleet:
         if isinstance(message, Found):
             self.health_checks.on_found(sender, message)
         elif isinstance(message, Configured):
-            self._plan_files.receive(sender, message)
+            self._config_files.receive(sender, message)
         else:
             self._trials.receive(sender, message, now)
 
@@ -106,8 +106,7 @@ class Fleet:
         committed entries have been applied."""
         self.health_checks.advance(now, at_ms)
         self._trials.advance(now)
-        if now >= self._plan_files.due_ms:
-            self._plan_files.compare(now)
+        self._config_files.compare(now)
         return self._summary.advance() | self.board.advance()
 
     def next_deadline(self, now: float, at_ms: int) -> float:

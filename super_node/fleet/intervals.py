@@ -18,9 +18,8 @@ from itertools import islice
 
 import msgspec
 
-from super_node.fleet.calendar import due_plan
+from super_node.fleet.config_files import ConfigFiles
 from super_node.fleet.health_checks import HealthChecks
-from super_node.fleet.plan_files import PlanFiles
 from super_node.fleet.weekly import due_repeats
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.terms import AwayRules
@@ -53,7 +52,7 @@ class IntervalKeeper:
         settings: Settings,
         parts: Parts,
         health_checks: HealthChecks,
-        plan_files: PlanFiles,
+        config_files: ConfigFiles,
         ping: Callable[[int], None],
     ) -> None:
         self._state = parts.core.state
@@ -62,13 +61,11 @@ class IntervalKeeper:
         self._network = parts.network
         self._pings = parts.pings
         self._health_checks = health_checks
-        self._plan_files = plan_files
+        self._config_files = config_files
         self._ping = ping
         self._rng = parts.rng
         self._policy = policy(settings)
         self._away_rules = msgspec.convert(settings.rewards, AwayRules, from_attributes=True)
-        self._payouts = settings.payouts
-        self._planned_in: int | None = None  # the period in which this leadership has checked the coming ones
         self._pending_index: int | None = None  # of the system command that is not applied yet
         self._opened_ms = 0.0
         self._due_ms: float | None = None  # when to open or close the next interval; None: not known yet
@@ -82,9 +79,9 @@ class IntervalKeeper:
         leader, members = b"%d" % self._state.node_id, _members_json(self._state.configuration.servers)
         self._proposals.add_system([b"~TERM", leader, self._policy.encode(), members])
         self._flush(now, at_ms)
-        self._opened_ms, self._due_ms, self._planned_in = now, None, None
+        self._opened_ms, self._due_ms = now, None
         self._members = self._proposed_members = members
-        self._plan_files.begin_leadership()
+        self._config_files.begin_leadership()
 
     def members_changed(self, members: Iterable[Server]) -> None:
         """Note the members, learners included, of a committed configuration. The next advance() proposes the
@@ -116,13 +113,17 @@ class IntervalKeeper:
         proposed = expiry is not None and expiry <= at_ms
         if proposed:
             self._proposals.add_system([b"~EXPIRE"])
-        proposed |= self._propose_budget(self._machine.rules) | self._propose_periods(at_ms)
+        proposed |= self._propose_budget(self._machine.rules)
         if self._members != self._proposed_members:
             self._proposals.add_system([b"~MEMBERS", self._members])
             self._proposed_members = self._members
             proposed = True
-        if self._plan_files.waiting or self._machine.ledger.books.queue:
-            proposed |= self._propose_money()
+        for command in self._config_files.take_commands(at_ms):
+            self._proposals.add_system(command)
+            proposed = True
+        if self._machine.ledger.books.queue:
+            self._proposals.add_system([b"MONEY", b"BOOK"])
+            proposed = True
         if self._due_ms is None:
             self._due_ms = now + self._left_ms(at_ms)
             self._hold_until_ms = self._due_ms + min(MAX_HOLD_MS, self._policy.interval_ms)
@@ -149,28 +150,6 @@ class IntervalKeeper:
             return False
         self._proposals.add_system([b"~BUDGET", msgspec.json.encode(self._away_rules)])
         return True
-
-    def _propose_periods(self, at_ms: int) -> bool:
-        """Propose this leader's coming periods if they differ from the ledger's. After a proposal they are
-        checked again, because the ledger refuses them if a period ends just then."""
-        periods = self._machine.ledger.periods
-        if self._machine.rules < Rules.PERIODS or periods.number_at(at_ms) == self._planned_in:
-            return False
-        plan = due_plan(periods, self._payouts, at_ms)
-        if plan is None:
-            self._planned_in = periods.number_at(at_ms)
-            return False
-        self._proposals.add_system(plan)
-        return True
-
-    def _propose_money(self) -> bool:
-        """Propose the members' pay plans, and the next piece of work on the books."""
-        commands = self._plan_files.take_commands() + [[b"MONEY", b"BOOK"]] * bool(
-            self._machine.ledger.books.queue
-        )
-        for each in commands:
-            self._proposals.add_system(each)
-        return bool(commands)
 
     def _flush(self, now: float, at_ms: int) -> None:
         self._proposals.flush(now, at_ms)

@@ -86,6 +86,15 @@ from super_node.ledger.points.claims import (
     PayoutRecord,
 )
 from super_node.ledger.points.policy import Policy
+from super_node.ledger.settings import (
+    APPROVAL,
+    AUDITED,
+    Setting,
+    SettingsFile,
+    SharedSettings,
+    Values,
+    without_secret,
+)
 from super_node.runtime.rules import Rules
 
 # Everything that is replicated, by its path from a Ledger, with its type: a snapshot keeps it and the digest
@@ -152,6 +161,12 @@ REPLICATED: dict[str, Any] = {
     "pushes.ingress": Annotated[Ingress, Rules.PUSH_OUTAGES],
     "plans.changes": list[PlanChange],
     "plans.files": dict[str, PlanFile],
+    "plans.by_name_since": Annotated[int, Rules.SHARED_SETTINGS],
+    "settings.values": dict[str, Setting],
+    "settings.files": dict[str, SettingsFile],
+    "settings.agreed": dict[str, str],
+    "settings.configured": Annotated[PlanFile, Rules.SHARED_SETTINGS],
+    "settings.revision": Annotated[int, Rules.SHARED_SETTINGS],
     "books.journal": list[Transaction],
     "books.queue": list[str],
     "books.checked": dict[int, CheckedPage],
@@ -236,7 +251,8 @@ class Ledger:
         self.payout_records: dict[str, PayoutRecord] = {}  # likewise, since Rules.PAYOUT_RECORDS
         self.periods = Periods()
         self.pay_pages = PagedDict[PageRow](PageRow)  # by claims.key(page, payout), for ever
-        self.plans = Plans()
+        self.plans = Plans(self.periods)
+        self.settings = SharedSettings()
         self.books = Books()
         self.terms = AllTerms()
         self.owners: dict[str, Owner] = {}  # by id, for ever
@@ -559,6 +575,31 @@ class Ledger:
             figures = tally.figures(period, self.terms.of(follower.id))
             self.for_mongodb(FiguresRow(follower.id, figures, tally.cut, context.index))
         follower.tally = tally.encode(self.periods)
+
+    # --- Shared settings: see ledger/settings.py ---
+
+    def change_settings(self, context: Context, values: Values, source: str) -> None:
+        """Set these values, and record those that change in the audit trail."""
+        settings, old, new = self.settings, {}, {}
+        for key, value in values.items():
+            before = settings.values.get(key)
+            if before is None or (before.value, before.source) != (value, source):
+                old[key] = without_secret(key, settings.get(key))
+                settings.values[key] = Setting(value, source, context.actor.user, context.at_ms)
+                new[key] = without_secret(key, settings.get(key))
+        if new:
+            settings.revision += 1
+            self.audit(context, AUDITED, old, new | {"source": source})
+
+    def requires_approval(self, at_ms: int) -> bool:
+        """Whether payouts require a second user. Until the key is set, the plans of rules 10 decide."""
+        change = self.plans.at(at_ms)
+        return bool(self.settings.get(APPROVAL, change is not None and change.approval))
+
+    @property
+    def configured_plan(self) -> PlanFile:
+        """The latest plan that a majority of the members has had in config.yaml."""
+        return self.settings.configured if self.plans.by_name_since else self.plans.configured
 
     # --- Terms, the audit trail and MongoDB ---
 

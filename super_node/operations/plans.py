@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
 
 from super_node.ledger.money.periods import unit_of
-from super_node.ledger.money.plans import PlanFile
+from super_node.ledger.money.plans import FROM_COMMAND, PlanFile
 from super_node.operations.payouts.periods import CURRENT, period_name
 from super_node.pay.books import PeriodPlan, read_period_plan
 from super_node.pay.compute import PlanError
 from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
-from super_node.pay.reading import list_periods, read_groups
+from super_node.pay.reading import Period, list_periods, read_groups
 from super_node.pay.settlement import Settlement
 from super_node.pay.variables import NO_VARIABLES, PlanVariables
 from super_node.runtime.asking import Asker, OldRulesError
@@ -44,7 +44,7 @@ def choose_plan(
     one."""
     warnings = differing_files(planned) if planned else []
     if "approval" in variables.keys and settings.approval and not (planned and planned.approval):
-        problem = "only the cluster's plan can require an approval: use `plan set`, or unset the variable"
+        problem = "only the cluster can require an approval: use `settings set`, or unset the variable"
         raise ConfigError("payouts.approval", problem, "environment")
     if planned is None or planned.change is None or (plan := planned.plan) is None:
         return Chosen(plan_of(settings, pool), settings.period, warnings)
@@ -134,7 +134,7 @@ class PlanUpdate(NamedTuple):
     def is_change(self) -> bool:
         """Whether the period had another plan."""
         change = self.before.change
-        return change is None or self.file != PlanFile(change.unit, change.plan, change.approval)
+        return change is None or self.file != PlanFile(change.unit, change.plan, self.before.shows_approval)
 
 
 def set_plan(
@@ -159,24 +159,18 @@ def set_plan(
     unit = unit_of(before.period)
     for key, fixed in (("period", unit), ("timezone", periods[0].zone)):
         if key in section and getattr(settings, key) != fixed:
-            problem = (
-                f"must be {fixed}, as period {before.period} is: only the nodes' config.yaml changes the "
-                "calendar"
-            )
+            problem = f"must be {fixed}, as period {before.period} is: `settings set` changes the calendar"
             raise ConfigError(f"payouts.{key}", problem, source)
     try:
         plan, file = plan_of(settings), msgspec.structs.replace(file_of(settings), unit=unit)
     except ConfigError as error:
         raise ConfigError(error.key, error.problem.removesuffix("; or give --pool"), source) from error
-    update = PlanUpdate(before, file, [], differing_files(before))
-    if before.change and before.change.approval and not file.approval:
-        update.warnings.append(
-            worded(f"{source} lacks `approval: true`, so ", page="")
-            + "payouts no longer require a second user"
-        )
+    approval, warnings = _approval(before, periods, settings.approval if "approval" in section else None)
+    file = msgspec.structs.replace(file, approval=approval)
+    update = PlanUpdate(before, file, [], differing_files(before) + warnings)
     if local := [key for key in section if key.startswith(("payer_", "paypal_", "token"))]:
         update.warnings.append(
-            f"these keys are not part of the plan, and stay in config.yaml: {', '.join(local)}"
+            f"these keys are not part of the plan, so use `settings set` for them: {', '.join(local)}"
         )
     groups = read_groups(cluster) if plan.budgets else set()
     if unused := [each.group for each in plan.budgets or () if each.group not in groups]:
@@ -195,6 +189,25 @@ def set_plan(
                 f"period {period.name} has the payout '{period.payout}', so its plan is fixed"
             )
     return update
+
+
+def _approval(before: PeriodPlan, periods: Sequence[Period], given: bool | None) -> tuple[bool, list[str]]:
+    """Return whether approval is on after `plan set`, and warnings. given: None if the file omits the key.
+
+    A file without the key undoes only what an earlier `plan set` has turned on."""
+    is_dated = before.approval_source is None
+    if given:
+        is_early = not (is_dated or before.approval) and before.period in before.coming
+        return True, ["approval is not dated: payouts require a second user from now on"] if is_early else []
+    if not before.shows_approval:
+        return False, []
+    if not is_dated:
+        if given is None and before.approval_source != FROM_COMMAND:
+            return True, []
+        if before.period in before.coming or before.next_period in [each.name for each in periods]:
+            return True, ["approval stays on, because only the running period's plan can turn it off"]
+    why = worded("the file lacks `approval: true`, so ", page="")
+    return False, [f"{why}payouts no longer require a second user"]
 
 
 def _effects(settlement: Settlement, old: Plan | None, new: Plan) -> list[Effect]:

@@ -41,6 +41,14 @@ class PeriodPlan(msgspec.Struct, frozen=True):
     differing: list[str]
     changes: int = 0  # how often any plan was changed
     coming: list[str] = []  # the planned periods after the running one
+    approval_source: str | None = None  # who has set payouts.approval; None under rules 10
+
+    @property
+    def shows_approval(self) -> bool:
+        """Whether this period's payout will require approval. Under rules 10, each plan decides that."""
+        if self.approval_source is None:
+            return self.change is not None and self.change.approval
+        return self.approval
 
     @property
     def plan(self) -> Plan | None:

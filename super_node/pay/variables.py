@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from super_node.ledger.money.plans import Plan, PlanFile, Step
+from super_node.ledger.money.plans import Plan, PlanFile
 from super_node.pay.plan import file_of, plan_of, with_pool
+from super_node.pay.plan_keys import as_settings
 from super_node.settings import PREFIX, ConfigError, PayoutSettings, load_settings
-from super_node.settings.keys import BudgetSettings
 
 _SECTION = f"{PREFIX}PAYOUTS__"
 _AMOUNTS = frozenset(("pool", "rate", "minimum", "cap", "budgets"))
@@ -51,7 +50,7 @@ class PlanVariables(NamedTuple):
                     f"set {_SECTION}CURRENCY to the currency that you mean"
                 )
                 raise ConfigError("payouts.currency", problem, self.names)
-        return plan_of(replace(_as_settings(plan), **values), pool)
+        return plan_of(replace(as_settings(plan), **values), pool)
 
 
 NO_VARIABLES = PlanVariables()
@@ -69,31 +68,3 @@ def read_variables(config: Path, settings: PayoutSettings) -> PlanVariables:
     except ConfigError:
         change_file = True
     return PlanVariables(frozenset(keys.values()), change_file)
-
-
-def _as_settings(plan: Plan) -> PayoutSettings:
-    """Return settings that give this plan. A budget with the plan's own steps inherits them."""
-    budgets = {
-        each.group: BudgetSettings(
-            pool=each.pool,
-            rate=each.rate,
-            steps=None if each.steps == plan.steps else _typed_steps(each.steps),
-        )
-        for each in plan.budgets or ()
-    }
-    return PayoutSettings(
-        currency=plan.currency,
-        decimals=plan.decimals,
-        pool=plan.pool,
-        rate=plan.rate,
-        basis=plan.basis,
-        steps=_typed_steps(plan.steps),
-        minimum=plan.minimum,
-        min_measured_percent=plan.min_measured_percent,
-        budgets=budgets or None,
-        cap=plan.cap or None,
-    )
-
-
-def _typed_steps(steps: Sequence[Step]) -> dict[str, str]:
-    return {f"{each.uptime_percent}%": each.factor for each in steps}

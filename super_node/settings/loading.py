@@ -108,7 +108,7 @@ def _add_environment(tree: dict[str, Any], environ: Mapping[str, str], reading: 
             reading.refuse(key, "there is no such key" + (f"; did you mean {meant}?" if meant else ""))
             continue
         try:
-            value = _from_variable(environ[variable], key)
+            value = parse_value(environ[variable], key)
         except (UnicodeEncodeError, yaml.YAMLError):
             reading.refuse(key, "must be valid YAML in UTF-8: close every quote and bracket")
             continue
@@ -122,7 +122,7 @@ def _add_environment(tree: dict[str, Any], environ: Mapping[str, str], reading: 
             section[keys[-1]] = value
 
 
-def _from_variable(text: str, key: str) -> Any:
+def parse_value(text: str, key: str) -> Any:
     """Values are YAML. Where a key wants text, the text counts as it is, unless it is quoted, or is null or a
     list and the key takes that too. Raises UnicodeEncodeError, yaml.YAMLError."""
     text.encode()

@@ -40,7 +40,8 @@ def admit(route: Route, arguments: Mapping[str, Any]) -> None:
     site, headers = visit.site, visit.http.headers
     if route.needs is PUBLIC:
         return
-    if not site.users.digest and not is_ours(headers.get("host", ""), site.status(), site.settings.web.url):
+    urls = site.settings.web.url, site.own_url
+    if not site.users.digest and not any(is_ours(headers.get("host", ""), site.status(), it) for it in urls):
         raise PageError(_NOT_OURS)
     sessions.identify(route)
     _turn_visitor_away()

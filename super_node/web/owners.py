@@ -40,13 +40,12 @@ class OwnerPages:
         reader: WorkerAsker,
         boards: Boards,
         records: Records | None,
-        settings: Settings,
+        settings: Callable[[], Settings],
         cluster_name: Callable[[], str],
     ) -> None:
         self._cluster, self._boards, self._records = reader, boards, records
-        self._payer_name, self._cluster_name = settings.payouts.payer_name, cluster_name
-        self._web = settings.web
-        self._reader = EarningsReader(reader, settings.payouts)
+        self._settings, self._cluster_name = settings, cluster_name
+        self._reader = EarningsReader(reader, settings().payouts)
         alone = threading.Lock()
         self._earnings = Computations[Earnings](alone)
         self._statements = Computations[Statements](alone, KEPT_PAYOUTS, STATEMENTS_FRESH_S)
@@ -92,8 +91,9 @@ class OwnerPages:
         described = self._cluster.ask("REWARD", "PAYOUTS", name)
         if not described or not has_statements(payout := as_payout(described[0])):
             return NO_STATEMENT
-        payer = self._payer_name or self._web.title or self._cluster_name()
-        compute = partial(Statements, self._cluster, self._records, self._web, payer, payout)
+        settings = self._settings()
+        payer = settings.payouts.payer_name or settings.web.title or self._cluster_name()
+        compute = partial(Statements, self._cluster, self._records, settings.web, payer, payout)
         return self._statements.result(payout.sha256, compute).page(owner.id)
 
 

@@ -44,17 +44,17 @@ class Site:
     users: Users = field(default_factory=Users)
     metrics: Callable[[], Page] | None = None
     records: Records | None = None
-    settings: Settings = field(default_factory=Settings)
+    current_settings: Callable[[], Settings] = Settings
     submit: Callable[[Request], bool] = lambda _request: False
     asker_for: AskerFor = lambda user, _address, _retry_s: UserAsker(user, socket.close)
     board: Callable[[], Board | None] = lambda: None
     has_logins: Callable[[], bool] = lambda: False
     has_owner_logins: Callable[[], bool] = lambda: False
     problems: Callable[[], tuple[Problem, ...]] = lambda: ()
+    own_url: str | None = None  # web.url in this node's config.yaml, which may not be the shared one
 
     def __post_init__(self) -> None:
         settings, status = self.settings, self.status
-        self.root = urlsplit(settings.web.url or "").path
         self.logo = read_logo(settings.web.logo)
         self.lanes, self.jobs, self.limit = Lanes(), Jobs(), RateLimit()
         self.pushes = PushReceiver()
@@ -65,8 +65,20 @@ class Site:
         self.overview = Overview(
             status, self.meter, reader, problems=self.problems, secure=settings.security.client_tls
         )
-        self.owners = OwnerPages(reader, self.boards, self.records, settings, lambda: status().cluster_name)
+        self.owners = OwnerPages(
+            reader, self.boards, self.records, self.current_settings, lambda: status().cluster_name
+        )
         self.public = PublicStatus(self.boards, status, self.records)
+
+    @property
+    def settings(self) -> Settings:
+        """The settings that are in force now."""
+        return self.current_settings()
+
+    @property
+    def root(self) -> str:
+        """The path below which the pages are served."""
+        return urlsplit(self.settings.web.url or "").path
 
     @property
     def title(self) -> str:

@@ -53,7 +53,7 @@ class Port:
             lambda: status(cluster_name=settings.cluster.name),
             submit=self._submit,
             users=Users(str(office.folder / "users")),
-            settings=settings,
+            current_settings=lambda: settings,
             board=self._board,
             max_connections=32,
             **options,

@@ -120,7 +120,8 @@ def serve(page: Page, answer: Callable[[str], dict[str, Any] | None]) -> None:
             return
         # The real route refuses an id with markup, which the script must survive as well.
         file = web_support.answer(
-            Site(web_support.status, settings=IN_TOKYO), "/f/w-1" if path.startswith("/f/") else path
+            Site(web_support.status, current_settings=lambda: IN_TOKYO),
+            "/f/w-1" if path.startswith("/f/") else path,
         )
         route.fulfill(body=file.body, headers={"Content-Type": file.kind, **dict(file.headers)})
 

@@ -239,7 +239,7 @@ def test_an_invited_owner_can_get_a_password_and_a_revoked_one_cannot(
 
 @pytest.mark.parametrize("root", ["/pay/fleet", "/status"])
 def test_a_proxy_may_keep_or_remove_the_path_of_the_web_url(root: str) -> None:
-    site = Site(status, settings=Settings(web=WebSettings(url=f"https://example.org{root}")))
+    site = Site(status, current_settings=lambda: Settings(web=WebSettings(url=f"https://example.org{root}")))
     for path in ("/login", f"{root}/login"):
         page = answer(site, path)
         assert all(
@@ -320,7 +320,9 @@ def test_a_restricted_admin_can_open_the_sheet(net: Network, denied: str, code: 
 def test_two_clusters_on_one_host_name_have_their_own_cookies() -> None:
     names = set()
     for url in ("https://example.org", "https://example.org:8443"):
-        page = answer(Site(status, settings=Settings(web=WebSettings(url=url))), "/login")
+        page = answer(
+            Site(status, current_settings=lambda url=url: Settings(web=WebSettings(url=url))), "/login"
+        )
         names.add(dict(page.headers)["Set-Cookie"].partition("=")[0])
     assert len(names) == 2 and "__Host-super-node-login" in names
 

@@ -157,7 +157,9 @@ def test_without_users_a_proxys_visitors_need_a_login_once_an_owner_has_one(tmp_
 def test_a_proxy_is_told_from_a_direct_request(
     url: str, version: str, headers: dict[str, str], code: int
 ) -> None:
-    site = Site(status, settings=Settings(web=WebSettings(url=url)), has_owner_logins=lambda: True)
+    site = Site(
+        status, current_settings=lambda: Settings(web=WebSettings(url=url)), has_owner_logins=lambda: True
+    )
     assert app.Application(site).answer(HttpRequest("GET", "/status", headers, version=version)).code == code
 
 

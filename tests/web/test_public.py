@@ -65,7 +65,7 @@ class Visited:
         return "OK"
 
     def site(self, web: WebSettings | None = None, **parts: Any) -> Site:
-        site = Site(status, settings=Settings(web=web or WebSettings(public=True)), **parts)
+        site = Site(status, current_settings=lambda: Settings(web=web or WebSettings(public=True)), **parts)
         site.public = self.public
         return site
 

@@ -140,7 +140,10 @@ def test_pages_from_elsewhere_do_not_reach_the_node_by_a_name_of_theirs(host: st
 )
 def test_the_host_of_the_web_url_is_accepted(host: str, ours: bool) -> None:
     site = Site(
-        status, Meter(), Users(), settings=Settings(web=WebSettings(url="https://Fleet.example.org:8443"))
+        status,
+        Meter(),
+        Users(),
+        current_settings=lambda: Settings(web=WebSettings(url="https://Fleet.example.org:8443")),
     )
     assert code(answer(site, "/status", host=host)) == (200 if ours else 421)
 

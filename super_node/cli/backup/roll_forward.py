@@ -28,6 +28,7 @@ from super_node.ledger.points.payouts import add_from_list
 from super_node.ledger.restore.later_books import complete_books
 from super_node.ledger.restore.listed_payouts import PeriodList, Taken, add_period_from_list
 from super_node.ledger.restore.roll_forward import Later, apply_history, audited_payouts
+from super_node.ledger.settings import AUDITED
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
 from super_node.ledger.versioned import rules_needed
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
@@ -98,6 +99,8 @@ def roll_forward(
         rules = max(rules, Rules.BOOKS)
     if later is not None and any(each.action == pushes.AUDITED for each in later.audit):
         rules = max(rules, Rules.PUSHES)
+    if later is not None and any(each.action == AUDITED for each in later.audit):
+        rules = max(rules, Rules.SHARED_SETTINGS)
     if later is not None:  # a payout that lacks its document is rebuilt from the audit trail
         rules = max(rules, rules_needed(audited_payouts(later)))
     context = Context(index, machine.applied_term, now_ms, rules, Actor("(restore)"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 
 from super_node.cli.options import Between, add_json
@@ -10,9 +11,11 @@ from super_node.cli.output import print_json
 from super_node.ledger.measurement.pushes import LONGEST_S, ON_TIME, OVERDUE
 from super_node.operations import pushes
 from super_node.operations.fleet.roster import RETRY_S, read_roster
+from super_node.operations.settings import in_force
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.settings import ConfigError
+from super_node.settings.shared import keys_in
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -43,6 +46,7 @@ def run(options: argparse.Namespace) -> int:
         if options.revoke:
             pushes.revoke(cluster, follower)
         elif options.replace or not pushes.read_service(cluster, follower).has_token:
+            settings = in_force(cluster, settings, keys_in(os.environ))
             issued = pushes.issue(cluster, settings, follower, options.every, options.grace)
         else:
             pushes.reschedule(cluster, follower, options.every, options.grace)

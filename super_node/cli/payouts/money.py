@@ -4,6 +4,7 @@ money_reports.py."""
 from __future__ import annotations
 
 import argparse
+import os
 import re
 from collections.abc import Callable
 from pathlib import Path
@@ -18,6 +19,7 @@ from super_node.cli.payouts.spreadsheet import SpreadsheetError
 from super_node.ledger.money.journal import RETURNED, exact
 from super_node.operations import books
 from super_node.operations.reconcile import Reconciliation, reconcile
+from super_node.operations.settings import in_force
 from super_node.pay.bank_replies import MOST_BYTES, BankReplyError
 from super_node.pay.money import display
 from super_node.remote.cluster import ClusterError, connect
@@ -25,6 +27,7 @@ from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted
 from super_node.settings import Settings
+from super_node.settings.shared import keys_in
 
 _Handler = Callable[[Asker, Settings, argparse.Namespace], None]
 _OWNER = "an owner's id or name"
@@ -106,7 +109,7 @@ def run(options: argparse.Namespace) -> int:
     warn_if_empty(options.config, settings)
     try:
         with connect(settings, RETRY_S) as cluster:
-            options.handler(cluster, settings, options)
+            options.handler(cluster, in_force(cluster, settings, keys_in(os.environ)), options)
     except ClusterError as error:
         return failed(command, printable(with_advice(error)))
     except BankReplyError as error:

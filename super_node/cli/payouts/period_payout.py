@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 from collections.abc import Iterable
 from contextlib import closing
@@ -31,17 +32,19 @@ from super_node.ledger.money.payments import Line
 from super_node.operations.payouts import exports, money_list, runs
 from super_node.operations.payouts.downloads import list_notes
 from super_node.operations.payouts.owed_payout import pay_owed
-from super_node.operations.payouts.payment_files import Export
+from super_node.operations.payouts.payment_files import Export, FileRequest
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period, with_books
 from super_node.operations.payouts.periods import period_name
 from super_node.operations.payouts.statements import assemble_statements
+from super_node.operations.settings import read_if_possible
 from super_node.pay.money import display
 from super_node.pay.plan import in_words, thresholds
 from super_node.pay.reading import Payout
-from super_node.pay.variables import read_variables
+from super_node.pay.variables import PlanVariables, read_variables
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted
 from super_node.settings import Settings
+from super_node.settings.shared import keys_in, with_values
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -93,14 +96,16 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         undone = runs.undone_payouts(cluster, period_name(options.period or ""))
         if uploaded := runs.uploaded_files(cluster, undone):
             confirm(uploaded, "Pay again?")
-    payout = _pay(cluster, settings, options, known)
+    variables = read_variables(options.config, settings.payouts)
+    settings, request = _with_shared(cluster, settings, request)
+    payout = _pay(cluster, settings, options, known, variables)
     _print(options, kind, payout)
     if options.approve:
         confirm([], f"Approve {display(payout.result.totals.total, payout.plan.currency)} to these accounts?")
         with step_bar() as progress:
             exports.approve(cluster, payout, progress)
         _print_lines(options, [f"approved payout {name}"])
-    export = _write_payment_files(cluster, settings, options, payout) if request.names else None
+    export = _write_payment_files(cluster, settings, options, payout, request) if request.names else None
     has_lists = options.json or options.csv or options.xlsx
     if has_lists and (options.approve or export):  # the lists must have the new states
         payout = with_books(cluster, payout)._replace(warnings=payout.warnings)
@@ -123,6 +128,15 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         _print_next_steps(options, payout, export)
 
 
+def _with_shared(cluster: Asker, own: Settings, request: FileRequest) -> tuple[Settings, FileRequest]:
+    shared = read_if_possible(cluster)
+    taken = shared.taken_by(own, keys_in(os.environ))
+    if request.names:
+        for warning in shared.payer_conflicts(own, taken):
+            warn(warning)
+    return with_values(own, taken), request._replace(inherited=shared.inherited(taken))
+
+
 def _print_next_steps(options: argparse.Namespace, payout: PeriodPayout, export: Export | None) -> None:
     command, when = command_line(options.config, "payout", payout.name), "once the money is sent"
     if options.approve:
@@ -138,7 +152,11 @@ def _print_next_steps(options: argparse.Namespace, payout: PeriodPayout, export:
 
 
 def _pay(
-    cluster: Asker, settings: Settings, options: argparse.Namespace, known: Payout | None
+    cluster: Asker,
+    settings: Settings,
+    options: argparse.Namespace,
+    known: Payout | None,
+    variables: PlanVariables,
 ) -> PeriodPayout:
     with step_bar() as progress:
         given = {
@@ -156,7 +174,7 @@ def _pay(
             options.period,
             pool=options.pool,
             writes_list=bool(options.csv or options.xlsx) and not options.paid,
-            variables=read_variables(options.config, settings.payouts),
+            variables=variables,
             **given,
             progress=progress,
         )
@@ -179,9 +197,12 @@ def _print_lines(options: argparse.Namespace, lines: Iterable[str]) -> None:
 
 
 def _write_payment_files(
-    cluster: Asker, settings: Settings, options: argparse.Namespace, payout: PeriodPayout
+    cluster: Asker,
+    settings: Settings,
+    options: argparse.Namespace,
+    payout: PeriodPayout,
+    request: FileRequest,
 ) -> Export:
-    request = payment_files.requested(options)
     with step_bar() as progress:
         draft = exports.draft_files(cluster, settings.payouts, payout, request, progress)
     payment_files.check_room(request, draft.files)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import groupby, pairwise
 from operator import attrgetter
@@ -35,6 +36,7 @@ from super_node.ledger.money.journal import (
 )
 from super_node.ledger.notification import notices
 from super_node.ledger.points import payouts
+from super_node.ledger.settings import FROM_EXPORT, PAYER_IBAN, PAYER_KEYS
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -357,7 +359,24 @@ def export(ledger: Ledger, context: Context, words: Words) -> Reply:
     booking.post(ledger, context, journal.EXPORT, payout=name, key=run, file=file)
     ledger.events.worked_on += len(rows)
     ledger.audit(context, "payout.export", None, {"name": name, "format": file.format, "payments": len(rows)})
+    if file.format == "sepa" and context.rules >= Rules.SHARED_SETTINGS:
+        _remember_payer(ledger, context, file)
     return 1
+
+
+def _remember_payer(ledger: Ledger, context: Context, file: PaymentFile) -> None:
+    """Unless an operator has set the paying account, the latest file's details are the shared ones."""
+    settings = ledger.settings
+    fixed = {key for key, each in settings.values.items() if each.source != FROM_EXPORT and settings.get(key)}
+    if PAYER_IBAN in fixed:
+        return
+    with suppress(msgspec.MsgspecError):
+        details = msgspec.json.decode(file.settings, type=dict[str, str | None])
+        used = {key: details.get(key.removeprefix("payouts.")) for key in PAYER_KEYS if key not in fixed}
+        changed = {
+            key: msgspec.json.encode(it).decode() for key, it in used.items() if it != settings.get(key)
+        }
+        ledger.change_settings(context, changed, FROM_EXPORT)
 
 
 def _changed(book: PayoutBook) -> RefusedError:

@@ -307,7 +307,7 @@ def fingerprint(ledger: Ledger, book: PayoutBook) -> str:
 
 def lacks_approval(ledger: Ledger, context: Context, book: PayoutBook) -> bool:
     """Whether the payout needs an approval that it does not have."""
-    if book.is_imported or not book.payments or not ledger.plans.requires_approval(context.at_ms):
+    if book.is_imported or not book.payments or not ledger.requires_approval(context.at_ms):
         return False
     return book.approved is None or book.approved.key != fingerprint(ledger, book)
 

@@ -64,7 +64,7 @@ def override(ledger: Ledger, context: Context, words: Words) -> Reply:
     plan = _valid_plan(words[4])
     if name not in ledger.payouts:
         period = _payable_period(ledger, context, words[3])
-        if ledger.plans.requires_approval(context.at_ms):
+        if ledger.requires_approval(context.at_ms):
             raise RefusedError("ERR payouts require approval, so only `plan set` can change a period's plan")
         _begin(ledger, context, name, run, OfPeriod(period.name, plan))
         own = ledger.plans.at(period.begins_at)
@@ -224,7 +224,7 @@ def has_pages(ledger: Ledger, name: str, sha256: str, pages: int) -> bool:
 def read_older_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     """A client of 0.9.0 writes its payment files from these pages, and knows nothing of an approval."""
     record, page = _recorded_page(ledger, words)
-    if ledger.plans.requires_approval(context.at_ms) and record.paid_at is None and record.undone is None:
+    if ledger.requires_approval(context.at_ms) and record.paid_at is None and record.undone is None:
         booking.require_approval(ledger, context, book_of(ledger, words[2]))
     if book := ledger.books.payouts.get(record.name):  # its file must not have a replaced account
         accounts = {

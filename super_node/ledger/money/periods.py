@@ -50,13 +50,15 @@ def unit_of(period_name: str) -> Unit:
 class Periods:
     """in_order: all periods, for ever. swept: the ordinal at which the closing of a period continues.
 
-    Rebuilt when a snapshot is loaded: ends, each period's `until`; closed, how many periods are closed."""
+    Rebuilt when a snapshot is loaded: ends, each period's `until`; closed, how many periods are closed; and
+    the index of names."""
 
     def __init__(self) -> None:
         self.in_order: list[Period] = []
         self.swept = 0
         self.ends: list[int] = []
         self.closed = 0
+        self._numbers: dict[str, int] = {}  # by name; a coming period may since have got another name
 
     @property
     def points_from(self) -> int:
@@ -96,16 +98,19 @@ class Periods:
 
     def named(self, name: str) -> Period | None:
         """Return the period with this name."""
-        return next((each for each in reversed(self.in_order) if each.name == name), None)
+        number = self._numbers.get(name, len(self.in_order))
+        return next((each for each in self.in_order[number : number + 1] if each.name == name), None)
 
     def put(self, period: Period) -> None:
         """Add the next period, or replace the one with its number."""
         self.in_order[period.number : period.number + 1] = [period]
         self.ends[period.number : period.number + 1] = [period.until]
+        self._numbers[period.name] = period.number
         if period.closed_at is not None:
             self.closed = max(self.closed, period.number + 1)
 
     def restored(self) -> None:
         """Make what a snapshot leaves out."""
         self.ends = [each.until for each in self.in_order]
+        self._numbers = {each.name: number for number, each in enumerate(self.in_order)}
         self.closed = sum(each.closed_at is not None for each in self.in_order)

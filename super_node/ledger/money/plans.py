@@ -9,10 +9,11 @@ from msgspec import UNSET, Meta, UnsetType
 
 from super_node.ledger.field_types import Long, Time
 from super_node.ledger.money.payments import Money, Text
-from super_node.ledger.money.periods import Unit
+from super_node.ledger.money.periods import Periods, Unit
 
 MAX_PLAN_BYTES = 16_384
 FROM_CONFIG, FROM_COMMAND = "config.yaml", "plan set"
+CONFIG_USER = "(config.yaml)"  # in the audit trail
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -98,22 +99,25 @@ class PlanChange(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="pl
 
 
 class Plans:
-    """changes: all of them, oldest first. files: what each member's config.yaml says, by the member's
-    name."""
+    """changes: all of them, oldest first. files: what each member's config.yaml says under rules 10.
 
-    def __init__(self) -> None:
+    by_name_since: the periods that end after this moment have their plans by name; 0 under rules 10."""
+
+    def __init__(self, periods: Periods) -> None:
+        self._periods = periods
         self.changes: list[PlanChange] = []
         self.files: dict[str, PlanFile] = {}
+        self.by_name_since = 0
+
+    def beginning(self, change: PlanChange) -> int:
+        """Return when a change begins to apply. A new time zone moves its first period."""
+        period = self._periods.named(change.period)
+        return period.begins_at if period and 0 < self.by_name_since < period.until else change.begins_at
 
     def at(self, at_ms: int) -> PlanChange | None:
         """Return the change that applies at a moment. A plan lasts until a plan with a later beginning."""
-        begun = (each for each in self.changes if each.begins_at <= at_ms)
-        return max(begun, key=lambda each: (each.begins_at, each.serial), default=None)
-
-    def requires_approval(self, at_ms: int) -> bool:
-        """Whether the plan that is in force requires a second user."""
-        change = self.at(at_ms)
-        return change is not None and change.approval
+        begun = (each for each in self.changes if self.beginning(each) <= at_ms)
+        return max(begun, key=lambda each: (self.beginning(each), each.serial), default=None)
 
     def pays_for_time(self, at_ms: int) -> bool:
         """Whether a plan is in force under which points do not affect money."""
@@ -123,5 +127,5 @@ class Plans:
 
     @property
     def configured(self) -> PlanFile:
-        """The latest file that a majority of the members has had."""
+        """The latest file that a majority of the members has had under rules 10."""
         return next((each.file for each in reversed(self.changes) if each.source == FROM_CONFIG), PlanFile())

@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from super_node.ledger import settings
 from super_node.ledger.enrollment import requests
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.followers import (
@@ -205,6 +206,8 @@ def _take_records(ledger: Ledger, later: Later) -> None:
         ledger.terms.put_window(window)
     for entry in later.audit:
         ledger.add_audit_entry(entry)
+        if entry.action == settings.AUDITED:
+            ledger.settings.recover(entry)
         if entry.action == requests.AUDITED and entry.owner in ledger.owners:
             ledger.requests.recover(entry)
         name = entry.follower or ""

@@ -17,7 +17,13 @@ from super_node.database.xlsx import XLSX, Cell, to_xlsx
 from super_node.ledger.money.journal import DUE
 from super_node.operations.books import Totals, amount_columns
 from super_node.operations.payouts import money_list
-from super_node.operations.payouts.exports import Draft, record_files, recorded_details, setting_keys
+from super_node.operations.payouts.exports import (
+    MAIN_KEYS,
+    Draft,
+    record_files,
+    recorded_details,
+    setting_keys,
+)
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
@@ -89,12 +95,11 @@ def _format_for(transfer: Transfer, currency: str) -> str:
 
 
 def known_details(cluster: Asker, settings: PayoutSettings, form: str, currency: str) -> dict[str, Any]:
-    """Return the payer's details for a format: those of config.yaml if it has the paying account or the
+    """Return the payer's details for a format: those of the settings if they have the paying account or the
     token, or else those of the latest export in this currency."""
     if (settings.currency or "").upper() != currency.upper():
         settings = msgspec.structs.replace(settings, token=None)  # it is worth one unit of another currency
-    decisive = {"sepa": settings.payer_iban, "safe": settings.token, "paypal": settings.paypal_decimal_comma}
-    for each in () if decisive[form] else list_payouts(cluster)[:_MOST_SEARCHED]:
+    for each in () if getattr(settings, MAIN_KEYS[form]) else list_payouts(cluster)[:_MOST_SEARCHED]:
         if (totals := totals_of(each)) and totals.currency == currency:
             export = latest_export(read_payout_state(cluster, each.name), form)
             if export and (recorded := recorded_details(export)):

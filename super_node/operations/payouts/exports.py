@@ -45,6 +45,7 @@ _NEWER = {
     "safe": (),
     "paypal": ("paypal_decimal_comma",),
 }
+MAIN_KEYS = {"sepa": "payer_iban", "safe": "token", "paypal": "paypal_decimal_comma"}
 
 
 class Draft(NamedTuple):
@@ -140,9 +141,7 @@ def _left_out(payment: PaymentState) -> LeftOut:
 
 def _require_approval(books: PayoutState) -> None:
     if books.lacks_approval:
-        why = (
-            "an account has changed since the approval" if books.approved else "the plan requires an approval"
-        )
+        why = "an account has changed since the approval" if books.approved else "payouts require an approval"
         fix = ". A cluster without users has only that one: create users, or set `approval: false`"
         raise PaymentFileError(
             f"no file was written, because {why}: a user other than {books.opened.user} must "
@@ -209,6 +208,8 @@ def _to_repeat(
         same_command = [each for each in payout.books.exports if each.file == wanted]
         if same_command and wanted.name != latest.file.name:
             return same_command[-1]
+    if f"payouts.{MAIN_KEYS[wanted.format]}" in request.inherited:
+        return latest
     used_settings = {each.file.settings for each in payout.books.exports if each.file}
     if wanted.name == latest.file.name and wanted.settings in used_settings:
         return latest  # these settings are its own, or the outdated ones that it has corrected
@@ -291,7 +292,7 @@ def _repeat_warnings(
     )
     if is_same and file.settings != earlier.file.settings:
         yield f"{file.name} keeps the payer's details of that export" + worded(
-            ": --reissue takes those of config.yaml", page=""
+            ": --reissue takes those of the settings", page=""
         )
     changed = [
         f"{owner_label(each.owner)} ({each.state if each.state in (PAID, RETURNED) else 'account replaced'})"

@@ -31,6 +31,7 @@ class FileRequest(NamedTuple):
     names: Mapping[str, str]  # the file's name for each wanted key of FORMATS; further parts are NAME-2.ext
     execute_on: date | None = None  # for SEPA; by default the day on which the payout began
     reissue: bool = False  # write an exported file again under the current settings
+    inherited: Collection[str] = ()  # keys that the user has not given, and that therefore correct no file
 
     def order(
         self, payout: str, period: str, currency: str, begun_at_ms: int, settings: PayoutSettings

@@ -287,8 +287,7 @@ def _wrong_length(unit: str, pool: str | None, period: Period, plan: Plan) -> li
     problem = (
         f"period {period.name} is a {period.kind}, but the plan's amounts are for a {unit}: give it a plan "
         + worded(
-            f"with `period: {period.kind}`, using `plan set FILE --from {period.name}`. The nodes take a new "
-            "payouts.period when they restart",
+            f"with `period: {period.kind}`, using `plan set FILE --from {period.name}`",
             page="of its own",
         )
     )

@@ -122,6 +122,7 @@ class PlanForm(Form, Amounts):
     def section(self) -> tuple[dict[str, Any], dict[str, Field]]:
         """Return the section `payouts` that the form stands for, and the field of each key."""
         section = self.amounts() | {key: self[key].data for key in _PLAIN if self[key].data}
+        section["approval"] = self.approval.data
         fields: dict[str, Field] = {f"payouts.{key}": self[key] for key in (*_PLAIN, "pool", "rate", "steps")}
         for row in (each.form for each in self.budgets if each.form.group.data or each.form.amounts()):
             group, budgets = row.group.data, section.setdefault("budgets", {})
@@ -145,7 +146,7 @@ def edit() -> Response:
         data=values,
         period=planned.period,
         changes=str(planned.changes),
-        approval=bool(planned.change and planned.change.approval),
+        approval=planned.shows_approval,
     )
     form.period.choices = _open_periods(planned)
     return _show(form, planned)
@@ -162,7 +163,7 @@ def change() -> Response:
     if form.errors:
         return _show(form, planned)
     given = visit.cluster, {"payouts": section}, "", planned.period
-    typed = hashlib.sha256(msgspec.json.encode([planned.period, section])).hexdigest()
+    typed = hashlib.sha256(msgspec.json.encode([planned.period, planned.approval, section])).hexdigest()
     is_stale, preview = form.changes.data != str(planned.changes), {}
     with money_refusals(form, fields):
         if "apply" in request.form and form.previewed.data == typed and not is_stale:

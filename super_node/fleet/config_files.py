@@ -1,0 +1,158 @@
+"""Sends each member's config.yaml to the leader, which proposes the shared settings and the pay periods.
+
+fleet/shared_settings.py decides what the files change. While a member still runs release 0.10.0, the members
+send only their pay plans, and the calendar is the leader's, as that release expects.
+"""
+
+from __future__ import annotations
+
+import logging
+from contextlib import suppress
+
+import msgspec
+
+from super_node.commands import Words
+from super_node.fleet.calendar import due_plan
+from super_node.fleet.shared_settings import calendar_of, due_update, present, settings_file
+from super_node.ledger.arguments import member_name
+from super_node.ledger.money.plan_commands import is_news
+from super_node.ledger.money.plans import PlanFile
+from super_node.ledger.settings import PERIOD, TIMEZONE, SettingsFile
+from super_node.ledger.settings_commands import version_of
+from super_node.operations.settings import differing_file
+from super_node.pay.plan import file_of
+from super_node.raft.core.invariants import ProtocolViolation
+from super_node.raft.peers.messages import Configured
+from super_node.raft.worker.parts import Parts
+from super_node.runtime.rules import Rules
+from super_node.settings import ConfigError, Settings
+
+log = logging.getLogger(__name__)
+
+COMPARE_MS = 250
+
+
+class ConfigFiles:
+    """Owned by the worker."""
+
+    def __init__(self, settings: Settings, parts: Parts) -> None:
+        self._state, self._machine, self._network = parts.core.state, parts.machine, parts.network
+        self._name = member_name(self._state.node_id)
+        self._payouts = settings.payouts
+        self._is_restored = bool(parts.storage.identity.cluster_id)
+        self._own = settings_file(settings, parts.storage.identity.identity)
+        self._own_plan: PlanFile | None = None
+        if not self._is_restored:  # older rules would let a new file remove the restored plan
+            with suppress(ConfigError):  # cli/node.py logs it
+                self._own_plan = file_of(settings.payouts)
+        self._due_ms = 0.0
+        self._differing: dict[str, list[str]] = {}
+        self._logged: dict[str, list[str]] = {}
+        # Of a leader:
+        self._files: dict[str, SettingsFile] = {}
+        self._plans: dict[str, PlanFile] = {}
+        self._checked: object = None  # the state in which nothing was due
+
+    def compare(self, now: float) -> None:
+        """Send this node's file to the leader while the ledger has another one for it."""
+        ledger, leader = self._machine.ledger, self._state.leader_id
+        if now < self._due_ms or self._machine.rules < Rules.BOOKS or leader is None:
+            return
+        self._due_ms = now + COMPARE_MS
+        missing = self._missing_file()
+        if missing is None:
+            self._warn(ledger.settings.differing(ledger.followers.members))
+        elif leader != self._state.node_id:
+            self._network.send(leader, Configured(msgspec.json.encode(missing)))
+
+    def _missing_file(self) -> SettingsFile | PlanFile | None:
+        ledger = self._machine.ledger
+        if self._machine.rules < Rules.SHARED_SETTINGS:
+            return self._own_plan if self._own_plan and is_news(ledger, self._name, self._own_plan) else None
+        known = ledger.settings.files.get(self._name)
+        return (
+            None if known and SettingsFile(known.identity, present(known.values)) == self._own else self._own
+        )
+
+    def _warn(self, differing: dict[str, list[str]]) -> None:
+        """A difference must last for two comparisons, because the files of a new cluster arrive one by
+        one."""
+        if differing == self._differing and differing != self._logged:
+            self._logged = differing
+            for member, keys in differing.items():
+                log.warning("%s", differing_file(member, keys))
+        self._differing = differing
+
+    def receive(self, sender: int, message: Configured) -> None:
+        """Note a peer's file. The peer repeats it until the ledger has it. Raises ProtocolViolation."""
+        try:
+            file = msgspec.json.decode(message.file, type=dict)
+            if "identity" in file:
+                received = msgspec.convert(file, SettingsFile)
+                for value in received.values.values():
+                    msgspec.json.decode(value)
+                self._files[member_name(sender)] = received
+            else:
+                self._plans[member_name(sender)] = msgspec.convert(file, PlanFile)
+        except msgspec.MsgspecError as error:
+            raise ProtocolViolation(f"its settings cannot be read: {error}") from None
+        self._checked = None
+
+    def begin_leadership(self) -> None:
+        """Forget the files of an earlier leadership: their members may have restarted since."""
+        self._files = {}
+        self._plans = {}
+        self._checked = None
+
+    def take_commands(self, at_ms: int) -> list[Words]:
+        """Return what the leader must propose. The ledger may refuse it, so it is checked again later."""
+        ledger, rules = self._machine.ledger, self._machine.rules
+        state = rules, version_of(ledger), ledger.periods.number_at(at_ms), self._state.configuration
+        if rules < Rules.PERIODS or state == self._checked:
+            return []
+        if rules < Rules.SHARED_SETTINGS:
+            commands = self._commands_of_rules_10(at_ms)
+        elif self._awaits_founders():
+            return []
+        else:
+            commands = self._commands(at_ms)
+        self._checked = None if commands else state
+        return commands
+
+    def _commands(self, at_ms: int) -> list[Words]:
+        ledger = self._machine.ledger
+        identities = {member_name(each.id): each.identity for each in self._state.configuration.servers}
+        files = self._files | {self._name: self._own}
+        self._files = {}
+        update = due_update(ledger, files, identities, at_ms, is_restored=self._is_restored)
+        periods = due_plan(ledger.periods, calendar_of(ledger, update.values if update else {}), at_ms)
+        commands = [periods] if periods else []
+        if update:
+            commands.append([b"~SETTINGS", msgspec.json.encode(update)])
+        return commands
+
+    def _awaits_founders(self) -> bool:
+        """The first period keeps its name, so it waits for a majority's calendar, or for all files."""
+        if self._machine.ledger.periods.in_order:
+            return False
+        peers = self._state.configuration.peers(self._state.node_id)
+        files = [self._own, *self._files.values()]
+        calendars = [(each.values.get(PERIOD), each.values.get(TIMEZONE)) for each in files]
+        if 2 * max(map(calendars.count, calendars)) > len(peers) + 1:
+            return False
+        return any(
+            self._network.newest_rules(each) and member_name(each) not in self._files for each in peers
+        )
+
+    def _commands_of_rules_10(self, at_ms: int) -> list[Words]:
+        ledger = self._machine.ledger
+        keeps_calendar = self._is_restored and ledger.periods.in_order
+        periods = due_plan(
+            ledger.periods, calendar_of(ledger, {}) if keeps_calendar else self._payouts, at_ms
+        )
+        commands = [periods] if periods else []
+        for member, file in (self._plans | {self._name: self._own_plan}).items():
+            if self._machine.rules >= Rules.BOOKS and file and is_news(ledger, member, file):
+                commands.append([b"~PLAN", member.encode(), msgspec.json.encode(file)])
+        self._plans = {}
+        return commands

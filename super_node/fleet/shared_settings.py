@@ -1,0 +1,163 @@
+"""Decides which shared settings the members' config.yaml files change.
+
+For each key, a file has a value, has REMOVED it, or has nothing. A setting changes when a majority of the
+files newly has the same value, or has removed the key. So neither a restart nor a new leader changes
+anything. The first file of a data directory has removed nothing, so the defaults in the file of a new,
+replaced or restored node change nothing either.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections import Counter
+from collections.abc import Mapping
+from contextlib import suppress
+
+from super_node.ledger.money.periods import unit_of
+from super_node.ledger.money.plans import PlanFile
+from super_node.ledger.settings import APPROVAL, PERIOD, PLAN_KEYS, REMOVED, TIMEZONE, SettingsFile, Values
+from super_node.ledger.settings_commands import Update, version_of
+from super_node.ledger.state import Ledger
+from super_node.pay.plan import file_of
+from super_node.pay.plan_keys import plan_file, plan_values, with_plan
+from super_node.settings import ConfigError, PayoutSettings, Settings
+from super_node.settings.shared import DEFAULTS, SHARED_KEYS, shared_values, with_values
+
+log = logging.getLogger(__name__)
+
+
+def settings_file(settings: Settings, identity: str) -> SettingsFile:
+    """Return what a member reports of its config.yaml."""
+    values = shared_values(settings)
+    with suppress(ConfigError):  # such keys may still fit the plan that is in force
+        values = with_plan(values, file_of(settings.payouts).plan)
+    return SettingsFile(identity, values)
+
+
+def present(values: Values) -> Values:
+    """Return the values without the removed keys."""
+    return {key: value for key, value in values.items() if value != REMOVED}
+
+
+def calendar_of(ledger: Ledger, changes: Values) -> PayoutSettings:
+    """Return the period and the time zone after these changes."""
+    values = _values_of(ledger) | changes
+    return with_values(Settings(), {key: values[key] for key in (PERIOD, TIMEZONE) if key in values}).payouts
+
+
+def _values_of(ledger: Ledger) -> Values:
+    return _planned_calendar(ledger) | {key: each.value for key, each in ledger.settings.values.items()}
+
+
+def _planned_calendar(ledger: Ledger) -> Values:
+    """Under older rules, only the planned periods hold the calendar."""
+    if not ledger.periods.in_order:
+        return {}
+    last = ledger.periods.in_order[-1]
+    return shared_values(Settings(payouts=PayoutSettings(period=unit_of(last.name), timezone=last.zone)))
+
+
+def due_update(
+    ledger: Ledger,
+    received: Mapping[str, SettingsFile],
+    identities: Mapping[str, str],
+    at_ms: int,
+    *,
+    is_restored: bool = False,
+) -> Update | None:
+    """Return what the files change; None if the ledger has all of it.
+
+    received: the files that members have just sent. identities: of all members; "" if it is not known yet."""
+    settings = ledger.settings
+    known, before, changes = settings.files, settings.agreed, {}
+    if not ledger.plans.by_name_since:  # the first update
+        calendar = _planned_calendar(ledger)
+        known = {} if is_restored else _files_of_rules_10(ledger, identities)
+        before = _values_of_rules_10(ledger.plans.configured) | before
+        changes = {key: value for key, value in calendar.items() if key not in settings.values}
+        before |= changes
+    files = {}
+    for member, identity in identities.items():
+        file = known.get(member)
+        if member in received:
+            file = _with_removals(received[member], file, before)
+        if file is not None and _is_same_directory(file.identity, identity):
+            files[member] = file
+    agreed = _agreed(before, files, len(identities))
+    changes |= {key: value or DEFAULTS[key] for key, value in agreed.items() if value != before.get(key)}
+    configured = ledger.configured_plan
+    with suppress(ConfigError):
+        configured = plan_file(present(agreed))
+    try:
+        plan = _changed_plan(ledger, changes, at_ms, follows_period=bool(configured.plan))
+    except ConfigError as error:
+        log.warning("config.yaml does not change the pay plan: %s: %s", error.key, error.problem)
+        plan = None
+        changes = _without_plan(changes)
+        agreed = _without_plan(agreed) | {key: before[key] for key in PLAN_KEYS if key in before}
+    if files == settings.files and agreed == settings.agreed:
+        return None
+    return Update(
+        version=version_of(ledger),
+        files=files,
+        agreed=agreed,
+        configured=configured,
+        values=changes,
+        plan=plan,
+    )
+
+
+def _without_plan(values: Values) -> Values:
+    return {key: value for key, value in values.items() if key not in PLAN_KEYS}
+
+
+def _is_same_directory(one: str, other: str) -> bool:
+    return one == other or "" in (one, other)
+
+
+def _with_removals(file: SettingsFile, previous: SettingsFile | None, agreed: Values) -> SettingsFile:
+    """Removing a value that never counted is no change."""
+    if previous is None or not _is_same_directory(previous.identity, file.identity):
+        return file
+    removed = {key: REMOVED for key in previous.values if key in agreed}
+    return SettingsFile(file.identity, removed | file.values)
+
+
+def _agreed(before: Values, files: Mapping[str, SettingsFile], members: int) -> Values:
+    agreed = {}
+    for key in SHARED_KEYS:
+        votes = Counter(each.values.get(key) for each in files.values())
+        value = next((each for each, count in votes.items() if 2 * count > members), before.get(key))
+        if value is not None:
+            agreed[key] = value
+    return agreed
+
+
+def _changed_plan(ledger: Ledger, changes: Values, at_ms: int, *, follows_period: bool) -> PlanFile | None:
+    """Return the running plan with the changed keys; None if it stays. Raises ConfigError.
+
+    follows_period: the files have amounts, which are therefore meant for the files' period."""
+    running, values = ledger.plans.at(at_ms), _values_of(ledger)
+    has_new_period = follows_period and changes.get(PERIOD) not in (None, values.get(PERIOD))
+    if not has_new_period and changes.keys().isdisjoint(PLAN_KEYS):
+        return None
+    before = running.plan if running else ""
+    file = plan_file(with_plan(values, before) | changes)
+    is_same = file.plan == before and (running is None or file.unit == running.unit)
+    return None if is_same else file
+
+
+def _files_of_rules_10(ledger: Ledger, identities: Mapping[str, str]) -> dict[str, SettingsFile]:
+    """Return the files from before the upgrade, so that a key that was removed with the upgrade counts.
+
+    The calendar was that of whichever member led, so it is known only for a single member."""
+    calendar = _planned_calendar(ledger) if len(identities) == 1 else {}
+    return {
+        member: SettingsFile("", _values_of_rules_10(ledger.plans.files.get(member, PlanFile())) | calendar)
+        for member in identities
+        if calendar or member in ledger.plans.files
+    }
+
+
+def _values_of_rules_10(file: PlanFile) -> Values:
+    return plan_values(file.plan) | ({APPROVAL: "true"} if file.approval else {})

@@ -1,0 +1,106 @@
+"""The shared settings: the values of config.yaml's keys that the whole cluster uses.
+
+A value is JSON text. The ledger does not know the keys' types or defaults: the node that receives a change
+validates it. fleet/shared_settings.py decides when the members' files change a value.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+import msgspec
+
+from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.field_types import Time
+from super_node.ledger.money.plans import FROM_CONFIG, Plan, PlanFile
+
+APPROVAL, PERIOD, TIMEZONE = "payouts.approval", "payouts.period", "payouts.timezone"
+PLAN_KEYS = tuple(f"payouts.{each}" for each in Plan.__struct_fields__)
+PAYER_IBAN = "payouts.payer_iban"
+PAYER_KEYS = tuple(
+    f"payouts.payer_{each}"
+    for each in ("name", "iban", "bic", "id", "street", "building", "postcode", "town", "country")
+)
+SECRET_KEYS = ("notify.mail_server", "notify.alerts", "notify.heartbeat_url")
+FROM_SET, FROM_EXPORT = "settings set", "export"  # sources, like those of a plan
+AUDITED = "settings"  # the action in the audit trail
+HIDDEN = "***"
+REMOVED = ""  # in a file: the key had a value, and now has its default
+
+Values = dict[str, str]  # JSON by key
+
+
+class Setting(msgspec.Struct, frozen=True, gc=False):
+    """A value, and who set it."""
+
+    value: str
+    source: str
+    user: str
+    at: Time
+
+
+class SettingsFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The values in a member's config.yaml that are not defaults. identity: of the member's data directory,
+    which is new after a replacement or a restore."""
+
+    identity: str
+    values: Values
+
+
+class SharedSettings:
+    """values: what has been set. The keys of the plan count only while the running period has no plan.
+
+    files: by the member's name. agreed: for each key, the last value that a majority of the files had.
+    configured: the plan of the agreed values. revision: grows with each change of the other attributes."""
+
+    def __init__(self) -> None:
+        self.values: dict[str, Setting] = {}
+        self.files: dict[str, SettingsFile] = {}
+        self.agreed: Values = {}
+        self.configured = PlanFile()
+        self.revision = 0
+
+    def get(self, key: str, default: Any = None) -> Any:
+        """Return a key's decoded value, or `default` if it was never set."""
+        setting = self.values.get(key)
+        return default if setting is None else msgspec.json.decode(setting.value)
+
+    def differing(self, members: Collection[str]) -> dict[str, list[str]]:
+        """Return, by member, the keys for which its file does not have the agreed value."""
+        found = {}
+        for member, file in self.files.items():
+            keys = [
+                key
+                for key in sorted(file.values | self.agreed)
+                if file.values.get(key, REMOVED) != self.agreed.get(key, REMOVED)
+            ]
+            if keys and member in members:
+                found[member] = keys
+        return found
+
+    def recover(self, entry: AuditEntry) -> None:
+        """Repeat a change that was made after a backup. The audit trail has no secrets, so those stay."""
+        changed = msgspec.json.decode(entry.new)
+        source = changed.pop("source")
+        for key, value in changed.items():
+            if not is_hidden(key, value):
+                text = msgspec.json.encode(value).decode()
+                self.values[key] = Setting(text, source, entry.user, entry.at)
+                if source == FROM_CONFIG:
+                    self.agreed[key] = text
+
+
+def without_secret(key: str, value: Any) -> Any:
+    """Return a value as users may see it. In a secret key, a URL keeps only its scheme."""
+    if key not in SECRET_KEYS:
+        return value
+    if isinstance(value, list):
+        return [without_secret(key, each) for each in value]
+    scheme, separator, _ = str(value).partition("://")
+    return f"{scheme}://{HIDDEN}" if separator else value
+
+
+def is_hidden(key: str, shown: Any) -> bool:
+    """Whether `without_secret` has removed a part of this value."""
+    return key in SECRET_KEYS and f"://{HIDDEN}" in str(shown)

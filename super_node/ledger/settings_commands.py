@@ -1,0 +1,139 @@
+"""Changes and reads the shared settings."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import msgspec
+
+from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
+from super_node.ledger import arguments
+from super_node.ledger.money import plan_commands
+from super_node.ledger.money.plans import CONFIG_USER, FROM_COMMAND, FROM_CONFIG, MAX_PLAN_BYTES, PlanFile
+from super_node.ledger.settings import APPROVAL, FROM_SET, PLAN_KEYS, SettingsFile, Values, without_secret
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
+
+MAX_VALUE_BYTES = MAX_PLAN_BYTES
+
+_settings = partial(command, on=Ledger, group="cluster", rules=Rules.SHARED_SETTINGS, nested=False)
+
+
+class Update(msgspec.Struct, frozen=True, kw_only=True):
+    """What the leader has concluded from the members' files. The fields are those of SharedSettings, except:
+
+    version: the `version_of` the state that it read. values: only those that change. plan: the plan from
+    now on, if that changes."""
+
+    version: int
+    files: dict[str, SettingsFile]
+    agreed: Values
+    configured: PlanFile
+    values: Values
+    plan: PlanFile | None
+
+
+def version_of(ledger: Ledger) -> int:
+    """Return a number that grows with every change of a setting or a plan."""
+    return ledger.settings.revision + len(ledger.plans.changes)
+
+
+@_settings("~SETTINGS update_json", WRITE, words=2, group="internal", help="Applies the members' files")
+def apply_files(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """The leader proposes a new update if this one is refused."""
+    update = arguments.json(words[1], Update, "update")
+    settings, context = ledger.settings, context.by(CONFIG_USER)
+    if update.version != version_of(ledger) or ledger.periods.running(context.at_ms) is None:
+        raise RefusedError("ERR the settings have changed in the meantime")
+    if not ledger.plans.by_name_since:
+        _migrate(ledger, context)
+    settings.files = update.files
+    settings.agreed = update.agreed
+    settings.configured = update.configured
+    settings.revision += 1
+    ledger.change_settings(context, update.values, FROM_CONFIG)
+    if update.plan is not None:
+        source = FROM_CONFIG if update.plan.plan == update.configured.plan else FROM_COMMAND
+        period = plan_commands.first_period(ledger, context.at_ms, update.plan.unit)
+        plan_commands.add_change(
+            ledger, context, period, _with_approval(ledger, context, update.plan), source
+        )
+    return OK
+
+
+def _with_approval(ledger: Ledger, context: Context, file: PlanFile) -> PlanFile:
+    """A plan records whether approval was on when the plan was set."""
+    return msgspec.structs.replace(file, approval=ledger.requires_approval(context.at_ms))
+
+
+def _migrate(ledger: Ledger, context: Context) -> None:
+    """Under older rules, a plan begins at a moment, and decides on approval."""
+    running = ledger.plans.at(context.at_ms)
+    if running and running.approval and APPROVAL not in ledger.settings.values:
+        ledger.change_settings(context.by(running.user), {APPROVAL: "true"}, running.source)
+    ledger.plans.by_name_since = context.at_ms
+    ledger.plans.files.clear()
+
+
+@_settings(
+    "SETTINGS SET key json [file changes]",
+    WRITE,
+    words=(4, 6),
+    admin=True,
+    help="Changes a shared setting",
+)
+def set_value(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """A key of the pay plan requires the resulting plan, with the arguments of PLAN SET."""
+    key = arguments.line(words[2], "key", 64)
+    if len(words[3]) > MAX_VALUE_BYTES:
+        raise RefusedError(f"ERR the value of {key} is longer than {MAX_VALUE_BYTES} bytes")
+    value = msgspec.json.encode(arguments.json(words[3], object, "value")).decode()
+    if len(words) != (6 if key in PLAN_KEYS else 4):
+        raise RefusedError("ERR a key of the pay plan requires `file` and `changes`, and no other key does")
+    if key in PLAN_KEYS:
+        file = arguments.json(words[4], PlanFile, "file")
+        period = plan_commands.first_period(ledger, context.at_ms, file.unit)
+        if file.plan:
+            plan_commands.replace_plan(
+                ledger, context, period, _with_approval(ledger, context, file), words[5:]
+            )
+    ledger.change_settings(context, {key: value}, FROM_SET)
+    return OK
+
+
+@_settings(
+    "SETTINGS SHOW",
+    READ,
+    words=2,
+    group="rewards",
+    granted_with="period|shares",
+    help="Returns the shared settings that have been set as JSON, without secrets",
+)
+def show(ledger: Ledger, _context: Context, _words: Words) -> Reply:
+    return _described(ledger, with_secrets=False)
+
+
+@_settings(
+    "SETTINGS SECRETS",
+    READ,
+    words=2,
+    admin=True,
+    granted_with="raft|backup",
+    help="Returns what SETTINGS SHOW does, with the secrets",
+)
+def show_secrets(ledger: Ledger, _context: Context, _words: Words) -> Reply:
+    return _described(ledger, with_secrets=True)
+
+
+def _described(ledger: Ledger, *, with_secrets: bool) -> bytes:
+    settings, rows = ledger.settings, []
+    for key, setting in settings.values.items():
+        value = settings.get(key) if with_secrets else without_secret(key, settings.get(key))
+        rows.append({"key": key, **msgspec.structs.asdict(setting), "value": value})
+    differing = settings.differing(ledger.followers.members)
+    return msgspec.json.encode(
+        {
+            "settings": rows,
+            "differing": [{"member": member, "keys": keys} for member, keys in differing.items()],
+        }
+    )

@@ -1,0 +1,240 @@
+"""Shows and changes the shared settings, and combines them with a node's or a command's own config.yaml.
+
+The operations raise ClusterError.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+
+from super_node.ledger.money.plans import PlanFile, read_plan
+from super_node.ledger.settings import (
+    APPROVAL,
+    FROM_EXPORT,
+    FROM_SET,
+    PAYER_IBAN,
+    PAYER_KEYS,
+    PERIOD,
+    PLAN_KEYS,
+    TIMEZONE,
+    Setting,
+    Values,
+    is_hidden,
+    without_secret,
+)
+from super_node.ledger.state import Ledger
+from super_node.operations.plans import find_plan
+from super_node.pay.books import PeriodPlan
+from super_node.pay.plan import in_words
+from super_node.pay.plan_keys import plan_file, plan_values, with_plan
+from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError, ask_json
+from super_node.settings import ConfigError, Settings
+from super_node.settings.shared import DEFAULTS, shared_values, to_json, with_values
+
+DEFAULT = "default"  # the source of a value that was never set
+_CURRENCY, _TOKEN = "payouts.currency", "payouts.token"
+_AMOUNTS = ("payouts.pool", "payouts.rate", "payouts.budgets")
+_NEVER_LOCAL = (TIMEZONE, "database.enabled")  # a node would contradict the ledger with its own value
+
+
+class Row(msgspec.Struct, frozen=True):
+    """A shared setting, and where its value came from."""
+
+    key: str
+    value: Any
+    source: str
+    user: str | None = None
+    at: int | None = None
+
+
+class _Differing(msgspec.Struct, frozen=True):
+    member: str
+    keys: list[str]
+
+
+class Shared(msgspec.Struct, frozen=True):
+    """A reply to SETTINGS SHOW or SETTINGS SECRETS."""
+
+    settings: list[Row] = []
+    differing: list[_Differing] = []
+
+    @property
+    def values(self) -> Values:
+        """The values that are not hidden."""
+        return {
+            each.key: to_json(each.value) for each in self.settings if not is_hidden(each.key, each.value)
+        }
+
+    @property
+    def set_by_command(self) -> set[str]:
+        """The keys whose values come from `settings set`."""
+        return {each.key for each in self.settings if each.source == FROM_SET}
+
+    def taken_by(self, own: Settings, keep: Collection[str] = ()) -> Values:
+        """Return the values that a command takes. Its own file's values stay unless `settings set` has
+        replaced them, and those of the keys in `keep` always stay."""
+        given, by_command = shared_values(own), self.set_by_command
+        kept = set(given)
+        if PAYER_IBAN in given:  # the details of two accounts must not be mixed
+            kept.update(PAYER_KEYS)
+        if _CURRENCY in given:
+            kept.update(PLAN_KEYS)
+        kept = (kept - by_command).union(keep)
+        return {key: value for key, value in _usable(self.values, own).items() if key not in kept}
+
+    def inherited(self, taken: Values) -> set[str]:
+        """Return the taken keys that nobody has set in order to correct a payment file."""
+        by_command = self.set_by_command
+        return taken.keys() - by_command.union(PAYER_KEYS if by_command.intersection(PAYER_KEYS) else ())
+
+    def payer_conflicts(self, own: Settings, taken: Values) -> Iterator[str]:
+        """Yield a warning for each detail of the payer that a command's own file contradicts."""
+        given = shared_values(own)
+        for each in self.settings:
+            is_detail = each.key in (*PAYER_KEYS, _TOKEN) and each.source != FROM_EXPORT and each.value
+            if is_detail and given.get(each.key) not in (None, to_json(each.value)):
+                used = "the cluster's" if each.key in taken else "its own"
+                yield (
+                    f"{each.key} is {to_json(each.value)} in the cluster, but {given[each.key]} in this "
+                    f"command's settings; the command uses {used} value"
+                )
+
+
+def _usable(values: Values, own: Settings) -> Values:
+    """Each period has its own plan. A plan in a file is for periods without one, so it stays complete."""
+    given, unusable = shared_values(own), set(_AMOUNTS)
+    if not given.keys().isdisjoint(_AMOUNTS):
+        unusable.update((*PLAN_KEYS, PERIOD, APPROVAL))
+    if _CURRENCY in given and given[_CURRENCY].upper() != values.get(_CURRENCY, given[_CURRENCY]).upper():
+        unusable.add(_TOKEN)  # it is worth one unit of another currency
+    return {key: value for key, value in values.items() if key not in unusable}
+
+
+def read_shared(cluster: Asker, *, secrets: bool = False) -> Shared:
+    """Return what has been set. Raises NoPermissionError and OldRulesError, among others."""
+    return ask_json(cluster, Shared, "SETTINGS", "SECRETS" if secrets else "SHOW")
+
+
+def read_if_possible(cluster: Asker) -> Shared:
+    """Return what has been set; nothing if the cluster is not upgraded yet, or the user may not read it."""
+    try:
+        return read_shared(cluster)
+    except (NoPermissionError, OldRulesError):
+        return Shared()
+
+
+def in_force(cluster: Asker, own: Settings, keep: Collection[str] = ()) -> Settings:
+    """Return a command's settings with the shared ones, except for secrets. See Shared.taken_by."""
+    return with_values(own, read_if_possible(cluster).taken_by(own, keep))
+
+
+class NodeSettings:
+    """A node's settings with the shared ones. For a key that was never set, its own file applies."""
+
+    def __init__(self, own: Settings) -> None:
+        self._own = own
+        self._latest: tuple[dict[str, Setting], bool, Settings] = {}, False, own
+
+    def current(self, ledger: Ledger) -> Settings:
+        """Any thread may call it. The result is the same object until a setting changes."""
+        shared = ledger.settings.values.copy()
+        has_majority = 2 * len(ledger.settings.files) > len(ledger.followers.members)
+        latest = self._latest
+        if latest[:2] != (shared, has_majority):
+            values = {key: DEFAULTS[key] for key in _NEVER_LOCAL if has_majority}
+            for key, each in shared.items():
+                if each.source != FROM_EXPORT or not self._own.payouts.payer_iban:
+                    values[key] = each.value
+            latest = self._latest = shared, has_majority, with_values(self._own, _usable(values, self._own))
+        return latest[2]
+
+
+def differing_file(member: str, keys: Sequence[str]) -> str:
+    """Return the warning about a file that differs from the majority's."""
+    return (
+        f"config.yaml of {member} does not count for {', '.join(keys)}: a majority of the nodes must have "
+        "the same valid value. `settings show` has the values in force"
+    )
+
+
+def show(cluster: Asker) -> tuple[list[Row], list[str]]:
+    """Return all shared settings, and warnings. The plan is that of the running period."""
+    shared, planned = read_shared(cluster), find_plan(cluster, None)
+    rows = {key: Row(key, msgspec.json.decode(value), DEFAULT) for key, value in DEFAULTS.items()}
+    rows |= {each.key: each for each in shared.settings}
+    if (change := planned.change) and change.plan:
+        values = DEFAULTS | plan_values(change.plan) | {APPROVAL: to_json(planned.approval)}
+        for key in (*PLAN_KEYS, APPROVAL):
+            if values[key] != to_json(rows[key].value):
+                rows[key] = Row(key, msgspec.json.decode(values[key]), change.source, change.user, change.at)
+    return [*rows.values()], [differing_file(each.member, each.keys) for each in shared.differing]
+
+
+class Changed(NamedTuple):
+    """The outcome of `change`. value: without secrets. plan: the changed plan in words, or empty."""
+
+    value: Any
+    plan: str
+    warnings: list[str]
+
+
+def change(cluster: Asker, key: str, value: Any) -> Changed:
+    """Set a key to a valid value. Also raises ConfigError."""
+    shared, text = read_shared(cluster), to_json(value)
+    more: list[str] = []
+    words, warnings = "", []
+    if key.startswith("payouts."):
+        planned = find_plan(cluster, None)
+        warnings = _payout_warnings(key, value, shared, planned)
+        if key in PLAN_KEYS:
+            file = _plan_with(key, text, shared, planned)
+            more = [to_json(file), str(planned.changes)]
+            if plan := read_plan(file.plan):
+                text = plan_values(file.plan).get(key, DEFAULTS[key])
+                words = in_words(plan, file.unit)
+        elif key == _TOKEN and planned.plan and value:
+            _set_currency_of_plan(cluster, shared, planned)
+    cluster.ask("SETTINGS", "SET", key, text, *more)
+    return Changed(without_secret(key, msgspec.json.decode(text)), words, warnings)
+
+
+def _plan_with(key: str, text: str, shared: Shared, planned: PeriodPlan) -> PlanFile:
+    before = planned.change.plan if planned.change else ""
+    values = with_plan(shared.values, before) | {key: text}
+    if key in _AMOUNTS and values.get(_CURRENCY, "null") == "null":
+        raise ConfigError(key, f"requires a currency: set {_CURRENCY} first", "")
+    file = plan_file(values)
+    if before and not file.plan:
+        raise ConfigError(
+            key, "is the plan's only amount: set a pool, a rate or budgets first, or set it to 0", ""
+        )
+    return file
+
+
+def _set_currency_of_plan(cluster: Asker, shared: Shared, planned: PeriodPlan) -> None:
+    """A token is worth one unit of payouts.currency, which `plan set` leaves as it is."""
+    assert planned.change is not None
+    wanted, values = DEFAULTS | plan_values(planned.change.plan), DEFAULTS | shared.values
+    for key in (_CURRENCY, "payouts.decimals"):
+        if values[key] != wanted[key]:
+            cluster.ask("SETTINGS", "SET", key, wanted[key], to_json(PlanFile()), str(planned.changes))
+
+
+def _payout_warnings(key: str, value: Any, shared: Shared, planned: PeriodPlan) -> list[str]:
+    warnings = []
+    if key in PLAN_KEYS and planned.next_period:
+        warnings.append(
+            f"another plan begins with {planned.next_period}, and keeps its value: "
+            f"`plan set FILE --from {planned.next_period}` changes it"
+        )
+    if key == PERIOD and planned.change and planned.plan and planned.change.unit != value:
+        warnings.append(
+            f"the plan's amounts are for a {planned.change.unit}, so a {value} cannot be paid until you set "
+            "payouts.pool or payouts.rate again"
+        )
+    if key == _CURRENCY and shared.values.get(_TOKEN, "null") != "null":
+        warnings.append(f"{_TOKEN} must be worth one {value}: check it before the next Safe file")
+    return warnings

@@ -1,0 +1,66 @@
+"""Treats a pay plan as the values of single keys, so that one key can change without the others."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from super_node.ledger.money.plans import Plan, PlanFile, Step, read_plan
+from super_node.ledger.settings import PLAN_KEYS, Values
+from super_node.pay.plan import file_of
+from super_node.settings import PayoutSettings, Settings, iso_currency
+from super_node.settings.amounts import with_exact_amounts
+from super_node.settings.keys import BudgetSettings
+from super_node.settings.shared import shared_values, with_values
+
+
+def as_settings(plan: Plan) -> PayoutSettings:
+    """Return settings that give this plan. A budget with the plan's own steps inherits them."""
+    budgets = {
+        each.group: BudgetSettings(
+            pool=each.pool,
+            rate=each.rate,
+            steps=None if each.steps == plan.steps else _typed_steps(each.steps),
+        )
+        for each in plan.budgets or ()
+    }
+    return PayoutSettings(
+        currency=plan.currency,
+        decimals=plan.decimals,
+        pool=plan.pool,
+        rate=plan.rate,
+        basis=plan.basis,
+        steps=_typed_steps(plan.steps),
+        minimum=plan.minimum,
+        min_measured_percent=plan.min_measured_percent,
+        budgets=budgets or None,
+        cap=plan.cap or None,
+    )
+
+
+def _typed_steps(steps: Sequence[Step]) -> dict[str, str] | None:
+    return {f"{each.uptime_percent}%": each.factor for each in steps} or None
+
+
+def plan_values(text: str) -> Values:
+    """Return the values of a plan's JSON that are not defaults. Equal plans have equal values."""
+    plan = read_plan(text)
+    if plan is None:
+        return {}
+    payouts = with_exact_amounts(as_settings(plan))
+    if iso_currency(plan.currency) == (plan.currency, plan.decimals):
+        payouts = replace(payouts, decimals=None)
+    return shared_values(Settings(payouts=payouts))
+
+
+def with_plan(values: Values, text: str) -> Values:
+    """Return the values with those of a plan's JSON for all keys of the plan. Without a plan they stay."""
+    if not text:
+        return values
+    return {key: value for key, value in values.items() if key not in PLAN_KEYS} | plan_values(text)
+
+
+def plan_file(values: Values) -> PlanFile:
+    """Return what the values say about pay. Raises ConfigError."""
+    return file_of(with_values(Settings(), values).payouts)

@@ -1,0 +1,90 @@
+"""The keys that the whole cluster shares, and their values as the JSON that the log holds."""
+
+from __future__ import annotations
+
+import difflib
+from collections.abc import Mapping
+from contextlib import suppress
+from operator import attrgetter
+from typing import Any
+
+import msgspec
+import yaml
+from msgspec import inspect
+from msgspec.structs import replace
+
+from super_node.settings.keys import ConfigError, Settings
+from super_node.settings.loading import PREFIX, parse_value, settings_from
+from super_node.settings.values import all_keys, bare, meant_key
+
+SHARED_KEYS = (
+    *(key for key in all_keys() if key.startswith(("payouts.", "web.", "notify.")) and key != "web.logo"),
+    "backup.keep",
+    "database.enabled",
+)
+
+
+def to_json(value: Any) -> str:
+    """Return a value as JSON. Equal values give equal texts."""
+    return msgspec.json.encode(value, order="deterministic").decode()
+
+
+DEFAULTS = {key: to_json(attrgetter(key)(Settings())) for key in SHARED_KEYS}
+
+
+def keys_in(environ: Mapping[str, str]) -> list[str]:
+    """Return the shared keys that environment variables set."""
+    names = {name.upper() for name in environ if name.startswith(PREFIX)}
+    return [key for key in SHARED_KEYS if PREFIX + key.upper().replace(".", "__") in names]
+
+
+def shared_values(settings: Settings) -> dict[str, str]:
+    """Return the shared values that are not defaults."""
+    values = {key: to_json(attrgetter(key)(settings)) for key in SHARED_KEYS}
+    return {key: value for key, value in values.items() if value != DEFAULTS[key]}
+
+
+def with_values(settings: Settings, values: Mapping[str, str]) -> Settings:
+    """Return the settings with these values. A key or a value that this release cannot use is skipped."""
+    for key, value in values.items():
+        with suppress(ConfigError):
+            valid = valid_value(key, msgspec.json.decode(value))
+            section, name = key.split(".")
+            settings = replace(settings, **{section: replace(getattr(settings, section), **{name: valid})})
+    return settings
+
+
+def valid_value(key: str, given: Any) -> Any:
+    """Return what a value would mean in config.yaml. Raises ConfigError."""
+    require_shared(key)
+    section, name = key.split(".")
+    return attrgetter(key)(settings_from({section: {name: given}}, source=""))
+
+
+def typed_value(key: str, text: str) -> Any:
+    """Return what a value on the command line means. A list may omit its brackets. Raises ConfigError."""
+    require_shared(key)
+    try:
+        given = parse_value(text, key)
+    except (UnicodeEncodeError, yaml.YAMLError):
+        given = text  # the error below then says what the key takes
+    if isinstance(bare(all_keys()[key]), inspect.VarTupleType) and not isinstance(given, list):
+        # Unlike YAML, this accepts a ? in a URL without quotes. Only a URL can contain a comma.
+        items = text.strip("[] ").replace(", " if "://" in text else ",", " ")
+        given = [] if given is None else items.split()
+    return valid_value(key, given)
+
+
+def require_shared(key: str) -> None:
+    """Raise ConfigError unless the cluster shares this key."""
+    if key in SHARED_KEYS:
+        return
+    if "." in key and key in all_keys():
+        raise ConfigError(
+            key, "is not shared: change it in each node's config.yaml, and restart the node", ""
+        )
+    near = meant_key(key, "", cutoff=1) or next(
+        iter(difflib.get_close_matches(key.lower(), SHARED_KEYS)), None
+    )
+    advice = f"did you mean {near}?" if near else "`settings show` lists the keys"
+    raise ConfigError(key, f"there is no such key; {advice}", "")

@@ -29,6 +29,7 @@ import yaml
 from bench import (
     checks,
     comeback,
+    daily_totals,
     dashboards,
     distance,
     failover,
@@ -63,6 +64,7 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "checks": (checks.beside_sets, 390),
     "periods": (periods.close_and_pay, 400),
     "dashboards": (dashboards.open_and_watch, 750),
+    "days": (daily_totals.memory, 400),
     "million": (followers.million, 500),
 }
 

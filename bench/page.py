@@ -8,7 +8,7 @@ from statistics import median
 from textwrap import fill
 from typing import Any
 
-from bench import comparison, distance, probes
+from bench import comparison, daily_totals, distance, probes
 from bench.checks import A_MINUTE
 from bench.comeback import PATIENCE_S
 from bench.figures import percentile
@@ -108,6 +108,25 @@ def _scoring(found: Found, amounts: Found) -> list[str]:
         f"have probed, and its projector writes each interval to a `mongod`. {DOWN_SHARE:.0%} of the turns "
         "fail. The leader's time includes pymongo, but not the probes or the replication.",
         *_costs("scoring", found),
+    ]
+
+
+def _days(found: Found, amounts: Found) -> list[str]:
+    names = {
+        "memory_mb": "resident memory, MB",
+        "snapshot_mb": "snapshot, MB",
+        "midnight_us": "a service's first turn of a day, µs",
+    }
+    rows = [[name, number(found["without"][key]), number(found["with"][key])] for key, name in names.items()]
+    added_mb = found["with"]["memory_mb"] - found["without"]["memory_mb"]
+    goal_mb = daily_totals.GOAL_BYTES * amounts["services"] / 1e6
+    return [
+        f"One process, run from the sources, applies 90 days of {amounts['services']:,} probed services with "
+        f"one turn a day. Every day has unmeasured time, and {DOWN_SHARE:.0%} of the days have downtime. "
+        "Another process does the same under rules version 10, which keeps no daily totals.",
+        table(["", "without the totals", "with the totals"], rows),
+        f"The totals add {number(added_mb)} MB of memory. The goal is at most {goal_mb:g} MB: "
+        f"{verdict(added_mb <= goal_mb)}.",
     ]
 
 
@@ -554,5 +573,6 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "checks": ("Health checks under write load", _checks),
     "periods": ("Closing and paying a period", _periods),
     "dashboards": ("The dashboard of a large fleet", _dashboards),
+    "days": ("Daily totals", _days),
     "million": ("A million followers", _million),
 }

@@ -24,7 +24,7 @@ class Amounts:
     million: int = 999_997  # followers; with the three nodes the register is full
     million_interval_s: float = 6.0
     checks_interval_s: float = 15.0
-    services: int = 20_000  # of the cases "periods" and "dashboards"
+    services: int = 20_000  # of the cases "periods", "days" and "dashboards"
     intervals: int = 4  # that the followers are measured for; with a million, each phase at least
     distance_s: float = 60.0  # of each timed phase of the case "distance"
     distance_failures: int = 10  # killed leaders, and as many dark sites

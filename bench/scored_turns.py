@@ -36,12 +36,12 @@ _FINDING, _STATUS, _REFUSED = struct.Struct("<BHiH"), 10, 30
 class Fleet:
     """A state machine with followers that three nodes probe, or that report."""
 
-    def __init__(self, count: int, *, probed: bool) -> None:
+    def __init__(self, count: int, *, probed: bool, rules: int = 0) -> None:
         self.machine = import_module("super_node.machine.machine").Machine("bench")
         self.names, self._probed = [f"web-{n}" for n in range(count)], probed
         self._random = random.Random(1)
-        self._at_ms = int(time.time()) // 86_400 * 86_400_000
-        self.apply(["~RULES", self.machine.newest_rules], ["~TERM", 1, _POLICY, "[]"])
+        self.at_ms = int(time.time()) // 86_400 * 86_400_000
+        self.apply(["~RULES", rules or self.machine.newest_rules], ["~TERM", 1, _POLICY, "[]"])
         verb, argument = ("CHECK", "https://example.org/health") if probed else ("JOIN", 1)
         self.join_s = self.apply(*(["FOLLOWER", verb, name, argument] for name in self.names))
 
@@ -49,7 +49,7 @@ class Fleet:
         """Apply one log entry, and return its CPU time."""
         words = [[w if isinstance(w, bytes) else str(w).encode() for w in each] for each in commands]
         began = time.thread_time()
-        replies = self.machine.apply_commands(self.machine.applied_index + 1, 1, self._at_ms, words)
+        replies = self.machine.apply_commands(self.machine.applied_index + 1, 1, self.at_ms, words)
         self.machine.ledger.events.take()
         seconds = time.thread_time() - began
         if refused := [each for each in replies if not each.startswith("OK")]:
@@ -59,13 +59,13 @@ class Fleet:
     def interval(self) -> float:
         """Open and close an interval, and return the CPU time of that, without the reports."""
         number = self.machine.ledger.intervals.last + 1
-        seconds = self._with_pieces(["~OPEN", number, self._at_ms + INTERVAL_MS, 1, _POLICY])
+        seconds = self._with_pieces(["~OPEN", number, self.at_ms + INTERVAL_MS, 1, _POLICY])
         is_up = {name: self._random.random() >= DOWN_SHARE for name in self.names}
         if not self._probed:
             self.apply(*(["FOLLOWER", "REPORT", name, number, ""] for name in filter(is_up.get, is_up)))
             is_up = {}
         found = {node: b"".join(map(self._finding, is_up.values())) for node in (1, 2, 3)}
-        self._at_ms += INTERVAL_MS
+        self.at_ms += INTERVAL_MS
         findings = msgspec.msgpack.encode([list(is_up), found])
         return seconds + self._with_pieces(["~CLOSE", number, 1, 0, "FOUND", findings])
 

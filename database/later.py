@@ -14,7 +14,14 @@ from pymongo.errors import PyMongoError
 from pymongo.read_preferences import Primary
 
 from super_node.database.client import DatabaseConfigError, Document, new_client
-from super_node.database.documents import FORMAT, plain, spans_of, summary_document, to_date, totals_of
+from super_node.database.documents import (
+    FORMAT,
+    plain,
+    spans_of,
+    summary_document,
+    to_date,
+    totals_of,
+)
 from super_node.database.faults import fault_of
 from super_node.database.queries import Query, run_together
 from super_node.ledger import versioned
@@ -22,6 +29,7 @@ from super_node.ledger.enrollment.audit import MAX_AUDIT_ENTRIES, AuditEntry
 from super_node.ledger.enrollment.followers import KEPT_OUTCOMES, Follower, FollowerRow, PastOutcome
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Away, FormerOwner, Terms, Window
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
@@ -31,7 +39,7 @@ from super_node.ledger.money.payments import Page, PageRow, Sums
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import Cut, Figures, FiguresRow, Part
-from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
+from super_node.ledger.outbox import BanRow, DayRow, OutageRow
 from super_node.ledger.points.claims import (
     Adjustment,
     Claim,
@@ -79,6 +87,10 @@ class InUseError(Exception):
     """A cluster writes there right now."""
 
 
+class SupersededError(Exception):
+    """Another leader may have replaced the last entries of the log that serves as the backup."""
+
+
 class Backup(NamedTuple):
     """Of which ledger the rest is wanted."""
 
@@ -87,6 +99,7 @@ class Backup(NamedTuple):
     at_ms: int
     cluster_name: str
     cluster_id: str  # "": not known
+    tail_term: int = 0  # of its last entry, if that comes from a log and may be uncommitted
 
 
 def read_later(
@@ -96,7 +109,7 @@ def read_later(
     pause: Callable[[float], None] = time.sleep,
 ) -> Later:
     """What came after the backup. on_followers(so many more are read); pause(seconds). Raises
-    NothingLaterError and InUseError.
+    NothingLaterError, InUseError and SupersededError.
 
     If something was written there a moment ago, it waits for the next interval to show whether the cluster
     still runs: the restored one would take its database away."""
@@ -108,6 +121,8 @@ def read_later(
         try:
             database = client.get_database(settings.name, read_preference=Primary())
             checkpoint = _checkpoint(database, backup)
+            if backup.tail_term and _is_superseded(database, backup):
+                raise SupersededError
             seconds = _seconds_to_wait(checkpoint, backup.ledger.policy)
             while seconds > 0 and _is_newest(database, checkpoint):
                 pause(1.0)
@@ -167,6 +182,20 @@ def _is_same(database: Database[Document], backup: Backup, cluster_id: str) -> b
     if stored:
         return all(each == summary_document(closed[each["_id"]]) for each in stored)
     return not cluster_id or not backup.cluster_id or cluster_id == backup.cluster_id
+
+
+def _is_superseded(database: Database[Document], backup: Backup) -> bool:
+    """Whether the database has an interval of a later term, or a record that the log lacks at its index."""
+    outbox = backup.ledger.outbox
+    tail = {"applied_index": {"$gt": outbox.projected_index, "$lte": backup.last_index}}
+    names = ("claims", "adjustments", "journal", "audit")
+    queries = [Query("summary", {}, "-_id", 1), *(Query(name, tail) for name in names)]
+    newest, *found = run_together(database, queries)
+    if newest and newest[0]["term"] > backup.tail_term:
+        return True
+    stored = {(each["applied_index"], plain(each["at"])) for each in chain(*found)}
+    queued = (row for row in outbox.rows if isinstance(row, Claim | Adjustment | Transaction | AuditEntry))
+    return bool(stored - {(row.applied_index, row.at) for row in queued})
 
 
 def _read(

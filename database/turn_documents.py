@@ -15,8 +15,9 @@ from msgspec.structs import asdict, astuple
 
 from super_node.database.documents import Document, fields_of, reason_fields, to_date
 from super_node.ledger.enrollment.followers import Follower, FollowerRow
+from super_node.ledger.field_types import day_of
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet, percent, unmeasured_percent
-from super_node.ledger.outbox import DayRow, ExplainedRow, IntervalRow, day_of
+from super_node.ledger.outbox import DayRow, ExplainedRow, IntervalRow
 
 _Layout = dict[str, Callable[[Any], Any] | None]  # the fields' names and conversions, in order
 

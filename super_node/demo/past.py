@@ -26,9 +26,9 @@ from super_node.fleet.shared_settings import due_update, settings_file
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.logins import OPERATOR, OWNER_PREFIX
 from super_node.ledger.enrollment.terms import AwayRules
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.findings import Fault, Findings, Saw, pack
 from super_node.ledger.money.period_commands import due_closing
-from super_node.ledger.outbox import DAY_MS
 from super_node.ledger.points.rewards import FOUND, next_system_command
 from super_node.ledger.state import ADMIN, OWNER
 from super_node.machine.machine import Machine

@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 
 from super_node.commands import Words
 from super_node.ledger.enrollment.terms import Window
-from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.field_types import DAY_MS
 from super_node.runtime.zones import zone_named
 
 log = logging.getLogger(__name__)

@@ -26,7 +26,7 @@ from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.followers import OUTCOME_NAMES, Follower
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Terms, Window
-from super_node.ledger.field_types import Long, Time
+from super_node.ledger.field_types import Long, Time, day_of
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Outage, Timesheet, Totals
@@ -46,16 +46,10 @@ MOST_RECORDS = (
     100_000  # likewise, of intervals, which may have no outcomes that MongoDB gets; pieces count once
 )
 ENTRIES_A_DICT = 16  # in Outbox.touched
-DAY_MS = 86_400_000
 _applied_index = attrgetter("applied_index")
 
 PackedOutcome = tuple[str, int, int, int, bytes | None]  # follower id, outcome, delta, balance after, data
 ExplainedOutcome = tuple[str, int, int, int, bytes | None, bytes]  # the same, and a packed Why
-
-
-def day_of(at_ms: int) -> int:
-    """Return the first millisecond of the day (UTC) that contains at_ms."""
-    return at_ms - at_ms % DAY_MS
 
 
 class IntervalRow(msgspec.Struct, frozen=True, array_like=True, gc=False):

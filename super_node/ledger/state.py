@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from copy import copy
-from itertools import islice, takewhile
+from itertools import islice, pairwise, takewhile
 from typing import Annotated, Any
 
 import msgspec
@@ -27,8 +27,9 @@ from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.requests import Request, Requests
 from super_node.ledger.enrollment.terms import AllTerms, AwayRules, Terms, Window, audited
 from super_node.ledger.events import Events
-from super_node.ledger.field_types import Spans
+from super_node.ledger.field_types import DAY_MS, Spans, day_of
 from super_node.ledger.measurement.corrections import Correction
+from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.intervals import (
     PIECE,
     PIECE_MS,
@@ -63,7 +64,6 @@ from super_node.ledger.notification.announcements import Announcement, Announcem
 from super_node.ledger.notification.notices import Lease, Notice, Notices
 from super_node.ledger.notification.watch import Watch
 from super_node.ledger.outbox import (
-    DAY_MS,
     DEFAULT_BYTES,
     DayRow,
     IntervalRecord,
@@ -71,7 +71,6 @@ from super_node.ledger.outbox import (
     Outbox,
     ProjectionBatch,
     Row,
-    day_of,
 )
 from super_node.ledger.paged_list import PagedDict
 from super_node.ledger.points.claims import (
@@ -384,9 +383,14 @@ class Ledger:
             self.note_gap(context)
             timesheet, last = self.timesheet_of(follower), day_of(follower.updated_at)
             first = max(last + DAY_MS, day_of(timesheet.until), today - MAX_DAYS_AT_ONCE * DAY_MS)
-            for day in (last, *(() if timesheet.retired else range(first, today, DAY_MS))):
+            between = () if timesheet.retired else range(first, today, DAY_MS)
+            for day, next_day in pairwise((last, *between, today)):
                 self.count_until(follower, context, day + DAY_MS, measured)
                 self.for_mongodb(DayRow.of(follower, context.index, day))
+                if follower.daily:
+                    daily = DailyTotals.decode(follower.daily)
+                    daily.close_day(self.timesheet_of(follower), self.response_points(follower), next_day)
+                    follower.daily = daily.encode()
         elif self.outbox.lacks(follower):
             self.for_mongodb(DayRow.of(follower, context.index))
 
@@ -403,6 +407,11 @@ class Ledger:
             retired=follower.kind == MEMBER and follower.state == LEFT,
             untimed=Untimed(follower.answered, follower.missed, timeline.turn_ms) if has_turns else None,
         )
+
+    def response_points(self, follower: Follower) -> bytes:
+        """Return the follower's recent response times: see ledger/measurement/response_times.py."""
+        trail = self.trails.get(follower.id)
+        return trail.points if trail else b""
 
     def is_probed(self, follower: Follower) -> bool:
         """Whether the nodes probe or ping the follower, so that it need not report."""

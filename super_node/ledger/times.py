@@ -6,7 +6,7 @@ import re
 
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
-from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.state import Context
 from super_node.runtime.rules import Rules
 

@@ -18,8 +18,8 @@ from super_node.ledger.enrollment.logins import OWNER, OWNER_PREFIX, ROLES, Logi
 from super_node.ledger.enrollment.owner_commands import parse_email
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.request_commands import void_proposals
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification import notices
-from super_node.ledger.outbox import DAY_MS
 from super_node.ledger.state import Context, Ledger
 from super_node.machine.users import MAX_USERS, UserTable, audited_change, set_user
 from super_node.runtime.rules import Rules

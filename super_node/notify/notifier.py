@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification.notices import (
     DOWN_AFTER_MARK,
     LINKS_MARK,
@@ -30,7 +31,6 @@ from super_node.ledger.notification.notices import (
     REQUEST,
 )
 from super_node.ledger.notification.watch import DOWN_AFTER
-from super_node.ledger.outbox import DAY_MS
 from super_node.notify import logins, messages, payments, shared_outages
 from super_node.notify.addresses import Addresses, Row
 from super_node.notify.alerts import Alert, AlertTracker

@@ -15,8 +15,8 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 from zoneinfo import ZoneInfo
 
 from super_node.ledger.enrollment.terms import Window
+from super_node.ledger.field_types import day_of
 from super_node.ledger.measurement.windows import KEPT_MS
-from super_node.ledger.outbox import day_of
 from super_node.ledger.views.board import Board
 from super_node.web.files import tagged
 from super_node.web.pages import Page

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.commands import RefusedError
-from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.views.board import Board
 from super_node.web.site import Site
 

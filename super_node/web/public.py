@@ -3,15 +3,19 @@
 It has names, groups, health, times and announcements. It has no reasons, because some quote an admin or a
 configuration.
 
+The days come from the ledger's daily totals. MongoDB adds the days that these lack: those from before an
+upgrade or a restore, and those of followers that report.
+
 Visitors cannot load the cluster: the only parameter is the page number, each page is encoded once for a
-board, and reading MongoDB has the CPU budget of web/computations.py.
+board, and computing the days has the CPU budget of web/computations.py.
 """
 
 from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import lru_cache, partial
 from typing import Any, NamedTuple
 
@@ -20,8 +24,9 @@ import msgspec
 from super_node.commands import RefusedError
 from super_node.database.documents import to_date
 from super_node.database.report import Records, ReportError
+from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.measurement.daily import DAYS, DailyTotals, first_day
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
-from super_node.ledger.outbox import DAY_MS, day_of
 from super_node.ledger.views.board import RETIRED, Board, Row
 from super_node.status import NodeStatus
 from super_node.web.badge import badge_key, draw_badge
@@ -33,7 +38,6 @@ from super_node.web.overview import is_measuring
 from super_node.web.pages import Page, PageError, json_page, refusal
 
 PAGE = 100  # services
-DAYS = 90
 OUTAGES = 20  # of each service
 FRESH_S = 5  # of the health
 HISTORY_FRESH_S = 15.0
@@ -44,11 +48,12 @@ _OF_A_BADGE = (("Cache-Control", "public, max-age=60"), ("Content-Security-Polic
 
 
 class _History(msgspec.Struct, frozen=True, eq=False):
-    """What MongoDB has for one page. services: by id, the uptime of all days, the ms that it is based on,
-    and the uptime of each day as JSON."""
+    """The days of one page. services: by id, the uptime of all days, the ms that it is based on,
+    and the uptime of each day as JSON. incomplete: the ids for which the ledger lacks some days."""
 
     first_day: int
     services: dict[str, tuple[float | None, int, msgspec.Raw]]
+    incomplete: list[str]
 
 
 class _Fleet(NamedTuple):
@@ -71,7 +76,8 @@ class PublicStatus:
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._boards, self._status, self._records, self._clock = boards, status, records, clock
-        self._histories = Computations[_History](threading.Lock(), _KEPT, HISTORY_FRESH_S, clock=clock)
+        self._from_ledger = Computations[_History](threading.Lock(), _KEPT, FRESH_S, clock=clock)
+        self._completed = Computations[_History](threading.Lock(), _KEPT, HISTORY_FRESH_S, clock=clock)
         self._fleet: _Fleet | None = None
         self._labels: list[tuple[str, str, str]] = []  # the group, name and id of each row of the board
         self._order: list[int] = []
@@ -138,14 +144,14 @@ class PublicStatus:
         return [rows[place] for place in self._order]
 
     def _history(self, fleet: _Fleet, page: int) -> _History | None:
-        if self._records is None or not fleet.rows:
-            return None
-        names = [row.id for row in fleet.rows[(page - 1) * PAGE : page * PAGE]]
-        read = partial(_read_history, self._records, names, _first_day(fleet.board))
-        try:
-            return self._histories.result(str(page), read, HISTORY_PATIENCE_S)
-        except PageError:
-            return None
+        rows, begin = fleet.rows[(page - 1) * PAGE : page * PAGE], first_day(fleet.board.at)
+        history = None
+        with suppress(PageError):
+            history = self._from_ledger.result(str(page), partial(_days, rows, begin, {}), HISTORY_PATIENCE_S)
+            if history.incomplete and self._records is not None:
+                read = partial(_with_mongodb, self._records, history.incomplete, rows, begin)
+                history = self._completed.result(str(page), read, HISTORY_PATIENCE_S)
+        return history if history and history.services else None
 
     def _encode(self, page: int, history: _History | None) -> Page:
         fleet = self._fleet
@@ -156,27 +162,38 @@ class PublicStatus:
         return json_page(fleet.summary | shown, 200, _CACHED)
 
 
-def _first_day(board: Board) -> int:
-    return day_of(board.at) - (DAYS - 1) * DAY_MS
-
-
-def _read_history(records: Records, names: Sequence[str], first_day: int) -> _History:
-    """Read the uptimes of these services. Raises RefusedError."""
+def _with_mongodb(records: Records, names: Sequence[str], rows: Sequence[Row], begin: int) -> _History:
+    """Return the rows' days, with those that MongoDB has for `names`. Raises RefusedError."""
     try:
-        found = records.daily_uptime(names, to_date(first_day), DAYS)
+        return _days(rows, begin, records.daily_uptime(names, to_date(begin), DAYS))
     except ReportError:
         raise RefusedError("NODATABASE") from None
-    services = {}
-    for name, days in found.items():
-        each_day = msgspec.Raw(msgspec.json.encode([percent(*day) for day in days]))
-        up_ms, down_ms = sum(up for up, _ in days), sum(down for _, down in days)
-        services[name] = (percent(up_ms, down_ms), up_ms + down_ms, each_day)
-    return _History(first_day, services)
+
+
+def _days(rows: Sequence[Row], begin: int, stored: Mapping[str, list[tuple[int, int]]]) -> _History:
+    """Return the days from `begin` on. stored: by id, MongoDB's ms up and down on each of these days."""
+    history = _History(begin, {}, [])
+    starts = range(begin, begin + DAYS * DAY_MS, DAY_MS)
+    for row in rows:
+        known = dict(zip(starts, stored.get(row.id, ()), strict=False))
+        daily = DailyTotals.decode(row.follower.daily) if row.follower.daily else None
+        if daily is None or daily.complete_from > begin:
+            history.incomplete.append(row.id)
+        if daily is not None:
+            for start, day in daily.by_day(row.timesheet).items():
+                if start >= daily.complete_from or not any(known.get(start, ())):
+                    known[start] = day.up_ms, day.down_ms
+        if known:
+            days = [known.get(start, (0, 0)) for start in starts]
+            each_day = msgspec.Raw(msgspec.json.encode([percent(*day) for day in days]))
+            up_ms, down_ms = sum(up for up, _ in days), sum(down for _, down in days)
+            history.services[row.id] = (percent(up_ms, down_ms), up_ms + down_ms, each_day)
+    return history
 
 
 def _shown(row: Row, board: Board, history: _History | None) -> dict[str, Any]:
     """Return a service. Its outages come from the ledger, which has applied the admins' corrections."""
-    timesheet, since = row.timesheet, _first_day(board)
+    timesheet, since = row.timesheet, first_day(board.at)
     ended = [(begin, end) for begin, end in reversed(timesheet.past_spans()) if end > since]
     outages = [*([(timesheet.since, None)] if timesheet.outage else []), *ended]
     uptime, measured_ms, days = (history.services.get(row.id) if history else None) or (None, None, None)

@@ -12,7 +12,8 @@ from super_node.database.documents import row_document
 from super_node.database.turn_documents import follower_documents, interval_documents
 from super_node.database.writer import STATEMENT_ROWS, LedgerWriter, RefusedDocumentError
 from super_node.ledger.enrollment.followers import Follower
-from super_node.ledger.outbox import DAY_MS, DayRow
+from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.outbox import DayRow
 from tests.ledger.test_scoring import eventful_history
 from tests.support.documents import interval_document, reward_document
 from tests.support.mongodb import need_mongod

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from super_node.fleet.weekly import due_repeats
-from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.field_types import DAY_MS
 from tests.ledger.ledger_driver import Driver
 
 

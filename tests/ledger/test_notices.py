@@ -8,8 +8,8 @@ import pytest
 
 from super_node.commands import Error
 from super_node.ledger import state
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification import notice_commands, notices
-from super_node.ledger.outbox import DAY_MS
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_snapshot import restored
 

@@ -11,9 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from super_node.commands import Error
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money import period_commands
 from super_node.ledger.notification import notices
-from super_node.ledger.outbox import DAY_MS
 from tests.ledger.findings_support import check, close, judge
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.periods_support import (

@@ -9,7 +9,7 @@ import pytest
 
 from super_node.commands import Error
 from super_node.ledger.enrollment import requests
-from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.field_types import DAY_MS
 from super_node.machine.machine import Machine
 from tests.ledger.findings_support import check, judge
 from tests.ledger.ledger_driver import Driver

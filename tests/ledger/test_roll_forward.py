@@ -10,7 +10,8 @@ import pytest
 
 from super_node.ledger import state as state_module
 from super_node.ledger.enrollment.followers import Follower, FollowerRow
-from super_node.ledger.outbox import DAY_MS, DayRow
+from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.outbox import DayRow
 from super_node.ledger.points.claims import Claim, PayoutClaim
 from super_node.ledger.restore.roll_forward import Later, apply_history
 from tests.ledger.ledger_driver import Driver

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from super_node.ledger.enrollment.terms import FormerOwner
-from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.field_types import DAY_MS
 from tests.ledger.findings_support import check, judge
 from tests.ledger.ledger_driver import Driver
 

@@ -11,10 +11,11 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from super_node.ledger.enrollment.services import to_test, upcoming
+from super_node.ledger.field_types import DAY_MS, day_of
 from super_node.ledger.measurement import health, uptime
 from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, Findings, Saw, pack
 from super_node.ledger.measurement.uptime import Totals, Untimed, percent
-from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow, day_of
+from super_node.ledger.outbox import BanRow, DayRow, OutageRow
 from super_node.runtime.rules import NEWEST, Rules
 from tests.ledger.findings_support import allow_maintenance, check, close, judge, last
 from tests.ledger.ledger_driver import Driver, under_rules

@@ -11,8 +11,8 @@ from super_node.cli.backup import roll_forward
 from super_node.database.later import Backup, read_later
 from super_node.database.writer import InterruptedWriteError, LedgerWriter
 from super_node.fleet.calendar import due_plan
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.period_commands import due_closing
-from super_node.ledger.outbox import DAY_MS
 from super_node.machine.machine import Machine
 from super_node.settings import DatabaseSettings, PayoutSettings, Settings
 from tests.cli.fleet.fleet_support import LocalCluster, is_read

@@ -11,7 +11,7 @@ import pytest
 
 from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
-from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.field_types import DAY_MS
 from super_node.operations import requests
 from super_node.operations.books import read_totals
 from super_node.operations.payouts.period_payout import pay_period

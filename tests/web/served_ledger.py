@@ -14,6 +14,7 @@ from super_node.commands import OK, Reply, Words
 from super_node.database.report import Records
 from super_node.fleet.board import BoardScan
 from super_node.ledger.views.board import Board
+from super_node.runtime.rules import NEWEST
 from super_node.security.users import Users
 from super_node.server.problems import ProblemList
 from super_node.settings import Settings
@@ -34,9 +35,9 @@ user api on >{SECRET} ~follower:api +@followers
 """
 
 
-def small_fleet() -> Driver:
+def small_fleet(rules: int = NEWEST) -> Driver:
     """Return a ledger with a service of each health. Ann owns api and db, and Bob the others."""
-    book = Driver()
+    book = Driver(rules=rules)
     book.take_office("node-1", ban_threshold=10)
     plan(book, length_ms=3_600_000, count=2)
     allow_maintenance(book)

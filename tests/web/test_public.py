@@ -15,7 +15,8 @@ from playwright.sync_api import Page as BrowserPage
 from playwright.sync_api import Request, Route, expect
 
 from super_node.database.report import AwayError, Records
-from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.field_types import DAY_MS
+from super_node.runtime.rules import NEWEST, Rules
 from super_node.security.users import Users
 from super_node.settings import DatabaseSettings, Settings, WebSettings
 from super_node.web import public
@@ -51,10 +52,11 @@ class History(Records):
 
 
 class Visited:
-    """A PublicStatus with a clock, which counts the scans that it asks for."""
+    """A PublicStatus with a clock, which counts the scans that it asks for. By default its ledger has no
+    daily totals, so all days come from MongoDB."""
 
-    def __init__(self) -> None:
-        self.book, self.history, self.now_s, self.scans = small_fleet(), History(), 0.0, 0
+    def __init__(self, rules: int = Rules.DAILY_TOTALS - 1) -> None:
+        self.book, self.history, self.now_s, self.scans = small_fleet(rules), History(), 0.0, 0
         self.status: dict[str, object] = {}
         # A board is never fresh by itself.
         boards = Boards(lambda: vars(self).pop("scanned", None), WorkerAsker(worker(self._scan)))
@@ -164,6 +166,24 @@ def test_without_mongodb_it_shows_the_health_and_does_not_ask_again(visited: Vis
         assert shown["first_day"] is None and "internal" not in str(shown)
         assert [each["days"] for each in shown["services"]] == [None] * 5 and shown["services"][3]["outages"]
     assert visited.history.reads == 1
+
+
+def test_the_ledgers_days_need_no_mongodb() -> None:
+    visited = Visited(NEWEST)
+    db = visited.json()["services"][3]
+    assert (db["uptime_percent"], db["measured_ms"], db["days"]) == (75, 8000, [None] * 89 + [75])
+    assert visited.history.reads == 0
+
+
+def test_mongodb_adds_the_days_from_before_the_upgrade(visited: Visited) -> None:
+    visited.book.rules = NEWEST
+    judge(visited.book, db="+++")
+    visited.book.at_ms += DAY_MS
+    judge(visited.book, db="rrr")
+    assert visited.json()["services"][3]["days"][-2:] == [75, 0]
+    visited.history.is_away = True
+    visited.now_s += 3600
+    assert visited.json()["services"][3]["days"][-2:] == [100, 0]
 
 
 def test_a_slow_mongodb_does_not_withhold_the_health(visited: Visited) -> None:

@@ -69,6 +69,7 @@ class Follower(FollowerRow, array_like=True, gc=False, kw_only=True):
     # A packed uptime.Timesheet; see Ledger.timesheet_of().
     timesheet: Annotated[bytes, Rules.UPTIME] = msgspec.field(name="account", default=b"")
     tally: Annotated[bytes, Rules.PERIODS] = b""  # a packed tally.Tally
+    daily: Annotated[bytes, Rules.DAILY_TOTALS] = b""  # a packed daily.DailyTotals
 
     @property
     def never_earned(self) -> bool:

@@ -18,8 +18,8 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment.edits import OWNER, Edit
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, COUNTRIES, Owner
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification import notices
-from super_node.ledger.outbox import DAY_MS
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import NEWEST, Rules
 

@@ -21,12 +21,12 @@ from super_node.ledger import arguments, times
 from super_node.ledger.enrollment import owner_commands, requests, roster
 from super_node.ledger.enrollment.requests import ACCEPTED, ACCOUNT, DISPUTE, OPEN, URL, Request
 from super_node.ledger.enrollment.tenure import Tenure
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import correction_commands, evidence
 from super_node.ledger.measurement.check_parser import parse_check, words_keeping_secrets
 from super_node.ledger.measurement.check_types import Check, target_of
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.notification import notices
-from super_node.ledger.outbox import DAY_MS
 from super_node.ledger.state import ADMIN, UNNAMED, Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -17,6 +17,7 @@ from super_node.ledger.enrollment.terms import FormerOwner
 from super_node.ledger.field_types import Spans
 from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.corrections import Correction, CorrectionRow
+from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.uptime import DOWN, overlap_ms
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -136,6 +137,10 @@ def _correct(
         )
         ledger.for_mongodb(row)
         ledger.correct_periods(follower, context, spans)
+        if follower.daily:
+            daily = DailyTotals.decode(follower.daily)
+            daily.excuse(spans)
+            follower.daily = daily.encode()
         formers = ledger.terms.of(follower.id).former_owners
         ledger.put_terms(follower, context, former_owners=tuple(_corrected(each, spans) for each in formers))
         new = {"down_s": timesheet.down_ms / 1000, "id": correction_id, "reason": correction.reason}

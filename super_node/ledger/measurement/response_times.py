@@ -41,6 +41,16 @@ def recent_ms(points: bytes) -> int | None:
     return _mean(sum_ms, timed)
 
 
+def mean_of_day(points: bytes, day: int) -> int | None:
+    """Return the mean response time of the points that began on a day."""
+    all_ms = all_timed = 0
+    for at_ms, _, _, timed, sum_ms, _ in _POINT.iter_unpack(points):
+        if day <= at_ms < day + _DAY_MS:
+            all_ms += sum_ms
+            all_timed += timed
+    return _mean(all_ms, all_timed)
+
+
 def last_day(points: bytes, now_ms: int) -> list[dict[str, int | None]]:
     """Return the points as replies have them."""
     return [

@@ -16,7 +16,7 @@ import msgspec
 from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments, times
 from super_node.ledger.enrollment.terms import Window
-from super_node.ledger.outbox import DAY_MS
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

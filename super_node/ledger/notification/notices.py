@@ -43,6 +43,7 @@ from super_node.commands import Words
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import HIT, Follower
 from super_node.ledger.enrollment.terms import AllTerms
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import unmeasured, uptime
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.ledger.notification.watch import (
@@ -54,7 +55,6 @@ from super_node.ledger.notification.watch import (
     UP,
     Watch,
 )
-from super_node.ledger.outbox import DAY_MS
 from super_node.runtime.rules import Rules
 
 LONGEST_LEASE_MS = 600_000

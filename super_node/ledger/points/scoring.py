@@ -21,12 +21,14 @@ from super_node.ledger.enrollment.followers import (
     Follower,
 )
 from super_node.ledger.enrollment.terms import Terms
+from super_node.ledger.field_types import day_of
 from super_node.ledger.measurement import health
+from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.explainer import Explainer
 from super_node.ledger.measurement.intervals import OpenInterval, Verdict
 from super_node.ledger.measurement.observations import certificate_days
 from super_node.ledger.measurement.uptime import DOWN, UP, Measured, Timesheet
-from super_node.ledger.outbox import ExplainedOutcome, PackedOutcome, day_of
+from super_node.ledger.outbox import ExplainedOutcome, PackedOutcome
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -89,6 +91,7 @@ class Scorer:
             findings = self._explainer.findings_of(name, terms)
             if findings is not None:
                 why = self._explainer.explain(name, terms, found, outcome, findings)
+            self._begin_daily_totals(follower, terms)
         measured = None
         if is_decided and name in self._jobs and ledger.is_pushing(name):
             measured = health.of_push(ledger, follower, found, outcome)
@@ -113,6 +116,13 @@ class Scorer:
                 self.outcomes.append((name, outcome, delta, balance, data))
             else:
                 self.outcomes.append((name, outcome, delta, balance, data, why))
+
+    def _begin_daily_totals(self, follower: Follower, terms: Terms) -> None:
+        if follower.daily:
+            return
+        is_service = terms.check is not None or follower.id in self._jobs
+        if is_service and self._context.rules >= Rules.DAILY_TOTALS:
+            follower.daily = DailyTotals.begin(follower, self._ledger.timesheet_of(follower)).encode()
 
     def _count_time(self, follower: Follower, terms: Terms, measured: Measured) -> None:
         """Do what Ledger.count_until does, with a shortcut for a follower that has been up throughout."""

@@ -29,9 +29,11 @@ from super_node.ledger.enrollment.followers import (
 )
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Terms, Window
+from super_node.ledger.field_types import DAY_MS, day_of
 from super_node.ledger.measurement import pushes
 from super_node.ledger.measurement.correction_commands import new_correction
 from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
 from super_node.ledger.measurement.uptime import UNKNOWN, Measured, Outage, Timesheet, overlap_ms
 from super_node.ledger.money.journal import Transaction
@@ -40,7 +42,7 @@ from super_node.ledger.money.period_payouts import has_pages
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import Cut, FiguresRow, Tally
-from super_node.ledger.outbox import DAY_MS, BanRow, DayRow, OutageRow
+from super_node.ledger.outbox import BanRow, DayRow, OutageRow
 from super_node.ledger.points.claims import (
     Adjustment,
     Claim,
@@ -102,6 +104,7 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     """context: an entry after all that the database has. Raises InvariantError if the rows contradict
     themselves: the ledger is then of no use."""
     ledger.outbox.trim(later.projected_index)
+    in_backup = {each.id: ledger.timesheet_of(each) for each in ledger.followers.in_order if each.daily}
     _take_intervals(ledger, later)
     _take_followers(ledger, later, context)
     _take_terms(ledger, later, context)
@@ -110,6 +113,7 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     _take_pushes(ledger, later)
     _take_corrections(ledger, later)
     _take_periods(ledger, later, context)
+    _continue_daily_totals(ledger, later, in_backup)
     claims = sorted(later.claims, key=lambda each: each.applied_index)
     ledger.claims.update({key(each.node, each.id): each for each in claims if each.accepted})
     ledger.own_claims.paid.update({key(each.node, each.id): each for each in later.paid_claims})
@@ -247,6 +251,26 @@ def _take_corrections(ledger: Ledger, later: Later) -> None:
         for begin, end in row.spans:
             timesheet.excuse(begin, end, totals=row.applied_index > row_indexes.get(row.node, 0))
         follower.timesheet = timesheet.encode()
+
+
+def _continue_daily_totals(ledger: Ledger, later: Later, in_backup: Mapping[str, Timesheet]) -> None:
+    """Leave recovered time out of the daily totals if it passes a midnight. The pages read those days from
+    the database."""
+    excused: dict[str, list[tuple[int, int]]] = {}
+    for row in later.corrections:
+        excused.setdefault(row.node, []).extend(row.spans)
+    for name, old in in_backup.items():
+        follower = ledger.known(name)
+        daily = DailyTotals.decode(follower.daily)
+        timesheet = ledger.timesheet_of(follower)
+        last_day = day_of(max(follower.updated_at, timesheet.until))
+        passes_midnight = last_day > daily.open_day
+        daily.close_day(old, ledger.response_points(follower), last_day)
+        daily.excuse(tuple(excused.get(name, ())))
+        if passes_midnight:
+            daily.complete_from = max(timesheet.until, last_day)
+            daily.before = timesheet.times
+        follower.daily = daily.encode()
 
 
 def _take_timesheets(ledger: Ledger, later: Later, context: Context) -> None:

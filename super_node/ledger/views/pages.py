@@ -13,19 +13,21 @@ import msgspec
 from super_node.commands import READ, RefusedError, Reply, Words, command
 from super_node.ledger.arguments import follower_id, integer
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
-from super_node.ledger.enrollment.tenure import ALWAYS, readable
+from super_node.ledger.enrollment.tenure import ALWAYS, Tenure, readable
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import response_times
+from super_node.ledger.measurement.daily import DAYS, DailyTotals, first_day, sum_of
 from super_node.ledger.measurement.intervals import ClosedInterval
-from super_node.ledger.measurement.uptime import HEALTH_NAMES
+from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
 from super_node.ledger.measurement.why import Trail
 from super_node.ledger.money.tally import period_times
-from super_node.ledger.outbox import DAY_MS
 from super_node.ledger.points.claims import Claim, OwnClaim, PayoutClaim, payment_state
 from super_node.ledger.state import Context, Ledger
 from super_node.ledger.views.queries import follower_info, list_followers, outages_within
 from super_node.runtime.rules import Rules
 
 _MOST = 1000  # of anything on a page
+_RECENT_DAYS = (1, 7, 30, DAYS)
 _page = partial(command, kind=READ, on=Ledger, group="internal")
 
 
@@ -93,12 +95,32 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     if follower.kind == OUTSIDE and (period := ledger.periods.running(context.at_ms)):
         times = period_times(follower, ledger.timesheet_of(follower), period)
         info["period"] = {"name": period.name, **times.percentages(context.rules)}
+    if follower.daily:
+        info |= _daily_totals(ledger, context, follower, tenure)
     return _json(
         id=follower.id,
         **info,
         history=history,
         response_times=response_times.last_day(trail.points, context.at_ms),
     )
+
+
+def _daily_totals(ledger: Ledger, context: Context, follower: Follower, tenure: Tenure) -> dict[str, Any]:
+    """Return the days that lie wholly in the tenure, and the uptime of the recent spans that are complete."""
+    daily = DailyTotals.decode(follower.daily)
+    by_day = daily.by_day(ledger.timesheet_of(follower), ledger.response_points(follower))
+    days = []
+    for start in range(first_day(context.at_ms), context.at_ms + 1, DAY_MS):
+        day = by_day.get(start) if tenure.contains(start, start + DAY_MS) else None
+        uptime = percent(day.up_ms, day.down_ms, context.rules) if day else None
+        days.append({"day": start, "uptime_percent": uptime, "mean_ms": day.mean_ms if day else None})
+    recent = []
+    for length in _RECENT_DAYS:
+        begin = first_day(context.at_ms, length)
+        if daily.complete_from <= begin and tenure.contains(begin, context.at_ms):
+            times = sum_of([day for start, day in by_day.items() if start >= begin])
+            recent.append({"days": length, **times.percentages(context.rules)})
+    return {"days": days, "recent_uptime": recent}
 
 
 @_page(

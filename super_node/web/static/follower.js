@@ -2,6 +2,7 @@
 
 import { ask, keepAsking } from "./asking.js";
 import { keepChanges } from "./changes.js";
+import { dailyCharts } from "./days.js";
 import { element, show } from "./elements.js";
 import { me, ownerPage } from "./frame.js";
 import { drawHeader, drawStale } from "./header.js";
@@ -13,7 +14,7 @@ const id = decodeURIComponent(location.pathname.split("/").pop());
 const POINTS = {
   Balance: "balance", Earned: "earned", Penalties: "penalties", Adjusted: "adjusted", Claimed: "claimed",
 };
-const PERIODS = { 1: "Today (UTC)", 7: "7 days", 30: "30 days" };
+const PERIODS = { 1: "Today (UTC)", 7: "7 days", 30: "30 days", 90: "90 days" };
 const BASES = { turns: "based on turns, not time", mixed: "partly based on turns" };
 const OUTAGES = 10; // shown
 const SHOWN = 10; // on record, and of what the nodes saw
@@ -127,12 +128,15 @@ function countsTime(follower) {
   return "health" in follower;
 }
 
-/** Draws the uptime of the pay period, and of MongoDB's days or else the ledger's total. */
+/** Draws the uptime of the pay period, and of the recent days or else the total. MongoDB adds the spans that the ledger lacks. */
 function drawUptime() {
   document.getElementById("uptime").hidden = !countsTime(latest);
   if (!countsTime(latest)) return;
+  const kept = latest.recent_uptime ?? [];
+  const recent = [...kept, ...periods.slice(kept.length)];
+  show("days", latest.days && dailyCharts(latest.days));
   show("percentages", latest.period && uptime(`Period ${latest.period.name}`, latest.period),
-    periods.length ? periods.map((each) => uptime(PERIODS[each.days], each)) : uptime("Total", latest));
+    recent.length ? recent.map((each) => uptime(PERIODS[each.days], each)) : uptime("Total", latest));
   const outages = latest.outages.slice(0, OUTAGES).map(outage);
   show("outages", outages.length ? outages : element("li", { class: "none" }, "None."));
 }

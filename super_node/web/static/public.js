@@ -1,26 +1,16 @@
 // The page /public. It asks only for /api/v1/public, because everything else may need a login.
 
 import { keepAsking } from "./asking.js";
-import { element, shape, show } from "./elements.js";
+import { dayName, key, strip } from "./days.js";
+import { element, show } from "./elements.js";
 import { drawHeader, drawStale } from "./header.js";
 import { badge, headline } from "./health.js";
 import { root, timeZone, title } from "./site.js";
 import { count, lasted, number, percent, time } from "./words.js";
 
 const EVERY_MS = 15_000;
-const DAY_MS = 86_400_000;
-const DAYS = 90;
 const MOST_OUTAGES = 20; // that the node lists for a service
 const OPEN_POSTS = 3; // earlier announcements are folded
-const BAD_PERCENT = 99;
-// Each kind of day has a height as well as a color.
-const KINDS = {
-  up: { top: 10, text: "No downtime" },
-  partly: { top: 5, text: `${BAD_PERCENT}% up or more` },
-  down: { top: 0, text: `Less than ${BAD_PERCENT}% up` },
-  none: { top: 18, text: "Not measured" },
-};
-const date = new Intl.DateTimeFormat("en-GB", { day: "numeric", month: "short", timeZone: "UTC" });
 const minute = new Intl.DateTimeFormat("en-GB", {
   day: "numeric", month: "short", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short", timeZone,
 });
@@ -33,15 +23,6 @@ keepAsking(() => `public?page=${wanted}`, EVERY_MS, draw, drawSilence);
 
 const groups = document.getElementById("groups");
 groups.addEventListener("toggle", ({ target }) => opened[target.open ? "add" : "delete"](target.dataset.service), true);
-// One tooltip for each strip: an element for each day would make 9,000 on a page.
-groups.addEventListener("pointermove", ({ target, clientX }) => {
-  const strip = target.closest("svg.strip");
-  if (!strip) return;
-  const { left, width } = strip.getBoundingClientRect();
-  const day = Math.min(DAYS - 1, Math.max(0, Math.floor(DAYS * (clientX - left) / width)));
-  const uptime = latest.services[strip.dataset.place].days[day];
-  strip.firstChild.textContent = `${dayName(day)}: ${uptime === null ? "not measured" : `${percent(uptime)} up`}`;
-});
 
 const [embed, badgeService, badgeCode] = ["embed", "badge-service", "badge-code"].map((id) => document.getElementById(id));
 embed.addEventListener("toggle", drawBadge);
@@ -106,15 +87,15 @@ function drawGroups(services) {
   const names = [...new Set(services.map(({ group }) => group))];
   show("groups", names.map((name) => element("section", {},
     element("h2", {}, name || (names.length > 1 ? "Other services" : "Services")),
-    element("ul", {}, services.map((each, place) => each.group === name && service(each, place))))));
+    element("ul", {}, services.map((each) => each.group === name && service(each))))));
 }
 
-function service({ name, group, health, uptime_percent, measured_ms, days, maintenance, outages }, place) {
+function service({ name, group, health, uptime_percent, measured_ms, days, maintenance, outages }) {
   const id = JSON.stringify([group, name]);
   return element("li", {},
     element("h3", {}, name),
     badge(health),
-    days && [strip(days, place), element("p", { class: "axis" }, element("span", {}, dayName(0)),
+    days && [strip(days, latest.first_day), element("p", { class: "axis" }, element("span", {}, dayName(latest.first_day)),
       element("span", {}, uptime_percent === null ? "Not measured" : `${percent(uptime_percent)} uptime in ${lasted(0, measured_ms)}`),
       element("span", {}, "Today"))],
     maintenance && element("small", {}, `Maintenance: ${minute.formatRange(maintenance.from, maintenance.until)}`),
@@ -123,32 +104,4 @@ function service({ name, group, health, uptime_percent, measured_ms, days, maint
         element("span", { class: "unseen" }, ` of ${name}`)),
       element("ol", {}, outages.map(({ from, until }) => element("li", {},
         `${time(from)}: `, until ? `down for ${lasted(from, until)}` : `still down, for ${lasted(from, latest.at)}`)))));
-}
-
-function kindOf(uptime) {
-  return uptime === null ? "none" : uptime === 100 ? "up" : uptime >= BAD_PERCENT ? "partly" : "down";
-}
-
-function bars(kinds) {
-  return Object.entries(KINDS).filter(([kind]) => kinds.includes(kind)).map(([kind, { top }]) => shape("path", {
-    class: `day-${kind}`, d: kinds.map((each, n) => each === kind ? `M${n * 5} ${top}h4V20h-4z` : "").join(""),
-  }));
-}
-
-function strip(days, place) {
-  const kinds = days.map(kindOf);
-  const sums = Object.entries(KINDS).filter(([kind]) => kinds.includes(kind))
-    .map(([kind, { text }]) => `${text}: ${count(kinds.filter((each) => each === kind).length, "day")}`);
-  return shape("svg",
-    { class: "strip", viewBox: `0 0 ${DAYS * 5 - 1} 20`, preserveAspectRatio: "none", role: "img", "aria-label": sums.join(". "), "data-place": place },
-    shape("title"), bars(kinds));
-}
-
-function key() {
-  return ["One bar for each day (UTC):", Object.entries(KINDS).map(([kind, { text }]) =>
-    element("small", {}, shape("svg", { viewBox: "0 0 4 20", "aria-hidden": "true" }, bars([kind])), text))];
-}
-
-function dayName(day) {
-  return date.format(latest.first_day + day * DAY_MS);
 }

@@ -14,8 +14,8 @@ from xml.etree import ElementTree
 
 import pytest
 
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money import booking
-from super_node.ledger.outbox import DAY_MS
 from super_node.operations.payouts import period_payout
 from super_node.pay.record import verify
 from super_node.runtime.rules import Rules

@@ -17,8 +17,8 @@ import pytest
 
 import super_node
 from super_node.fleet.calendar import due_plan
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.period_commands import due_closing
-from super_node.ledger.outbox import DAY_MS
 from super_node.operations.payouts.periods import period_name
 from super_node.remote.cluster import ClusterError
 from super_node.remote.link import LinkLost

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from super_node.commands import Error
 from super_node.fleet.calendar import due_plan
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.period_commands import due_closing
-from super_node.ledger.outbox import DAY_MS
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.exports import draft_files, record_files
 from super_node.operations.payouts.overview import read_overview

@@ -64,6 +64,7 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
         ("keys", "| SET, 50 clients, 1,000 keys |"),
         ("steady", "| per second |"),
         ("checks", "| probes that reached the server |"),
+        ("days", "| resident memory, MB |"),
         ("scoring", "| `mongod` for that turn, µs |"),
         ("idle", "| three idle nodes, ms per second |"),
         ("failover", "| 1 |"),

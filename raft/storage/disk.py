@@ -204,8 +204,18 @@ class ReadOnlyDisk(Disk):
     def fsync_dir(self, directory: Path) -> None: ...
 
     def lock(self, path: Path) -> int | None:
-        """The lock is taken only if its file is there: without it nobody can hold it."""
-        return super().lock(path) if self.exists(path) else os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
+        """Take a shared lock, which works on a read-only file system. Nobody can hold a missing file's."""
+        if not self.exists(path):
+            return self.open(Path(os.devnull))
+        fd = self.open(path)
+        try:
+            fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except OSError as error:
+            os.close(fd)
+            if isinstance(error, BlockingIOError):
+                return None
+            raise
+        return fd
 
     def _refuse(self, what: object) -> NoReturn:
         raise PermissionError(f"verify is read-only, but tried to write {what}")

@@ -1,9 +1,9 @@
-"""`super-node restore FILE`: creates the data directories of a new cluster from one snapshot file.
+"""`super-node restore FILE`: creates the data directories of a new cluster from one saved state.
 
-FILE is a backup, or a node's own snapshot-….snap. Every node in config.yaml gets a directory with that
-snapshot. The cluster is new even if it keeps the old name: it has a new random cluster id and new node
-identities. Its configuration lists these identities from the start, so members of the old cluster are
-rejected and the restored nodes can vote immediately.
+FILE is a backup, a node's snapshot-….snap, or a stopped node's data directory. Every node in config.yaml gets
+a directory with a snapshot of that state. The cluster is new even if it keeps the old name: it has a new
+random cluster id and new node identities. Its configuration lists these identities from the start, so members
+of the old cluster are rejected and the restored nodes can vote immediately.
 
 The directories are built under <data_dir>/.restore-…, synced, read back as at startup, and only then renamed.
 So node-<id> is always complete, even if the command is interrupted.
@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import logging
 import os
 import secrets
 import shlex
@@ -31,6 +32,7 @@ from super_node.cli.backup.roll_forward import (
     roll_forward,
     to_warning,
 )
+from super_node.cli.backup.survivor import ReplayedLog, describe_log, load_directory
 from super_node.cli.backup.verify import LoadedFile, load_file, verify
 from super_node.cli.options import add_config, add_json, command_line
 from super_node.cli.output import (
@@ -44,6 +46,7 @@ from super_node.cli.output import (
     progress_bar,
 )
 from super_node.database.documents import to_date
+from super_node.database.later import SupersededError
 from super_node.database.successors import successor_of
 from super_node.machine.machine import Machine
 from super_node.machine.revocations import after_restore
@@ -51,7 +54,7 @@ from super_node.machine.snapshot import SnapshotFormatError, row_count
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.effects import HardState
 from super_node.raft.storage.disk import Disk, ensure_directory
-from super_node.raft.storage.errors import CorruptFileError, DiskFullError, StorageError
+from super_node.raft.storage.errors import CorruptFileError, DirectoryLockedError, DiskFullError, StorageError
 from super_node.raft.storage.hard_state import HardStateFile
 from super_node.raft.storage.identity import new_identity
 from super_node.raft.storage.snapshots import SnapshotStore
@@ -82,6 +85,7 @@ class Restored(msgspec.Struct, frozen=True):
     leftovers: directories of earlier, interrupted restores, which the operator should remove.
     users, addresses: how many cluster users and FOLLOWER NOTIFY addresses the backup contains.
     push_tokens: the followers whose push token from the backup is valid.
+    log: what was read from a data directory; None for a file.
     """
 
     file: str
@@ -99,6 +103,7 @@ class Restored(msgspec.Struct, frozen=True):
     users: int = 0
     addresses: int = 0
     push_tokens: tuple[str, ...] = ()
+    log: ReplayedLog | None = None
 
 
 def restore(
@@ -110,16 +115,10 @@ def restore(
     data_dir = Path(settings.storage.data_dir)
     targets = {member.id: settings.storage.node_dir(member.id) for member in settings.cluster.nodes}
     for directory in targets.values():
-        _check_free(directory)
+        _check_free(directory, file)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{TEMPORARY}*")))
-    loaded = _load(file, stage, advance)
-    header, machine, backup_at = loaded.header, loaded.machine, to_date(loaded.machine.at_ms)
-    audited = machine.ledger.audit_trail.newest
-    try:
-        later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
-    except RollForwardError as error:
-        raise RestoreError(f"{error}. Nothing was restored") from error
-    after_restore(machine.directory(), audited)
+    loaded, log, backup_at, later = _recover(file, settings, paid, stage, advance)
+    header, machine = loaded.header, loaded.machine
     backup_of, machine.cluster_name = machine.cluster_name, settings.cluster.name
     configuration = new_configuration(settings, later.predecessor if later else "")
     try:
@@ -155,7 +154,31 @@ def restore(
         users=users,
         addresses=addresses,
         push_tokens=push_tokens,
+        log=log,
     )
+
+
+def _recover(
+    file: Path,
+    settings: Settings,
+    paid: Sequence[str] | None,
+    stage: Stage,
+    advance: Advance,
+    upto: int | None = None,
+) -> tuple[LoadedFile, ReplayedLog | None, datetime, RecoveredChanges | None]:
+    """Load the state and roll it forward. The time is that of the state as it was loaded."""
+    loaded, log = _load(file, stage, advance, upto)
+    backup_at = to_date(loaded.machine.at_ms)
+    audited = loaded.machine.ledger.audit_trail.newest
+    try:
+        later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
+    except SupersededError:
+        assert log is not None
+        return _recover(file, settings, paid, stage, advance, log.committed_index)
+    except RollForwardError as error:
+        raise RestoreError(f"{error}. Nothing was restored") from error
+    after_restore(loaded.machine.directory(), audited)
+    return loaded, log, backup_at, later
 
 
 def new_configuration(settings: Settings, predecessor: str = "") -> Configuration:
@@ -170,8 +193,14 @@ def new_configuration(settings: Settings, predecessor: str = "") -> Configuratio
     return Configuration(tuple(server.id for server in servers), (), servers, cluster_id)
 
 
-def _check_free(directory: Path) -> None:
+def _check_free(directory: Path, source: Path) -> None:
     try:
+        if source.is_dir() and directory.samefile(source):
+            aside = shlex.quote(f"{directory}.old")
+            raise RestoreError(
+                f"{directory}: is both the source and a new node's directory. Stop the node, run "
+                f"`mv {shlex.quote(str(directory))} {aside}`, and restore {aside}. Nothing was changed"
+            )
         if any(directory.iterdir()):
             raise RestoreError(
                 f"{directory}: is not empty: restore never overwrites a node's data. Move the directory, or "
@@ -183,15 +212,21 @@ def _check_free(directory: Path) -> None:
         raise RestoreError(f"{directory}: cannot be read: {error.strerror}") from error
 
 
-def _load(file: Path, stage: Stage, advance: Advance) -> LoadedFile:
-    """The file, every byte of it verified, and the state in it."""
+def _load(
+    file: Path, stage: Stage, advance: Advance, upto: int | None
+) -> tuple[LoadedFile, ReplayedLog | None]:
+    """Verify a file or a data directory, and return its state. upto: see load_directory."""
     try:
+        if file.is_dir():
+            return load_directory(file, stage, advance, upto)
         size = file.stat().st_size
         stage("reading and verifying", size)
-        return load_file(file, advance)
+        return load_file(file, advance), None
+    except DirectoryLockedError as error:
+        raise RestoreError(f"{file}: a node is running here; stop it first. Nothing was changed") from error
     except CorruptFileError as error:
         raise RestoreError(
-            f"{file}: damaged at byte {error.offset}: {error.reason}. Nothing was changed; use another "
+            f"{error.file}: damaged at byte {error.offset}: {error.reason}. Nothing was changed; use another "
             "backup, or a snapshot-….snap file from a node's data directory"
         ) from error
     except OSError as error:
@@ -290,7 +325,12 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "recovered from MongoDB."
     )
     add_config(parser)
-    parser.add_argument("file", type=Path, metavar="FILE", help="a backup, or a node's snapshot-….snap file")
+    parser.add_argument(
+        "file",
+        type=Path,
+        metavar="FILE",
+        help="a backup, a stopped node's data directory, or a snapshot-….snap file",
+    )
     add_json(parser)
     later = parser.add_mutually_exclusive_group()
     later.add_argument(
@@ -311,6 +351,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Prints what was made and what to do next; 0, or 1 with one line on stderr. Raises ConfigError."""
     settings = load_settings(options.config)
+    logging.getLogger("super_node.raft.storage").setLevel(
+        logging.CRITICAL
+    )  # it logs repairs that are skipped
     paid = None if options.backup_only else options.paid
     try:
         with ended_by_sigterm(), progress_bar() as (stage, advance):
@@ -336,6 +379,7 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
     lines = [
         f"[bold green]{escape(restored.cluster)}[/bold green]: restored from {escape(restored.file)}, as it "
         f"was after entry {restored.index} of term {restored.term}{renamed}",
+        *(describe_log(restored.log) if restored.log else ()),
         f"The backup is {duration(str(max(0.0, age_s)))} old, from {restored.backup_at:%Y-%m-%d %H:%M:%S} "
         "UTC",
         f"{counted(restored.keys, 'key')}, {counted(restored.followers, 'follower')}; "

@@ -80,7 +80,9 @@ class RecoveredChanges(msgspec.Struct, frozen=True):
 def roll_forward(
     loaded: LoadedFile, settings: Settings, paid: Sequence[str], stage: Stage, advance: Advance
 ) -> RecoveredChanges:
-    """Update the loaded state. `paid` has payout lists, as FILE or NAME=FILE. Raises RollForwardError."""
+    """Update the loaded state. `paid` has payout lists, as FILE or NAME=FILE.
+
+    Raises RollForwardError, and SupersededError before it has changed anything."""
     machine, ledger = loaded.machine, loaded.machine.ledger
     before = _totals(ledger)
     later, database, warning = _ask_mongodb(loaded, settings, stage, advance)
@@ -203,6 +205,8 @@ def _ask_mongodb(
     except ConfigurationFormatError as problem:
         raise RollForwardError(f"the backup's configuration cannot be read: {problem}") from problem
     backup = Backup(machine.ledger, machine.applied_index, machine.at_ms, machine.cluster_name, cluster_id)
+    if loaded.may_be_uncommitted:
+        backup = backup._replace(tail_term=machine.applied_term)
     stage("reading later changes from MongoDB", len(machine.ledger.followers.in_order))
     try:
         later = read_later(settings.database, backup, advance, pause)

@@ -81,6 +81,7 @@ class LoadedFile(NamedTuple):
     header: snapshot_format.SnapshotHeader
     machine: Machine
     of_prerelease: bool
+    may_be_uncommitted: bool = False  # the state includes the tail of a log: see survivor.py
 
     def told(self) -> str:
         """What it holds, for people."""
@@ -93,7 +94,7 @@ def verify(directory: Path, on_total: Advance, advance: Advance) -> DirectoryRep
 
     Raises DirectoryLockedError while a node runs there, StorageError if there is no such directory.
     """
-    names = _data_files(directory)
+    names = data_files(directory)
     on_total(sum(_size(directory / name) for name in names))
     lock = identity.DirectoryLock(directory, ReadOnlyDisk())  # no node can start meanwhile
     try:
@@ -147,7 +148,7 @@ def load_file(file: Path, advance: Advance) -> LoadedFile:
     return LoadedFile(header, machine, old)
 
 
-def _data_files(directory: Path) -> list[str]:
+def data_files(directory: Path) -> list[str]:
     """The names of a node's files in a sensible order. Raises StorageError if this is no data directory."""
     try:
         names = os.listdir(directory)  # noqa: PTH208 - names are wanted, not paths
@@ -174,18 +175,28 @@ def _size(path: Path) -> int:
         return 0
 
 
+def read_identity(directory: Path) -> identity.Identity:
+    """Return whose directory this is. Raises StorageError and OSError."""
+    path = directory / identity.NAME
+    if not Disk().exists(path):
+        raise IdentityError(f"{path}: missing, so the node that owns this data is unknown")
+    return identity.decode_identity(path.read_bytes(), path)
+
+
+def open_read_only(directory: Path, who: identity.Identity) -> NodeStorage:
+    """Open and lock a directory as a start would, without changing it."""
+    refuse_prerelease(directory, ReadOnlyDisk())
+    return NodeStorage.open(
+        directory, who.cluster, who.node_id, fsync=False, disk=ReadOnlyDisk(), prepare_ahead=False
+    )
+
+
 def _start(directory: Path) -> tuple[str | None, list[str], identity.Identity | None]:
     """What a start would say: the problem, the notes and whose directory it is."""
     who = None
     try:
-        path = directory / identity.NAME
-        if not Disk().exists(path):
-            raise IdentityError(f"{path}: missing, so the node that owns this data is unknown")
-        who = identity.decode_identity(path.read_bytes(), path)
-        refuse_prerelease(directory, ReadOnlyDisk())
-        node = NodeStorage.open(
-            directory, who.cluster, who.node_id, fsync=False, disk=ReadOnlyDisk(), prepare_ahead=False
-        )
+        who = read_identity(directory)
+        node = open_read_only(directory, who)
     except DirectoryLockedError:
         raise
     except (StorageError, OtherReleaseError, OSError) as error:

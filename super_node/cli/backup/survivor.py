@@ -1,0 +1,109 @@
+"""Reads the state in a stopped node's data directory for `restore`: its snapshot, and then its log.
+
+A log does not record which entries are committed. A client may have received OK for any of them, so all are
+applied, as they would be if this node won an election. The directory is never modified.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+import msgspec
+
+from super_node.cli.backup.verify import LoadedFile, data_files, open_read_only, read_identity
+from super_node.cli.output import Advance, Stage
+from super_node.machine.machine import Machine, MachineError
+from super_node.machine.sessions import BatchFormatError
+from super_node.raft.core.configuration import encode_configuration
+from super_node.raft.core.messages import EntryKind
+from super_node.raft.storage.errors import StorageError
+from super_node.raft.storage.log_store import LogStore
+from super_node.raft.storage.snapshot_format import SnapshotHeader
+from super_node.raft.worker.startup import founding_configuration
+from super_node.raft.worker.writes import UnknownEntryError, apply_stored
+
+_READ_BYTES = 1 << 20
+
+
+class ReplayedLog(msgspec.Struct, frozen=True):
+    """What was read from a node's log.
+
+    snapshot_index: 0 without a snapshot. committed_index: the last entry that is known to be committed.
+    torn_tail: whether the log ends with an incomplete record."""
+
+    node_id: int
+    snapshot_index: int
+    committed_index: int
+    applied_index: int
+    last_index: int
+    torn_tail: bool
+
+
+def load_directory(
+    directory: Path, stage: Stage, advance: Advance, upto: int | None = None
+) -> tuple[LoadedFile, ReplayedLog]:
+    """Return the state after the log's last entry, or after the entry `upto`.
+
+    Raises DirectoryLockedError, StorageError, OtherReleaseError, SnapshotFormatError and OSError."""
+    data_files(directory)
+    stage("reading and verifying", None)
+    identity = read_identity(directory)
+    with closing(open_read_only(directory, identity)) as storage:
+        log, snapshot = storage.log, storage.snapshots.latest()
+        if not log.last_index:
+            raise StorageError(f"{directory}: has no snapshot and no log; use another node's, or a backup")
+        if snapshot is None:
+            machine = Machine(identity.cluster)
+            configuration = encode_configuration(founding_configuration(identity))
+        else:
+            machine = Machine.load(identity.cluster, storage.snapshots.open_chunks(snapshot))
+            configuration = snapshot.configuration
+        first = machine.applied_index
+        last = log.last_index if upto is None else upto
+        stage("applying the log", last - first)
+        try:
+            configuration = _replay(machine, log, last, advance) or configuration
+        except (MachineError, BatchFormatError, UnknownEntryError) as error:
+            raise StorageError(
+                f"{directory}: its log cannot be applied: {error}. Install the release that wrote it"
+            ) from error
+        committed = max(first, machine.ledger.outbox.projected_index)  # only committed entries reach MongoDB
+        replayed = ReplayedLog(identity.node_id, first, committed, last, log.last_index, bool(log.torn_tail))
+    header = SnapshotHeader(
+        index=last, term=machine.applied_term, cluster=identity.cluster, configuration=configuration
+    )
+    has_tail = upto is None and committed < last
+    return LoadedFile(header, machine, of_prerelease=False, may_be_uncommitted=has_tail), replayed
+
+
+def _replay(machine: Machine, log: LogStore, last: int, advance: Advance) -> bytes:
+    """Apply the entries up to `last`. Return the newest configuration among them, if there is one."""
+    configuration = b""
+    while entries := log.entries(machine.applied_index + 1, last + 1, _READ_BYTES):
+        for entry in entries:
+            apply_stored(machine, entry)
+            machine.ledger.events.take()
+            if entry.kind == EntryKind.CONFIGURATION:
+                configuration = entry.data
+        advance(len(entries))
+    return configuration
+
+
+def describe_log(log: ReplayedLog) -> list[str]:
+    """Return what became of the log and its tail, for people."""
+    snapshot = f"its snapshot of entry {log.snapshot_index} and " if log.snapshot_index else ""
+    lines = [
+        f"Node {log.node_id} serves as the backup, with {snapshot}its log up to entry {log.applied_index}"
+    ]
+    tail = f"Entries {log.committed_index + 1} to {log.last_index} are not known to be committed"
+    if log.applied_index < log.last_index:
+        lines.append(
+            f"Entries {log.applied_index + 1} to {log.last_index} were left out: MongoDB shows that "
+            "the cluster continued under another leader, which may have replaced them"
+        )
+    elif log.committed_index < log.last_index:
+        lines.append(f"{tail}. They were applied, so a command that never got a reply may have taken effect")
+    if log.torn_tail:
+        lines.append("The log ends with an incomplete record, as after a crash. That record was left out")
+    return [*lines, "If this node was down or behind, it lacks later changes: check the time below"]

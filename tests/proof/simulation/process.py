@@ -579,7 +579,7 @@ class StoppingStorage:
 
     def __init__(self, node: SimulatedNode) -> None:
         self.node = node
-        self.identity = SimpleNamespace(identity=node.identity)
+        self.identity = SimpleNamespace(identity=node.identity, cluster_id="")
         self.log = StoppingLog(node)
 
     @property

@@ -8,6 +8,8 @@
     disk-watch          watch_disk            nothing, until the worker hangs on its disk: then the requests
     meter               measure               the node's metrics and their history; confirmed.json
     ingress             IngressWatch          the connection that tests web.url
+    heartbeat-url       HeartbeatUrl          the connection to notify.heartbeat_url
+    notifier            NotifierSupervisor    the process that sends notifications; notifier.json
     tester              ChildTester           the process that runs health checks
     clients-acceptor    ClientServer          the listening socket; passes each client to handle_client
     client-handler      Handler               subscriptions; a connection during HELLO, INFO and the like
@@ -180,6 +182,8 @@ class RaftNode:
         self._run("tester", assembly.tester.run)
         # A proxy or a resolver that hangs must not delay the node's exit.
         self._run("ingress", partial(assembly.ingress_watch.run, self._stopping), joined=False)
+        self._run("heartbeat-url", partial(assembly.heartbeat_url.run, self._stopping), joined=False)
+        assembly.notifier.start()
         assembly.projector.start()
         assembly.check_address()
 
@@ -236,6 +240,7 @@ class RaftNode:
 
         Idempotent. Call it from any thread except the node's own."""
         if self._running and self.exit_code == 0:
+            self._opened().notifier.stop()
             self._hand_over()
         self._stopping.set()
         running, self._running = self._running, False

@@ -1270,6 +1270,16 @@ commands:
         (integer) A fencing token for `NOTICE MARK`, which increases whenever another notifier takes over; 0 if another
         notifier holds the lease
     errors: *invalid
+  NOTICE OFFER:
+    notes: A notifier takes the lease at once from a holder with a higher rank. `NOTICE LEASE` has rank 0.
+    arguments:
+      run: As in `NOTICE LEASE`.
+      milliseconds: As in `NOTICE LEASE`.
+      rank: 0 for a separate notifier and 1 for a node's notifier, plus 2 if it cannot send.
+    reply: turn
+    fields:
+      turn: (integer) As in `NOTICE LEASE`
+    errors: *invalid
   NOTICE MARK:
     arguments:
       turn: The fencing token from `NOTICE LEASE`.
@@ -2247,4 +2257,4 @@ since:
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]
-  0.11.0: [PERIOD OVERRIDE]
+  0.11.0: [NOTICE OFFER, PERIOD OVERRIDE]

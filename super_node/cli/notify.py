@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import argparse
 import signal
+import sys
 import threading
+import time
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -12,13 +14,16 @@ from typing import Any
 from super_node.cli.options import Between, add_config
 from super_node.cli.output import failed
 from super_node.notify.addresses import OPERATOR, Addresses, check_mail_server
-from super_node.notify.daemon import RETRY_S, AddressFile, serve
+from super_node.notify.daemon import RETRY_S, AddressFile, FollowedSettings, serve
 from super_node.notify.delivery import AddressError, Message, send
 from super_node.notify.mail import Connections
-from super_node.notify.marks import converted, pages
+from super_node.notify.marks import LEASE_S, LeaseLost, Marks, converted, pages
 from super_node.notify.messages import FollowerState
+from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
+from super_node.operations.sender import CANNOT_SEND, EMBEDDED
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
+from super_node.runtime.asking import Asker
 from super_node.runtime.program import PROGRAM
 from super_node.settings import ConfigError, Settings
 
@@ -28,7 +33,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.description = (
         "Notify owners of outages and payouts, and alert the operator to problems in the "
         "cluster. Runs until SIGTERM or Ctrl-C. If several instances run, one sends and the others "
-        "stand by."
+        "stand by. With notify.embedded, the nodes do this work themselves."
     )
     add_config(parser)
     parser.add_argument(
@@ -39,7 +44,14 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         help="CSV or xlsx file with the columns follower, address and (optionally) daily; without it, only "
         "the owners' email addresses and those set with FOLLOWER NOTIFY are used",
     )
-    parser.add_argument(
+    instead = parser.add_mutually_exclusive_group()
+    instead.add_argument(
+        "--retire",
+        action="store_true",
+        help="record that the notifier was stopped on purpose, so that it is not reported as missing, and "
+        "exit; without notify.embedded, unsent messages are discarded",
+    )
+    instead.add_argument(
         "--test",
         metavar="WHO",
         help="send a test message to the addresses of follower WHO, or of the operator if WHO is `operator`, "
@@ -48,7 +60,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--trouble-after",
         type=Between(1, 86400, "s"),
-        default=60,
+        default=ALERT_AFTER_S,
         metavar="SECONDS",
         help="how long a problem must persist before the operator is alerted, and be gone before it is "
         "reported as resolved (default: 60)",
@@ -64,21 +76,46 @@ def run(options: argparse.Namespace) -> int:
             check_mail_server(mail_server)
     except AddressError as error:
         raise ConfigError("notify.mail_server", str(error), str(options.config)) from None
+    followed = FollowedSettings(settings)
+    with connect(settings, RETRY_S, wait_for_nodes=False) as cluster:
+        followed.read(cluster)
+        setup = followed.setup()
+        if options.retire:
+            return _retire(cluster, is_embedded=setup.notify.embedded)
     try:
-        file = AddressFile(options.file, mail_server)
+        file = AddressFile(options.file, setup.notify.mail_server)
     except AddressError as error:
         failed("notify", error)
         return 2
     if options.test is not None:
-        return _test(settings, file.addresses, options.test)
+        if followed.problem and not (options.file or mail_server):
+            print(f"the shared settings cannot be read: {followed.problem}", file=sys.stderr)
+        addresses = file.addresses.with_settings(setup.operators, setup.notify.mail_server)
+        return _test(settings, setup, addresses, options.test)
     ending = threading.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: ending.set())
-    serve(settings, file, options.trouble_after, ending)
+    serve(followed, file, options.trouble_after, ending)
     return 0
 
 
-def _test(settings: Settings, addresses: Addresses, who: str) -> int:
+def _retire(cluster: Asker, *, is_embedded: bool) -> int:
+    marks = Marks(cluster.ask, time.monotonic)
+    # The nodes' notifiers yield to this rank. Without them, no running notifier may lose its lease.
+    marks.rank = 0 if is_embedded else EMBEDDED + CANNOT_SEND
+    try:
+        marks.retire(keep_progress=is_embedded)
+    except LeaseLost:
+        return failed(
+            "notify", f"a notifier is still running: stop it, and try again after {LEASE_S} seconds"
+        )
+    except ClusterError as error:
+        return failed("notify", error)
+    print("only the nodes send notifications now" if is_embedded else "the cluster expects no notifier now")
+    return 0
+
+
+def _test(settings: Settings, setup: NotifierSetup, addresses: Addresses, who: str) -> int:
     """Sends at once, also beside a notify that runs. 0 if every address has taken the message."""
     if who in ("operator", OPERATOR):
         whose = "the cluster's alerts"
@@ -95,13 +132,13 @@ def _test(settings: Settings, addresses: Addresses, who: str) -> int:
     if not found:
         return failed("notify", f"there is no address for {whose}")
     message = Message(
-        f"{settings.web.title or settings.cluster.name}: test message",
+        f"{setup.title}: test message",
         f"This address receives notifications for {whose}.",
     )
     exit_code = 0
     for address, source in found.items():
         try:
-            with closing(Connections(web_url=settings.web.url)) as connections:
+            with closing(Connections(web_url=setup.web_url)) as connections:
                 send(address, addresses.mail_server, message, connections)
             print(f"{source}: sent")
         except AddressError as error:

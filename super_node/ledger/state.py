@@ -137,6 +137,7 @@ REPLICATED: dict[str, Any] = {
     "trails": dict[str, Trail],
     "notices.watched": dict[str, Watch],
     "notices.unmeasured": dict[str, Unmeasured],
+    "notices.rank": Annotated[int, Rules.SENDER_RANKS],
     "notices.probed": Annotated[int, Rules.OUTAGE_NOTICES],
     "timeline": Annotated[Timeline, Rules.UPTIME],
     "owners": dict[str, Owner],

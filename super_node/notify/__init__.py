@@ -1,12 +1,14 @@
-"""The notification daemon that `super-node notify` runs.
+"""The notifier, which runs as a child of a node or as the daemon `super-node notify`.
 
 It notifies owners of outages, certificates and payouts, and alerts the operator to problems in the cluster.
 
-    daemon.py      the main loop                         notifier.py   which message goes where, and when
-    addresses.py   the address file                      messages.py   the text of each message
-    alerts.py      which problems the cluster has        delivery.py   sends a message through apprise
-    marks.py       delivery progress, kept in the ledger
-    logins.py      the mails with login links
-    payments.py    who is notified of a payout
-    shared_outages.py  whether a message waits for other services
+    embedded.py, daemon.py   the two main loops; service.py has what they share
+    notifier.py              which message goes where, and when
+    addresses.py             the address file
+    alerts.py                which problems have lasted; sent_alerts.py: who has received them
+    messages.py, logins.py   the text of each message
+    payments.py              who is notified of a payout
+    shared_outages.py        whether a message waits for other services
+    delivery.py              sends a message; health.py: whether that works
+    marks.py                 delivery progress, kept in the ledger
 """

@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from copy import copy
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NamedTuple
@@ -78,7 +79,9 @@ class Addresses:
         self.warnings = [f"skipped {numbered('line', skipped)}: no address"] if skipped else []
         rows = [row for row in rows if row.address]
         self.operators = list(dict.fromkeys(row.address for row in rows if row.followers == OPERATOR))
-        self.mail_server = next((row.address for row in rows if row.followers == MAIL_SERVER), mail_server)
+        self._own_server = next((row.address for row in rows if row.followers == MAIL_SERVER), None)
+        self.mail_server = self._own_server or mail_server
+        self.has_file_recipients = any(row.followers != MAIL_SERVER for row in rows)
         self.rows = [row for row in rows if row.followers not in (OPERATOR, MAIL_SERVER)]
         self._named: dict[str, list[Row]] = {}
         patterns = []
@@ -88,6 +91,16 @@ class Addresses:
             else:
                 self._named.setdefault(row.followers, []).append(row)
         self._patterns = _Patterns(patterns)
+
+    def with_settings(self, operators: Sequence[str], mail_server: str | None) -> Addresses:
+        """Return a copy with further operators, and with this mail server unless a row names one."""
+        merged = copy(self)
+        merged.mail_server = self._own_server or mail_server
+        by_mailbox: dict[str, str] = {}
+        for each in (*self.operators, *operators):
+            by_mailbox.setdefault(each.lower() if MAIL.fullmatch(each) else each, each)
+        merged.operators = [*by_mailbox.values()]
+        return merged
 
     def rows_of(self, follower: str) -> list[Row]:
         """Return the rows that match a follower."""

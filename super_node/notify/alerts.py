@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from super_node.status.problems import Code, Problem
 
+_UNMEASURED, _EXCUSED = "Services cannot be measured", "Too many followers miss their turns"
 # Alert.name for each code, with {} for the subject. Any other problem is named by its headline.
 _NAMES: dict[str, str] = {
     Code.NO_LEADER: "No leader with a quorum",
@@ -22,9 +23,9 @@ _NAMES: dict[str, str] = {
     Code.DATABASE_UNREACHABLE: "MongoDB is away",
     Code.DATABASE_BLOCKED: "MongoDB gets nothing",
     Code.DATABASE_BEHIND: "MongoDB is behind",
-    Code.UNMEASURED: "Services cannot be measured ({})",
-    "mail_failing": "Messages wait for the mail server",
-    "alerts_failing": "Alerts cannot be delivered",
+    Code.UNMEASURED: _UNMEASURED + " ({})",
+    Code.INTERVALS_EXCUSED: _EXCUSED,
+    Code.MAIL_FAILING: "Messages wait for the mail server",
     Code.SITE_DOWN: "web.url does not answer",
     Code.SITE_CERTIFICATE: "The certificate of web.url expires soon",
     Code.BACKUP_FAILED: "The backup of node {} failed",
@@ -71,6 +72,11 @@ def alerts_of(problems: Sequence[Problem], active: Iterable[Alert] = ()) -> list
     return found + [each for each in active if each.name not in names and _is_hidden(each, problems)]
 
 
+def is_announced(name: str) -> bool:
+    """Return whether notices report the alert's beginning and end, so it needs only reminders."""
+    return name.startswith((_UNMEASURED, _EXCUSED))
+
+
 def _is_hidden(alert: Alert, problems: Sequence[Problem]) -> bool:
     return any(
         alert.code in _HIDES.get(each.code, ()) and each.subject in ("", alert.subject) for each in problems
@@ -109,6 +115,7 @@ class AlertTracker:
         self._watched_s = now_s - self._first_s
         seen = {each.name: each for each in found}
         self._titles |= {each.name: each.title for each in seen.values() if each.title}
+        self.active = {name: seen.get(name, last) for name, last in self.active.items()}
         changed = [name for name in seen | self.active if (name in seen) != (name in self.active)]
         self._changed_at = {name: self._changed_at.get(name, now_s) for name in changed}
         for name in changed:

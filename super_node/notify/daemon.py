@@ -1,61 +1,109 @@
-"""The main loop of the daemon: it watches the nodes and the address file, and drives the notifier."""
+"""The main loop of a separate `notify`: it watches the nodes, the shared settings and the address file."""
 
 from __future__ import annotations
 
 import sys
 import threading
 import time
+from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import closing
 from functools import partial
 from pathlib import Path
 
 from super_node.notify.addresses import OPERATOR, Addresses, read_addresses
-from super_node.notify.alerts import Alert, AlertTracker, alerts_of
-from super_node.notify.delivery import AddressError, send
-from super_node.notify.mail import Connections
-from super_node.notify.marks import Marks
+from super_node.notify.alerts import Alert
+from super_node.notify.delivery import AddressError
+from super_node.notify.marks import Marks, converted
+from super_node.notify.network import Context
 from super_node.notify.notifier import Notifier
+from super_node.notify.service import Service
 from super_node.operations.diagnosis import expiring_certificates
-from super_node.operations.people import site_url
+from super_node.operations.notifications import NotifierSetup
+from super_node.operations.settings import read_if_possible, read_shared
 from super_node.remote.cluster import connect
 from super_node.remote.reports import ClusterReport, ask_cluster
+from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.threads import DaemonThreads
-from super_node.settings import Settings
+from super_node.settings import Member, Settings
+from super_node.settings.shared import with_values
 
-POLL_S = 5.0  # how often the nodes and the address file are polled
+POLL_S = 5.0  # how often the nodes, the settings and the address file are polled
 RETRY_S = 3.0  # longer than an election, but short: no alert is raised while a request is retried
+DENIED_S = 60.0  # between attempts to read the secret settings, because each refusal is in ACL LOG
 
 
-def serve(settings: Settings, file: AddressFile, alert_after_s: float, ending: threading.Event) -> None:
+class FollowedSettings:
+    """The daemon's `own` settings, combined with the shared settings as they were last read.
+
+    is_complete: they include the secrets. problem: why they do not."""
+
+    def __init__(self, own: Settings) -> None:
+        self.own = self._current = own
+        self.is_complete = False
+        self.problem = ""
+        self._invited: list[str] = []
+        self._read_at = 0.0
+
+    def read(self, cluster: Asker) -> None:
+        """Read the settings again. If the cluster is unavailable, the previous settings stay."""
+        if time.monotonic() < self._read_at:
+            return
+        try:
+            try:
+                shared = read_shared(cluster, secrets=True)
+                self.is_complete, self.problem = True, ""
+            except NoPermissionError:
+                self.is_complete, self.problem = False, "add +settings|secrets to this user's rules"
+                self._read_at = time.monotonic() + DENIED_S
+                shared = read_if_possible(cluster)
+            self._current = with_values(self.own, shared.taken_by(self.own))
+            if self._current.notify.embedded:
+                self._invited = converted(cluster.ask("NOTICE", "CONTEXT"), Context).operators
+        except ClusterError as error:
+            self.problem = str(error)
+
+    def setup(self, node: Member | None = None) -> NotifierSetup:
+        """node: the target of links without web.url; by default the first."""
+        return NotifierSetup.of(self._current, node or self.own.cluster.nodes[0], self._invited)
+
+
+def serve(
+    settings: FollowedSettings, file: AddressFile, alert_after_s: float, ending: threading.Event
+) -> None:
     """Send notifications until `ending` is set. Raises ConfigError."""
-    if not file.addresses.operators:
-        _say(f"alerts are not sent: add a row {OPERATOR} to an address file")
-    if file.addresses.mail_server is None:
-        _say("no email can be sent to owners: set SUPER_NODE_NOTIFY__MAIL_SERVER")
+    own, poll_at = settings.own, 0.0
     with (
-        connect(settings, RETRY_S) as cluster,
-        DaemonThreads() as pool,
-        closing(Connections(web_url=settings.web.url)) as mail,
+        connect(own, RETRY_S) as cluster,
+        closing(Service(Marks(cluster.ask, time.monotonic), alert_after_s, _say)) as service,
     ):
-        marks, alerts, poll_at = Marks(cluster.ask, time.monotonic), AlertTracker(alert_after_s), 0.0
-        title = settings.web.title or settings.cluster.name
-        notifier = Notifier(title, marks, alerts, pool, partial(send, connections=mail), _say)
-        notifier.network.contact = settings.web.contact or ""
-        notifier.use(file.addresses)
-        ask = partial(ask_cluster, settings.cluster.nodes, settings.security)
-        polling: Future[ClusterReport] | None = pool.submit(ask)  # a silent node must not hold messages up
-        notifier.settings, notifier.site = settings.notify, site_url(settings, settings.cluster.nodes[0])
+        notifier = service.notifier
+        service.configure(settings.setup(), file.addresses)
+        _log_what_is_missing(settings, notifier.addresses)
+        # A silent node must not hold messages up.
+        start_poll = partial(DaemonThreads().submit, ask_cluster, own.cluster.nodes, own.security)
+        polling: Future[ClusterReport] | None = start_poll()
         while not ending.is_set():
             if polling is not None and polling.done():
-                _poll(settings, polling.result(), file, notifier, alerts)
+                if not notifier.problem:
+                    settings.read(cluster)
+                _update(service, settings, file, polling.result())
                 polling, poll_at = None, time.monotonic() + min(POLL_S, alert_after_s / 2)
             elif polling is None and time.monotonic() >= poll_at:
-                polling = pool.submit(ask)
-                pool.submit(mail.close_idle)
+                polling = start_poll()
+            notifier.health.follows_settings = settings.is_complete
             notifier.step()
             notifier.pause()
         notifier.finish()
+
+
+def _log_what_is_missing(settings: FollowedSettings, addresses: Addresses) -> None:
+    if settings.problem:
+        _say(f"the cluster's notify.mail_server and notify.alerts cannot be read: {settings.problem}")
+    if not addresses.operators:
+        _say(f"alerts are not sent: set notify.alerts, or add a row {OPERATOR} to an address file")
+    if addresses.mail_server is None:
+        _say("no email can be sent to owners: set notify.mail_server")
 
 
 def _say(line: str) -> None:
@@ -69,13 +117,13 @@ class AddressFile:
     """
 
     def __init__(self, path: Path | None, mail_server: str | None = None) -> None:
-        self._path, self._mail_server = path, mail_server
+        self._path, self.mail_server = path, mail_server
         self._read = self._seen = self._stamp()
         self.addresses = Addresses((), mail_server) if path is None else self._load(path)
         self.problem: str | None = None
 
     def _load(self, path: Path) -> Addresses:
-        found = read_addresses(path, self._mail_server)
+        found = read_addresses(path, self.mail_server)
         for warning in found.warnings:
             _say(f"{path}: {warning}")
         return found
@@ -101,16 +149,17 @@ class AddressFile:
         return self.problem is None
 
 
-def _poll(
-    settings: Settings, cluster: ClusterReport, file: AddressFile, notifier: Notifier, alerts: AlertTracker
-) -> None:
-    if file.changed():
-        notifier.use(file.addresses)
-    problems = [*cluster.problems, *expiring_certificates(settings.security, time.time())]
-    found = [*alerts_of(problems, alerts.active.values()), *notifier.failing()]
+def _update(service: Service, settings: FollowedSettings, file: AddressFile, cluster: ClusterReport) -> None:
+    setup = settings.setup(min(cluster.nodes, key=lambda each: each.problem is not None).member)
+    file.mail_server = setup.notify.mail_server
+    file.changed()
+    service.configure(setup, file.addresses)
+    problems = [*cluster.problems, *expiring_certificates(settings.own.security, time.time())]
+    service.observe(problems, _own_alerts(service.notifier, file, cluster))
+
+
+def _own_alerts(notifier: Notifier, file: AddressFile, cluster: ClusterReport) -> Iterator[Alert]:
     if file.problem:
-        found.append(Alert("The file of notify is wrong", file.problem, "The address file is invalid"))
+        yield Alert("The file of notify is wrong", file.problem, "The address file is invalid")
     if notifier.problem and cluster.healthy:
-        found.append(Alert("No owner is told anything", notifier.problem, "Owners are not being notified"))
-    alerts.observe(found, time.monotonic())
-    notifier.site = site_url(settings, min(cluster.nodes, key=lambda each: each.problem is not None).member)
+        yield Alert("No owner is told anything", notifier.problem, "Owners are not being notified")

@@ -114,7 +114,7 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
     url = mail_server if by_mail else address
     if url is None:
         raise AddressError(
-            "an email address needs a mail server: set SUPER_NODE_NOTIFY__MAIL_SERVER, or add the row "
+            "an email address needs a mail server: set notify.mail_server, or add the row "
             "(mail server) to notify's file"
         )
     if url.partition(":")[0].lower() in _LOCAL:
@@ -154,6 +154,27 @@ def mail_account(address: str, mail_server: str | None) -> mail.Account | None:
     return None
 
 
+def try_mail_server(url: str, web_url: str | None) -> None:
+    """Find out whether the server would accept a mail, without sending one. Raises AddressError."""
+    service = _service_to_send("somebody@example.org", url)
+    try:
+        mail.try_account(service, web_url)
+    except OSError as error:
+        raise _mail_failure(error, service) from None
+    except ValueError:  # such as a host name that IDNA cannot encode
+        raise MailServerDown("the mail server's URL has an invalid host or sender") from None
+
+
+def _service_to_send(address: str, mail_server: str | None) -> NotifyBase:
+    """As service_for. The shared settings can hold an unusable mail server, which affects every email."""
+    try:
+        return service_for(address, mail_server)
+    except AddressError as error:
+        if mail_server and MAIL.fullmatch(address):
+            raise MailServerDown(f"the mail server's URL is invalid: {error}") from None
+        raise
+
+
 def _with_whole_password(url: str) -> str:
     """Percent-encode the characters of a login at which apprise's parser would cut it."""
 
@@ -182,7 +203,7 @@ def send(
     if connections is None:
         with closing(mail.Connections()) as own:
             return send(address, mail_server, message, own)
-    service = service_for(address, mail_server)
+    service = _service_to_send(address, mail_server)
     if message.private and isinstance(service, NotifyEmail):
         service.cc, service.bcc = set(), set()
     if address in _overdue:

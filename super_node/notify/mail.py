@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from email.header import Header
 from functools import cache
+from types import SimpleNamespace
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
@@ -68,6 +69,11 @@ class Connections:
         self._idle: list[tuple[Account, smtplib.SMTP, float]] = []  # the longest idle first
         self._lock = threading.Lock()
 
+    @property
+    def has_idle(self) -> bool:
+        """Whether any connection is open and unused."""
+        return bool(self._idle)
+
     def take(self, account: Account) -> smtplib.SMTP | None:
         """Return an idle connection, which the server may have closed."""
         with self._lock:
@@ -110,6 +116,17 @@ def send_mail(service: Any, title: str, body: str, connections: Connections) -> 
     account, sender = Account.of(service), service.from_addr[1]
     for mail in mails:
         _deliver(connections, account, sender, mail)
+
+
+def try_account(service: Any, web_url: str | None) -> None:
+    """Log in and begin a mail to the sender's own address, but do not send it. Raises OSError."""
+    server, sender = _connect(Account.of(service), _own_name(web_url)), service.from_addr[1]
+    try:
+        # Some servers demand a login only at RCPT. The sender's address need not have a mailbox.
+        with suppress(smtplib.SMTPRecipientsRefused):
+            _send_envelope(server, sender, SimpleNamespace(body="", to_addrs=[sender], recipient=sender))
+    finally:
+        _quit(server)
 
 
 def _subject(title: str) -> str:

@@ -9,6 +9,7 @@ from super_node.notify.delivery import MailServerBusy, MailServerDown
 CONNECTIONS = 3  # as many as Exchange Online allows
 FEWER_S = 60.0  # a server that has failed beside other connections gets fewer for so long
 FIRST_RETRY_S, LAST_RETRY_S = 5.0, 900.0
+TEST_S = 900.0  # a server that has had no mail for so long is tested
 
 
 def next_pause_s(last_s: float) -> float:
@@ -26,6 +27,25 @@ class MailServer:
     again_at: float = 0.0
     fewer: int = CONNECTIONS
     fewer_until: float = 0.0
+    tried_at: float | None = None  # when the latest mail or test ended
+
+    @property
+    def works(self) -> bool:
+        """Whether the latest attempt got past the login."""
+        return self.tried_at is not None and not self.problem
+
+    @property
+    def is_down(self) -> bool:
+        """Whether the server has refused all mail twice in a row."""
+        return self.pause_s > FIRST_RETRY_S
+
+    def needs_test(self, now: float) -> bool:
+        """Whether it is time to try the server without a mail. After a pause, a waiting mail goes first."""
+        if self.in_flight:
+            return False
+        if self.problem:
+            return now >= self.again_at + FIRST_RETRY_S
+        return self.tried_at is None or now >= self.tried_at + TEST_S
 
     def is_free(self, now: float) -> bool:
         """Whether another mail may leave. After a pause, a single mail finds out if the server is back."""
@@ -34,8 +54,9 @@ class MailServer:
         return self.in_flight < (self.fewer if now < self.fewer_until else CONNECTIONS)
 
     def finished(self, error: BaseException | None, now: float) -> None:
-        """Note the end of a mail in flight."""
+        """Note the end of a mail or a test."""
         self.in_flight -= 1
+        self.tried_at = now
         if not isinstance(error, MailServerDown | MailServerBusy):
             self.problem, self.pause_s, self.again_at = "", 0.0, 0.0
             return

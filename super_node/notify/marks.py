@@ -4,9 +4,11 @@
     place          every notice up to this serial is delivered, except to addresses with a `waits` mark
     waits KEY      the notices after this serial are not yet delivered to that address
     troubles KEY   JSON: the names of the alerts sent to that operator and not yet reported as resolved
+    reminded KEY   when that operator was last sent all open alerts, in epoch milliseconds
     daily KEY      JSON: the time of the last summary, and the totals of the followers in it
     down after     the setting notify.down_after, which the ledger applies; absent for the default
-    mails links    the lease's turn if its holder has a mail server; the pages offer mailed links only then
+    mails links    the lease's turn if its holder can send email; the pages offer mailed links only then
+    sender         JSON: whether delivery works (operations/sender.py)
 
 KEY is a hash of the address.
 """
@@ -16,12 +18,14 @@ from __future__ import annotations
 import hashlib
 import secrets
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from itertools import chain, islice
 from typing import Any, TypeVar
 
 import msgspec
 
-from super_node.remote.cluster import ClusterError
+from super_node.operations.sender import SENDER_MARK
+from super_node.runtime.asking import ClusterError, NoPermissionError, OldRulesError
 
 LEASE_S = 15
 NO_NOTICE = str(2**62)  # NOTICE LIST has none after it
@@ -46,13 +50,13 @@ class Marks:
     renews the lease first, and raises ClusterError or LeaseLost.
     """
 
-    def __init__(self, ask: Callable[..., Any], clock: Callable[[], float]) -> None:
+    def __init__(self, ask: Callable[..., Any], clock: Callable[[], float], run: str = "") -> None:
         self._ask, self._clock = ask, clock
-        self._run = secrets.token_hex(8)
+        self._run = run or secrets.token_hex(8)
+        self.rank = 0  # see NOTICE OFFER
         self.turn = 0  # of the lease under which the values were read
         self._renewed_at = -float("inf")
         self.stands_by = False
-        self._cut_off = False  # it stood by, and then got no answer
         self.values: dict[str, str] = {}
         self._unsaved: dict[str, str] = {}  # in the order in which they must reach the cluster
 
@@ -69,14 +73,8 @@ class Marks:
                 raise LeaseLost
             if self.turn:
                 return False
-        if self._cut_off:
-            # The other run could not renew either, and may have told the operator of that: it goes first.
-            self._ask("NOTICE", "LIST", NO_NOTICE)
-            self._cut_off, self._renewed_at = False, self._clock() + LEASE_S / 2
-            raise LeaseLost
-        self._cut_off = self.stands_by
-        turn = self._ask("NOTICE", "LEASE", self._run, str(LEASE_S * 1000))
-        self._renewed_at, self.stands_by, self._cut_off = now, False, False
+        turn = self._request_lease()
+        self._renewed_at, self.stands_by = now, False
         if not turn or self.turn not in (0, turn):
             self._lose()
         if self.turn:
@@ -88,6 +86,13 @@ class Marks:
             self.turn = 0
             raise
         return True
+
+    def _request_lease(self) -> int:
+        length_ms = str(LEASE_S * 1000)
+        if self.rank:
+            with suppress(OldRulesError, NoPermissionError):
+                return converted(self._ask("NOTICE", "OFFER", self._run, length_ms, str(self.rank)), int)
+        return converted(self._ask("NOTICE", "LEASE", self._run, length_ms), int)
 
     def _lose(self) -> None:
         self.turn, self.stands_by, self.values, self._unsaved = 0, True, {}, {}
@@ -134,6 +139,14 @@ class Marks:
         if self.turn:
             self.save()
             self._ask("NOTICE", "LEASE", self._run, "0")
+
+    def retire(self, *, keep_progress: bool) -> None:
+        """Make the cluster stop expecting a separate notifier. Without the progress, it expects none at all,
+        and the next start is a first start."""
+        self.hold()
+        for name in [SENDER_MARK] if keep_progress else [*self.values]:
+            self.put(name, "")
+        self.release()
 
 
 def converted(answer: Any, kind: type[_Answer]) -> _Answer:

@@ -18,9 +18,9 @@ from super_node.ledger.measurement.uptime import REPORTED_DOWN, split_reason
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.notification import notices, watch
-from super_node.notify.alerts import Alert
 from super_node.notify.delivery import Message
 from super_node.notify.network import Network
+from super_node.notify.sent_alerts import AlertNews
 from super_node.operations.unmeasured import UnmeasuredServices, explain_unmeasured
 from super_node.runtime.formatting import counted, duration
 from super_node.runtime.program import PROGRAM
@@ -437,15 +437,18 @@ def _told_to_operator(event: Event, network: Network) -> tuple[str, list[str]]:
     return f"a notice of the unknown kind {event.kind!r}", ["Upgrade notify: it is older than the nodes."]
 
 
-def of_alerts(cluster: str, begun: Sequence[Alert], over: Sequence[str], left: Sequence[str]) -> Message:
-    """Return the operator's message. `over`: titles of resolved alerts. `left`: of earlier, active ones."""
-    lines = [f"{each.title or each.name}: {each.detail}." for each in begun]
-    lines += [f"Resolved: {each}." for each in over]
-    first = (begun[0].title or begun[0].name) if begun else f"Resolved: {over[0]}"
-    title = _title(cluster, first, len(lines) - 1)
-    if left or not begun:
-        lines.append(f"Still active: {'; '.join(left)}." if left else "All problems are resolved.")
-    return Message(title, "\n".join(lines), bool(begun))
+def of_alerts(cluster: str, news: AlertNews) -> Message:
+    """Return the operator's message."""
+    parts = [(each.title or each.name, each.detail) for each in news.begun]
+    parts += [(f"Resolved: {each}", "") for each in news.over]
+    parts += [(f"Reminder: {each.title or each.name}", each.detail) for each in news.repeated]
+    lines = [f"{heading}: {detail}." if detail else f"{heading}." for heading, detail in parts]
+    is_alarming = bool(news.begun or news.repeated)
+    if news.others:
+        lines.append(f"Still active: {'; '.join(news.others)}.")
+    elif not is_alarming:
+        lines.append("All problems are resolved.")
+    return Message(_title(cluster, parts[0][0], len(parts) - 1), "\n".join(lines), is_alarming)
 
 
 def of_day(

@@ -22,7 +22,7 @@ import msgspec
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification.notices import (
     DOWN_AFTER_MARK,
-    LINKS_MARK,
+    LOGIN,
     MOST_NOTICES,
     OF_FOLLOWER,
     OF_LOGIN,
@@ -34,14 +34,15 @@ from super_node.ledger.notification.watch import DOWN_AFTER
 from super_node.notify import logins, messages, payments, shared_outages
 from super_node.notify.addresses import Addresses, Row
 from super_node.notify.alerts import Alert, AlertTracker
-from super_node.notify.delivery import AddressError, Message, mail_account
+from super_node.notify.delivery import AddressError, MailServerDown, Message, mail_account
+from super_node.notify.health import Health
 from super_node.notify.mail import Account
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
 from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from super_node.notify.messages import Event, FollowerState, Sums
 from super_node.notify.network import Network
-from super_node.remote.cluster import ClusterError
-from super_node.runtime.asking import NoPermissionError
+from super_node.notify.sent_alerts import SentAlerts
+from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted, numbered
 from super_node.runtime.program import PROGRAM
 from super_node.settings import NotifySettings
@@ -54,6 +55,7 @@ READ_S = 1.0
 GATHER_S = 2.0  # events that follow each other within this time make one message
 LONGEST_RETRY_AFTER_S = 3600.0
 REREAD_S = 60.0  # while an address fails: it may have been taken back
+CUT_OFF_S = 10.0  # a standby sends alerts once the cluster has failed for longer than an election takes
 MOST_FAILING = 20  # addresses that the operator is told of
 
 Send = Callable[[str, str | None, Message], None]  # notify.delivery.send
@@ -79,6 +81,11 @@ class _Queue:
     events: list[Event] = field(default_factory=list)
     day: list[FollowerState] = field(default_factory=list)
     has_waited: bool = False  # for the other services of a shared outage, if there are any
+
+    @property
+    def has_login(self) -> bool:
+        """Whether somebody is waiting at the login page for this address's mail."""
+        return any(each.kind == LOGIN for each in self.events)
 
 
 class _Failure(NamedTuple):
@@ -117,14 +124,16 @@ class Notifier:
         clock: Callable[[], float] = time.monotonic,
         wall: Callable[[], float] = time.time,
     ) -> None:
-        self._name, self._marks, self._pool, self._send = cluster_name, marks, pool, send
+        self.title, self._marks, self._pool, self._send = cluster_name, marks, pool, send
         self._say, self._clock, self._wall = say, clock, wall
         self.addresses = Addresses()
-        self._alerts = alerts
+        self.health = Health(marks, say, clock)
+        self._sent_alerts = SentAlerts(marks, alerts)
         self.site = ""
         self.network = Network()
         self.settings = NotifySettings()
         self.problem: str | None = None
+        self._answered_at = -float("inf")  # when the cluster last granted or refused the lease
         self._state = ""  # as the log last told it
         self._queues: dict[str, _Queue] = {}  # these three by address
         self._failures: dict[str, _Failure] = {}
@@ -139,13 +148,19 @@ class Notifier:
         self._unused: set[Row] = set()  # rows that fit no follower, as the log last told them
         self._lost_at = -float("inf")  # when the cluster last dropped what waited for an owner
 
+    @property
+    def has_work(self) -> bool:
+        """Whether it holds the lease, is sending, or has yet to report the end of an alert."""
+        owes_ending = any(each in self._sent_alerts.without_lease for each in self.addresses.operators)
+        return bool(self._marks.turn or self._sending or owes_ending)
+
     def use(self, addresses: Addresses) -> None:
         """These count from now on. What has failed may be mended: it is tried at once."""
         self.addresses, self._reread, self._day_at = addresses, True, 0
         self._failures = {address: each._replace(again_at=0) for address, each in self._failures.items()}
         self._accounts = {}
         for server in self._servers.values():
-            server.again_at = 0
+            server.again_at, server.tried_at = 0, None
 
     def failing(self) -> Iterator[Alert]:
         """Yield alerts for the owners' addresses to which delivery fails."""
@@ -155,13 +170,14 @@ class Notifier:
             )
             yield Alert("Messages to owners were lost within the last day", why)
         waiting = [each for each in self._failures if each in self._queues]
-        if problem := any(map(_is_mail, waiting)) and self._shared_server().problem:
-            why = f"{problem}. Delivery is retried for a day"
+        server = self._shared_server()
+        if server.is_down:
+            why = f"{server.problem}. Check the server and notify.mail_server. Delivery is retried for a day"
             yield Alert("Messages wait for the mail server", why, "Email cannot be delivered")
         owners = (
             each
             for each in waiting
-            if each not in self.addresses.operators and not (problem and _is_mail(each))
+            if each not in self.addresses.operators and not (server.is_down and _is_mail(each))
         )
         for address in islice(owners, MOST_FAILING):
             cure = f"Delivery is retried for a day. `{PROGRAM} notify [FILE] --test NAME` tests each address"
@@ -171,13 +187,18 @@ class Notifier:
     def step(self) -> None:
         """Note what has arrived, read what is new, and begin to send what is due."""
         self._collect()
+        self.health.watch(self.addresses, self._shared_server())
         now = self._clock()
         try:
             self._read(now)
             self.problem, state = None, "this notify sends the notices"
         except LeaseLost:
             self.problem, state = None, "another notify sends the notices: this one stands by"
-            self._queues, self._failures = {}, {}
+            operators = self.addresses.operators
+            self._failures = {
+                address: each for address, each in self._failures.items() if address in operators
+            }
+            self._queues = {}
         except ClusterError as error:
             self.problem = str(error)
             self._reread, state = True, "no notices can be read"
@@ -185,9 +206,13 @@ class Notifier:
             self._say(state if self.problem is None else f"{state}: {self.problem}")
         self._state = state
         self._places = sum(self._clock() < each.slow_at for each in self._sending.values())
-        # Without a quorum no run can take the lease, but notify must still report the lost quorum.
-        if self._marks.may_send or (self.problem and not self._marks.stands_by):
-            self._send_alerts()
+        if not self.problem:
+            self._answered_at = now
+        # Without a quorum nobody gets the lease, and its holder may be down. A duplicate beats silence.
+        is_cut_off = bool(self.problem) and (
+            not self._marks.stands_by or now >= self._answered_at + CUT_OFF_S
+        )
+        self._send_alerts(only_endings=not (self._marks.may_send or is_cut_off))
         if not self.problem:
             with suppress(ClusterError, LeaseLost):  # the next step reports it
                 self._send_notices(now)
@@ -215,6 +240,8 @@ class Notifier:
         marks = self._marks
         if marks.hold():
             self._reread, self._day_at = True, 0
+            self._shared_server().tried_at = None
+        self.health.report(self.addresses, self._shared_server(), self._now_ms())
         down_after = self.settings.down_after
         marks.put(DOWN_AFTER_MARK, "" if down_after == DOWN_AFTER else str(down_after))
         marks.save()
@@ -229,7 +256,6 @@ class Notifier:
             if (now_ms := self._now_ms()) // DAY_MS != self._day_at // DAY_MS:
                 self._read_day(now_ms)
                 self._day_at = now_ms
-            marks.put(LINKS_MARK, str(marks.turn) if self.addresses.mail_server else "")
             marks.save()
 
     def _wait_for_shared_outages(self, now: float) -> bool:
@@ -436,23 +462,14 @@ class Notifier:
         if server is not None:
             server.in_flight += 1
 
-    def _send_alerts(self) -> None:
-        title = self._alerts.title
+    def _send_alerts(self, *, only_endings: bool) -> None:
         for address in filter(self._is_free, self.addresses.operators):
-            name = f"troubles {key_of(address)}"
-            told = msgspec.json.decode(self._marks.values.get(name, "[]"), type=list[str])
-            begun = {each: alert for each, alert in self._alerts.active.items() if each not in told}
-            over = [each for each in told if self._alerts.is_resolved(each)]
-            if begun or over:
-                left = [each for each in told if each not in over]
-                message = messages.of_alerts(
-                    self._name, [*begun.values()], [*map(title, over)], [*map(title, left)]
-                )
-                value = msgspec.json.encode([*left, *begun]).decode() if left or begun else ""
-                self._begin(address, "the operator", message, partial(self._marks.put, name, value))
+            if news := self._sent_alerts.news(address, self._now_ms(), only_endings=only_endings):
+                done = partial(self._sent_alerts.record, address, news.after)
+                self._begin(address, "the operator", messages.of_alerts(self.title, news), done)
 
     def _send_notices(self, now: float) -> None:
-        for address, queue in [*self._queues.items()]:
+        for address, queue in sorted(self._queues.items(), key=lambda each: not each[1].has_login):
             if not self._is_free(address) or now < queue.ready_at:
                 continue
             if not self._marks.may_send:
@@ -460,7 +477,7 @@ class Notifier:
             if events := logins.of_one_message(queue.events):
                 done = partial(self._events_sent, address, events[-1].serial)
                 if events[0].kind not in OF_LOGIN:
-                    message = messages.of_events(self._name, self.site, events, self.network)
+                    message = messages.of_events(self.title, self.site, events, self.network)
                 elif found := self._with_links(events):
                     message = found
                 else:
@@ -468,7 +485,7 @@ class Notifier:
                     continue
             elif queue.day:
                 last = self._last_summary(address)
-                message = messages.of_day(self._name, self.site, queue.day, last.sums, last.at, self.network)
+                message = messages.of_day(self.title, self.site, queue.day, last.sums, last.at, self.network)
                 done = partial(self._day_sent, address, _Summary.of(self._day_at, queue.day))
             else:
                 continue
@@ -476,7 +493,7 @@ class Notifier:
 
     def _with_links(self, events: list[Event]) -> Message | None:
         try:
-            return logins.with_links(self._marks, self._name, self.site, events, self.network)
+            return logins.with_links(self._marks, self.title, self.site, events, self.network)
         except NoPermissionError:
             self._say("a login link was not mailed: add +notice|link to this user's rules")
             return None
@@ -490,10 +507,11 @@ class Notifier:
             if sending.server is not None:
                 sending.server.finished(error, self._clock())
             if error is None:
+                if address in self.addresses.operators:
+                    self.health.operator_reached(address)
                 self._say(f"notified {sending.whose}: {sending.title}")
                 self._failures.pop(address, None)
-                if not self._marks.stands_by:
-                    sending.done()
+                sending.done()
             else:
                 self._failed(address, sending, error)
 
@@ -506,7 +524,8 @@ class Notifier:
             self._drop_if_empty(address)
 
     def _day_sent(self, address: str, made: _Summary) -> None:
-        self._keep_summary(address, made)
+        if not self._marks.stands_by:
+            self._keep_summary(address, made)
         if address in self._queues and made.at // DAY_MS >= self._day_at // DAY_MS:
             self._queues[address].day = []
             self._drop_if_empty(address)
@@ -524,6 +543,9 @@ class Notifier:
                 self._queues[address] = self._queues.pop(address)
         asked_s = min(error.retry_after_s, LONGEST_RETRY_AFTER_S)
         self._failures[address] = _Failure(str(error), pause_s, now + wait_s, now + asked_s)
+        is_server_fault = _is_mail(address) and isinstance(error, MailServerDown)
+        if last and address in self.addresses.operators and not is_server_fault:
+            self.health.operator_failed(address, str(error))
         self._say(f"cannot notify {whose}: {error}; retrying in {max(wait_s, asked_s):.0f} s")
         events = self._queues[address].events if address in self._queues else []
         old = [each for each in events if each.at < self._now_ms() - DAY_MS]

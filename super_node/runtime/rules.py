@@ -92,7 +92,7 @@ class Rules(IntEnum):
 
     SHARED_SETTINGS = 11  # the log holds the shared settings; a plan belongs to a period by name
 
-    SENDER_STATE = 11  # the ledger knows whether a notifier runs, and whether its messages are delivered
+    SENDER_RANKS = 11  # a notifier takes the lease from a notifier that is less able to send
 
     DAILY_TOTALS = 11  # 90 days of uptime and response time for each service
 

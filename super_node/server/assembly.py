@@ -19,8 +19,8 @@ from super_node.database.report import Records
 from super_node.fleet.fleet import Fleet
 from super_node.ledger import paged_list
 from super_node.ledger.events import BanEvent
-from super_node.ledger.notification.sender import mail_problems
 from super_node.operations.people import open_pages_warning
+from super_node.operations.sender import mail_problems
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.members import peer_addresses
@@ -36,7 +36,9 @@ from super_node.runtime.page_file import PageFile
 from super_node.runtime.sockets import Stream
 from super_node.security.tls import certificates_of
 from super_node.server.advice import why_unreachable
+from super_node.server.heartbeat_url import HeartbeatUrl
 from super_node.server.monitor import Monitor, alert_ban
+from super_node.server.notifier import NotifierSupervisor
 from super_node.server.problems import ProblemList
 from super_node.server.reload import CertificateWatch
 from super_node.settings import Member, Settings
@@ -123,6 +125,11 @@ class Assembly:
             self.web = self._new_http_server(records)
             opened.callback(self.clients.close)
             opened.callback(self.web.stop)
+            self.heartbeat_url = HeartbeatUrl(node)
+            self.notifier = NotifierSupervisor(
+                node, self._directory, self.clients.asker_for, self.problems.current
+            )
+            opened.callback(self.notifier.stop, 0)
             self.monitor = Monitor(
                 node,
                 node.parts,

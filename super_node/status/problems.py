@@ -32,6 +32,13 @@ class Code(StrEnum):
     SITE_CERTIFICATE = auto()
     BACKUP_FAILED = auto()
     BACKUP_OLD = auto()
+    NO_SENDER = auto()
+    MAIL_FAILING = auto()
+    ALERTS_FAILING = auto()
+    NO_MAIL_SERVER = auto()
+    NO_ALERT_ADDRESS = auto()
+    ADDRESS_FILE_UNUSED = auto()
+    SENDER_IGNORES_SETTINGS = auto()
 
 
 class Problem(msgspec.Struct, frozen=True, kw_only=True):

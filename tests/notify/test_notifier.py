@@ -74,11 +74,12 @@ class World(Executor):
     def addresses(self) -> Addresses:
         return Addresses([Row(line, *row) for line, row in enumerate(self.rows, 2)])
 
-    def start(self) -> Notifier:
+    def start(self, prepare: Callable[[Notifier], None] = lambda _run: None) -> Notifier:
         alerts, marks = AlertTracker(60), Marks(self.ask, self.now)
         run = Notifier("c", marks, alerts, self, print, self.log.append, self.now, self.now)
         run.use(self.addresses())
         run.site, run.settings = "http://n", self.settings
+        prepare(run)
         self.runs[run] = alerts
         self.wait(1)
         return run
@@ -135,7 +136,7 @@ def test_an_owner_gets_one_message_for_all_that_happens_at_once(world: World) ->
     assert "http://n/f/a2" in world.bodies["ann"] and "a1" not in world.bodies["bob"]
     world.restart()
     assert world.take() == {}
-    assert [*world.book.ledger.notices.marks] == ["place"]
+    assert world.book.ledger.notices.marks.keys() == {"place", "sender"}
 
 
 def test_a_warning_says_what_the_nodes_saw_and_what_to_do(world: World) -> None:
@@ -277,7 +278,7 @@ def test_it_gives_up_after_a_day_and_when_the_address_is_taken_back(world: World
     world.wait(DAY_S + 2000, 500)
     assert set(world.tried) == {"ann", "ops"}
     assert "gave up notifying the owner of a1 of 2 events" in world.log
-    assert [*world.book.ledger.notices.marks] == ["place"]
+    assert world.book.ledger.notices.marks.keys() == {"place", "sender"}
     assert "secret" not in str(world.log)
 
 
@@ -459,7 +460,7 @@ def test_a_trouble_is_told_once_when_it_has_lasted_and_once_when_it_is_over(worl
 
 
 @pytest.mark.parametrize("started", ["before", "meanwhile"])
-def test_the_operator_hears_once_that_there_is_no_quorum(world: World, started: str) -> None:
+def test_without_a_quorum_each_notifier_alerts_and_reports_the_end(world: World, started: str) -> None:
     if started == "before":
         world.start()
         world.start()
@@ -467,11 +468,11 @@ def test_the_operator_hears_once_that_there_is_no_quorum(world: World, started: 
     if started == "meanwhile":
         world.start()
     world.wait(130)
-    assert world.take() == {"ops": ["No quorum"]}
+    assert world.take() == {"ops": ["No quorum"] * len(world.runs)}
     world.runs = dict(reversed(world.runs.items()))  # the one that stood by asks first
     world.quorum, world.troubles = True, []
     world.wait(130)
-    assert world.take() == {"ops": ["Resolved: No quorum"]}
+    assert world.take() == {"ops": ["Resolved: No quorum"] * len(world.runs)}
 
 
 def test_an_owner_is_notified_without_a_file(world: World) -> None:

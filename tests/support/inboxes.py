@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import email
 import email.policy
 import json
@@ -32,6 +33,11 @@ class Inbox(socketserver.ThreadingTCPServer):
         self.got: list[Got] = []
         self.greetings: list[str] = []  # the names in EHLO
         self.statuses: dict[str, int] = {}
+        self.password: str | None = None  # that a mail server requires
+
+    def url(self, password: str) -> str:
+        """The value of notify.mail_server."""
+        return f"mailto://fleet:{password}@{self.at}?from=fleet@example.org"
 
     def text(self, to: str) -> str:
         """The bodies of all messages to one."""
@@ -40,6 +46,11 @@ class Inbox(socketserver.ThreadingTCPServer):
 
 class Webhook(BaseHTTPRequestHandler):
     server: Inbox
+
+    def do_GET(self) -> None:
+        self.server.got.append(Got(self.path, "GET", ""))
+        self.send_response(200)
+        self.end_headers()
 
     def do_POST(self) -> None:
         sent = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
@@ -61,10 +72,19 @@ class MailServer(socketserver.StreamRequestHandler):
 
     def handle(self) -> None:
         self.wfile.write(b"220 here\r\n")
-        recipients = []
+        recipients, password = [], None
         for line in self.rfile:
             if line.upper().startswith(b"EHLO"):
                 self.server.greetings.append(line.decode().split()[1])
+                if self.server.password:
+                    self.wfile.write(b"250-here\r\n250-AUTH PLAIN\r\n")
+            elif line.upper().startswith(b"AUTH") and self.server.password:
+                password = base64.b64decode(line.split()[2]).decode().rpartition("\0")[2]
+                self.wfile.write(b"235 ok\r\n" if password == self.server.password else b"535 wrong\r\n")
+                continue
+            elif line.upper().startswith(b"RCPT") and password != self.server.password:
+                self.wfile.write(b"530 log in first\r\n")
+                continue
             elif line.upper().startswith(b"RCPT"):
                 recipients.append(line.decode().partition("<")[2].partition(">")[0])
             elif line.upper().startswith(b"DATA"):

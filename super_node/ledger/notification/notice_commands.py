@@ -35,7 +35,9 @@ from super_node.ledger.notification.notices import (
     OF_FOLLOWER,
     PLACE_MARK,
     PUSHING,
+    Lease,
     Notice,
+    Notices,
     request_lease,
 )
 from super_node.ledger.notification.watch import DOWN, FLAPPING
@@ -251,8 +253,30 @@ def show_context(ledger: Ledger, context: Context, words: Words) -> Reply:
 )
 def lease(ledger: Ledger, context: Context, words: Words) -> Reply:
     """The turn stays the same as long as no other run has had the lease, also if it ran out meanwhile."""
-    ledger.notices.lease, granted = request_lease(ledger.notices.lease, context.at_ms, words)
-    return ledger.notices.lease.turn if granted else 0
+    return _lease_for(0, ledger.notices, context.at_ms, words)
+
+
+@_command(
+    "NOTICE OFFER run milliseconds rank",
+    WRITE,
+    words=5,
+    rules=Rules.SENDER_RANKS,
+    granted_with="notice|lease",
+    help="Acquires or renews the lease for sending notifications, until a lower rank requests it",
+)
+def offer(ledger: Ledger, context: Context, words: Words) -> Reply:
+    return _lease_for(integer(words[4], "rank", low=0), ledger.notices, context.at_ms, words)
+
+
+def _lease_for(rank: int, notices: Notices, at_ms: int, words: Words) -> int:
+    last = notices.lease
+    if last is not None and rank < notices.rank:
+        last = Lease(last.run, last.turn, at_ms)
+    new, granted = request_lease(last, at_ms, words)
+    if not granted:
+        return 0
+    notices.lease, notices.rank = new, rank
+    return new.turn
 
 
 @_command(

@@ -137,6 +137,7 @@ class Notices:
         self.outbox_at = 0
         self.addresses: dict[str, tuple[str, bool]] = {}
         self.lease: Lease | None = None
+        self.rank = 0  # of the lease's holder: see NOTICE OFFER
         self.marks: dict[str, str] = {}
 
     @property

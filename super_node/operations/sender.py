@@ -14,10 +14,13 @@ from super_node.ledger.notification.notices import PLACE_MARK
 from super_node.ledger.state import Ledger
 from super_node.runtime.program import PROGRAM
 from super_node.settings import Settings
-from super_node.status.problems import Problem
+from super_node.status.problems import Code, Problem
 
 SENDER_MARK = "sender"
 MISSING_AFTER_MS = 20_000  # after the end of the lease: enough for a restart, or for a standby to take over
+# A notifier's rank is the sum of those that apply, and the lowest rank gets the lease. A separate notifier
+# precedes an embedded notifier, which does not know the recipients in the address file.
+EMBEDDED, CANNOT_SEND = 1, 2
 
 
 class Failure(msgspec.Struct, frozen=True):
@@ -42,7 +45,7 @@ class Sender(msgspec.Struct, frozen=True, omit_defaults=True):
         """Decode the mark. NOTICE MARK accepts any text, so an invalid value counts as none."""
         try:
             return msgspec.json.decode(marks.get(SENDER_MARK, "{}"), type=cls)
-        except msgspec.DecodeError:
+        except (msgspec.DecodeError, RecursionError):
             return cls()
 
 
@@ -70,51 +73,48 @@ def mail_problems(ledger: Ledger, settings: Settings, now_ms: int) -> list[Probl
         if is_embedded:
             fix = "The nodes' logs show why their notifiers do not run"
         text = "No notifier is running, so no mail or alert is sent"
-        return [Problem(code="no_sender", since=lease.until if lease else 0, text=text, fix=fix)]
+        return [Problem(code=Code.NO_SENDER, since=lease.until if lease else 0, text=text, fix=fix)]
     sender = current_sender(ledger)
-    found = list(delivery_problems(sender))
-    if is_embedded:
+    found = list(_delivery_problems(sender))
+    if is_embedded and sender.follows_settings:
         found += _setup_problems(ledger, settings, sender)
+    elif is_embedded and now_ms < lease.until and not ledger.notices.rank & EMBEDDED:
+        text = "A separate notifier sends instead of the nodes, and cannot read the shared settings"
+        fix = f"Stop `{PROGRAM} notify`. To keep it, upgrade it and add +settings|secrets to its user's rules"
+        found.append(Problem(code=Code.SENDER_IGNORES_SETTINGS, text=text, fix=fix))
     return found
 
 
-def delivery_problems(sender: Sender) -> Iterator[Problem]:
+def _delivery_problems(sender: Sender) -> Iterator[Problem]:
     """Yield the problem of a sender whose messages do not arrive."""
     test = f"`{PROGRAM} notify --test operator` sends a test message"
     if failure := sender.mail_failure:
-        text = f"Email cannot be delivered: {failure.why}"
+        text = "Email cannot be delivered"
         fix = f"Check the mail server, and its URL in notify.mail_server or the address file. {test}"
-        yield Problem(code="mail_failing", since=failure.since, text=text, fix=fix)
+        yield Problem(code=Code.MAIL_FAILING, since=failure.since, text=text, detail=failure.why, fix=fix)
     elif failure := sender.alert_failure:
-        text = f"Alerts cannot be delivered to any address: {failure.why}"
+        text = "Alerts cannot be delivered to any address"
         fix = f"Correct the operator's addresses, or add one to notify.alerts. {test}"
-        yield Problem(code="alerts_failing", since=failure.since, text=text, fix=fix)
+        yield Problem(code=Code.ALERTS_FAILING, since=failure.since, text=text, detail=failure.why, fix=fix)
 
 
 def _setup_problems(ledger: Ledger, settings: Settings, sender: Sender) -> Iterator[Problem]:
-    """Yield what is missing for notify.embedded, or conflicts with it."""
-    if not sender.follows_settings:
-        yield Problem(
-            code="sender_ignores_settings",
-            text="A separate notifier sends instead of the nodes, and cannot read the shared settings",
-            fix=f"Stop `{PROGRAM} notify`. To keep it, upgrade it and add the permission that its log names",
-        )
-        return
+    """Yield what is missing for notify.embedded."""
     if sender.file_turn not in (0, sender.turn):
         yield Problem(
-            code="address_file_unused",
+            code=Code.ADDRESS_FILE_UNUSED,
             text="The recipients in the address file are not notified, because a node has taken over",
             fix=f"Start `{PROGRAM} notify`, or check its log. To do without: `{PROGRAM} notify --retire`",
         )
     if not (settings.notify.mail_server or sender.mail_works or sender.mail_failure):
         yield Problem(
-            code="no_mail_server",
+            code=Code.NO_MAIL_SERVER,
             text="No email is sent, because there is no mail server",
             fix=f"Run `{PROGRAM} settings set notify.mail_server URL`",
         )
     if not (settings.notify.alerts or sender.file_turn or ledger.logins.operator_emails()):
         yield Problem(
-            code="no_alert_address",
+            code=Code.NO_ALERT_ADDRESS,
             text="Nobody receives alerts",
             fix=f"Invite an operator by email, or run `{PROGRAM} settings set notify.alerts ADDRESS`",
         )

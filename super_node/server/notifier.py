@@ -1,0 +1,208 @@
+"""Supervises the notifier that a node runs with notify.embedded.
+
+The notifier is a child process (notify/embedded.py), so neither its libraries nor a server that it contacts
+can harm the node. It runs only while no other notifier is known to work, so a standby costs no memory and no
+log entries. The node executes its commands, so it needs no login or certificate.
+
+A node that restarts without a quorum cannot apply its log. It finds the mail server and the operators in
+notifier.json, a cache that counts until the node has applied the entry at which it was written.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+import socket
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import Protocol
+
+import msgspec
+
+from super_node.clients.asker import AskerFor
+from super_node.commands import COMMANDS
+from super_node.ledger.notification.notices import Lease
+from super_node.operations import notifications
+from super_node.operations.notifications import Answer, Ask, Log, NodeView, NotifierSetup, Poll
+from super_node.operations.sender import CANNOT_SEND
+from super_node.raft.storage.disk import Disk, replace_file
+from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.worker.parts import Parts
+from super_node.runtime.asking import Asker, ClusterError, OldRulesError
+from super_node.security.quiet_log import QuietLog
+from super_node.security.users import User
+from super_node.settings import PREFIX, Member, Settings
+from super_node.status import NodeStatus
+from super_node.status.problems import Problem
+
+log = logging.getLogger(__name__)
+
+COMMAND = (sys.executable, "-P", "-m", "super_node.notify.embedded")
+CACHE = "notifier.json"
+POLL_S = 2.0
+UNRENEWED_S = 10.0  # a lease that has not changed for so long is about to end
+HANGS_S = 30.0  # without a request
+LONGEST_PAUSE_S = 120.0  # between restarts; longer than a lease, so that another node takes over
+RETRY_S = 3.0  # of a command: longer than an election
+STOP_S = 4.0  # for the messages in flight, and to release the lease
+_decode = msgspec.json.Decoder(Ask | Log | Poll).decode
+
+
+class MailingNode(Protocol):
+    """What the supervisor and the heartbeat need from their RaftNode."""
+
+    member: Member
+    parts: Parts
+
+    def current_settings(self) -> Settings: ...
+
+    def status(self) -> NodeStatus: ...
+
+
+class _Cached(msgspec.Struct):
+    index: int
+    setup: NotifierSetup
+
+
+class NotifierSupervisor:
+    """Owns the notifier thread and its child. problems(): the cluster's, as this node knows them."""
+
+    def __init__(
+        self,
+        node: MailingNode,
+        directory: Path,
+        asker_for: AskerFor,
+        problems: Callable[[], Iterable[Problem]],
+    ) -> None:
+        self._node, self._asker_for, self._problems = node, asker_for, problems
+        self._file = directory / CACHE
+        self._cached: _Cached | None = None
+        with suppress(OSError, ValueError):
+            self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Cached)
+        self._lease: Lease | None = None
+        self._renewed_at = 0.0
+        self._child: subprocess.Popen[bytes] | None = None
+        self._stopping = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="notifier", daemon=True)
+        self._warnings = QuietLog(log, interval_s=600)
+
+    def start(self) -> None:
+        """Start the thread. The kernel ends the child with that thread."""
+        self._thread.start()
+
+    def stop(self, wait_s: float = STOP_S) -> None:
+        """End the child. It can hand its work over only while the worker runs. Idempotent."""
+        self._stopping.set()
+        if (child := self._child) is not None:
+            child.terminate()
+            self._thread.join(wait_s)
+            child.kill()
+
+    def _run(self) -> None:
+        pause_s = POLL_S
+        while not self._stopping.wait(pause_s):
+            began_at = time.monotonic()
+            try:
+                setup = self._setup()
+                if self._is_enabled(setup) and self._is_needed(setup):
+                    self._run_child()
+                pause_s = POLL_S
+            except Exception as error:  # noqa: BLE001  # the node must continue to measure
+                ran_long = time.monotonic() - began_at > LONGEST_PAUSE_S
+                pause_s = POLL_S if ran_long else min(2 * pause_s, LONGEST_PAUSE_S)
+                if not self._stopping.is_set():
+                    log.warning("the notifier has failed: %s. It restarts in %.0f s", error, pause_s)
+
+    def _setup(self) -> NotifierSetup:
+        """Return the latest setup that this node has ever known."""
+        machine, cached = self._node.parts.machine, self._cached
+        if cached is not None and machine.applied_index < cached.index:
+            return cached.setup
+        settings = self._node.current_settings()
+        invited = machine.ledger.logins.operator_emails() if settings.notify.embedded else []
+        setup = NotifierSetup.of(settings, self._node.member, invited)
+        is_outdated = settings.notify.embedded if cached is None else cached.setup != setup
+        if is_outdated:
+            cached = _Cached(machine.applied_index, setup)
+            try:
+                replace_file(Disk(), self._file, msgspec.json.encode(cached))
+                self._cached = cached
+            except (DiskFullError, StorageError) as error:
+                self._warnings.warning("cache", "notifier", str(error))
+        return setup
+
+    def _is_enabled(self, setup: NotifierSetup) -> bool:
+        """A node outside the cluster would report a lost quorum for ever."""
+        status = self._node.status()
+        is_member = status.role != "removed" and not status.refusal
+        return setup.notify.embedded and is_member and not self._stopping.is_set()
+
+    def _is_needed(self, setup: NotifierSetup) -> bool:
+        """Without a quorum, or with a full disk, this node sees no renewals of the lease."""
+        machine, now = self._node.parts.machine, time.monotonic()
+        lease, rank = machine.ledger.notices.lease, machine.ledger.notices.rank
+        if lease != self._lease:
+            self._lease, self._renewed_at = lease, now
+        if lease is None or lease.run == self._run_id or lease.until <= machine.at_ms:
+            return True
+        may_do_better = rank >= CANNOT_SEND and bool(setup.notify.mail_server)
+        return may_do_better or now >= self._renewed_at + UNRENEWED_S
+
+    @property
+    def _run_id(self) -> str:
+        """It is the same after a restart, so a new child need not wait for the lease of the last child."""
+        return f"node-{self._node.member.id}"
+
+    def _run_child(self) -> None:
+        """Serve a child until it exits. Raises OSError unless it exits because it is no longer needed."""
+        environment = {name: value for name, value in os.environ.items() if not name.startswith(PREFIX)}
+        environment["PYTHONPATH"] = os.pathsep.join(sys.path)
+        ours, theirs = socket.socketpair()
+        with ours:
+            with theirs:
+                child = self._child = subprocess.Popen(
+                    [*COMMAND, str(os.getpid()), self._run_id, str(notifications.ALERT_AFTER_S)],
+                    stdin=theirs.fileno(),
+                    stdout=subprocess.DEVNULL,
+                    stderr=subprocess.PIPE,
+                    env=environment,
+                    process_group=0,  # Ctrl-C is for the node
+                )
+            try:
+                with suppress(ConnectionError):
+                    self._serve(ours)
+                child.wait(STOP_S)
+            except (TimeoutError, subprocess.TimeoutExpired):
+                raise ChildProcessError("it hangs") from None
+            finally:
+                child.kill()
+                _, errors = child.communicate()
+                self._child = None
+        if child.returncode:
+            last_line = errors.decode(errors="replace").strip().rpartition("\n")[2]
+            raise ChildProcessError(f"exit code {child.returncode} {last_line[:200]}".strip())
+
+    def _serve(self, child: socket.socket) -> None:
+        child.settimeout(HANGS_S)
+        allowed = (f"+{each.shown_name}" for each in COMMANDS.values() if each.container == b"NOTICE")
+        user = User(["embedded-notifier", "on", "~*", *allowed])
+        with child.makefile("rb") as requests, self._asker_for(user, "notifier", RETRY_S) as cluster:
+            for line in requests:
+                child.sendall(msgspec.json.encode(self._reply(_decode(line), cluster)) + b"\n")
+
+    def _reply(self, request: Ask | Log | Poll, cluster: Asker) -> Answer | NodeView:
+        if isinstance(request, Poll):
+            setup = self._setup()
+            return NodeView(setup, [*self._problems()], self._is_enabled(setup), self._is_needed(setup))
+        if isinstance(request, Log):
+            log.info("%s", request.line)
+            return Answer()
+        try:
+            return Answer(cluster.ask(*request.command))
+        except ClusterError as error:
+            return Answer(error=str(error), is_old_rules=isinstance(error, OldRulesError))

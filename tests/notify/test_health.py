@@ -1,0 +1,264 @@
+"""The cluster knows whether mail works, and the most able notifier sends: with a clock moved by hand."""
+
+from __future__ import annotations
+
+from concurrent.futures import Future
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from super_node.ledger.measurement.unmeasured import DARK, Unmeasured
+from super_node.notify.addresses import OPERATOR, Addresses, Row
+from super_node.notify.alerts import alerts_of
+from super_node.notify.delivery import MailServerDown, try_mail_server
+from super_node.notify.mail_servers import CONNECTIONS, TEST_S
+from super_node.notify.marks import LeaseLost, Marks
+from super_node.notify.notifier import Notifier
+from super_node.operations.sender import SENDER_MARK, can_send_mail, mail_problems
+from super_node.server.heartbeat_url import HeartbeatUrl
+from super_node.settings import NotifySettings
+from super_node.status.problems import Code, Problem
+from tests.notify.test_logins import ANN, Office
+from tests.notify.test_notifier import DAY_S, World
+from tests.support.inboxes import MailServer, Webhook, inbox
+
+SERVER, OTHER_SERVER = (f"mailto://127.0.0.1:{port}?from=fleet@example.org" for port in (1, 2))
+HOOK = "json://127.0.0.1/ops"
+
+
+class Post(Office):
+    """down: the mail servers that reject the login. tests: how often a server was tested."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.down: set[str] = set()
+        self.tests = 0
+
+    def run(self, server: str | None = SERVER, *rows: Row, embedded: bool = False) -> Notifier:
+        def prepare(run: Notifier) -> None:
+            run.use(Addresses(rows).with_settings([HOOK], server))
+            run.health.start_test = self._test
+            run.health.is_embedded, run.health.follows_settings = embedded, True
+
+        run = self.start(prepare)
+        self.wait(10)
+        return run
+
+    def _test(self, url: str) -> Future[None]:
+        self.tests += 1
+        future: Future[None] = Future()
+        if url in self.down:
+            future.set_exception(MailServerDown("535"))
+        else:
+            future.set_result(None)
+        return future
+
+    def codes(self) -> list[str]:
+        settings: Any = SimpleNamespace(notify=self.settings)
+        return [each.code for each in mail_problems(self.machine.ledger, settings, self.book.at_ms)]
+
+    def works(self) -> bool:
+        return can_send_mail(self.machine.ledger, self.book.at_ms)
+
+
+@pytest.fixture
+def post() -> Post:
+    return Post()
+
+
+def test_a_sender_is_missed_from_its_first_run_until_it_is_retired(post: Post) -> None:
+    assert post.codes() == []
+    post.run()
+    with pytest.raises(LeaseLost):
+        Marks(post.ask, post.now).retire(keep_progress=False)
+    post.runs.clear()
+    post.wait(20)
+    assert post.codes() == [] and not post.works()
+    post.wait(20)
+    assert post.codes() == ["no_sender"]
+    Marks(post.ask, post.now).retire(keep_progress=False)
+    post.wait(100)
+    assert post.codes() == []
+
+
+def test_a_healthy_day_sends_nothing(post: Post) -> None:
+    post.run()
+    post.wait(DAY_S, 30)
+    assert (post.tried, post.codes(), post.works()) == ([], [], True)
+    assert 90 < post.tests <= DAY_S / TEST_S + 1
+
+
+def test_a_changed_password_and_its_repair_are_noticed_without_any_mail(post: Post) -> None:
+    post.run()
+    post.down = {SERVER}
+    post.wait(int(TEST_S) + 100, 2)
+    assert (post.codes(), post.works(), post.request_link()) == (["mail_failing"], False, 0)
+    post.runs.clear()
+    post.run()
+    for _ in range(100):
+        post.wait(1)
+        assert post.codes() == ["mail_failing"], "a restart is no repair"
+    post.down = set()
+    post.wait(int(TEST_S) + 100, 2)
+    assert post.take() == {HOOK: ["Email cannot be delivered", "Resolved: Email cannot be delivered"]}
+    assert (post.codes(), post.works(), post.request_link()) == ([], True, 1)
+
+
+def test_a_bad_address_is_a_problem_only_if_no_operator_can_be_alerted(post: Post) -> None:
+    post.run()
+    post.failing = {ANN}
+    post.request_link()
+    post.wait(200)
+    assert ANN in post.tried and post.codes() == [] and post.works()
+    post.failing, post.troubles = {HOOK}, ["Disk: full"]
+    post.wait(100)
+    assert post.codes() == ["alerts_failing"] and not post.works()
+    post.failing = set()
+    post.wait(100)
+    assert post.codes() == []
+
+
+@pytest.mark.parametrize("server", [SERVER, None])
+def test_a_standby_replaces_a_sender_that_cannot_send(post: Post, server: str | None) -> None:
+    post.down = {SERVER}
+    first, second = post.run(server), post.run(OTHER_SERVER)
+    post.wait(10)
+    assert post.works() and second.has_work and not first.has_work
+
+
+def test_the_lease_stays_when_no_notifier_can_send(post: Post) -> None:
+    post.down = {SERVER}
+    for _ in range(3):
+        post.run(embedded=True)
+    post.wait(3600, 2)
+    assert post.machine.ledger.notices.lease.turn <= 3 and post.tests < 40
+    assert post.take() == {HOOK: ["Email cannot be delivered"]}
+
+
+def test_a_separate_notifier_precedes_the_nodes_and_its_file_is_missed(post: Post) -> None:
+    post.settings = NotifySettings(embedded=True, mail_server=SERVER, alerts=(HOOK,))
+    node = post.run(embedded=True)
+    separate = post.run(SERVER, Row(2, OPERATOR, "ops@example.org", False))
+    assert separate.has_work and not node.has_work and post.codes() == []
+    separate.health.follows_settings = False
+    post.wait()
+    assert post.codes() == ["sender_ignores_settings"]
+    del post.runs[separate]
+    post.wait(25)
+    assert post.works() and post.codes() == ["address_file_unused"]
+    post.request_link()
+    Marks(post.ask, post.now).retire(keep_progress=True)
+    post.wait(15)
+    assert post.codes() == [] and [*post.take()] == [ANN]
+
+
+def test_embedded_mail_needs_a_server_and_somebody_to_alert(post: Post) -> None:
+    post.settings = NotifySettings(embedded=True)
+    assert post.codes() == ["no_sender"]
+    post.run(None, embedded=True)
+    assert post.codes() == ["no_mail_server", "no_alert_address"]
+    post.ask("LOGIN", "ADD", "olga", "operator", "olga@example.org")
+    assert post.codes() == ["no_mail_server"]
+
+
+@pytest.mark.parametrize("value", ["x", "[]", '{"turn":"1"}', '{"x":' + "[" * 30_000], ids=len)
+def test_an_invalid_mark_counts_as_none(post: Post, value: str) -> None:
+    post.run()
+    assert post.ask("NOTICE", "MARK", "1", SENDER_MARK, value) == 1
+    assert post.codes() == [] and not post.works()
+
+
+def test_a_login_link_overtakes_other_mail(post: Post) -> None:
+    post.run()
+    post.slow = {f"o{n}@example.org" for n in range(20)}
+    for n, address in enumerate(post.slow):
+        post.ask("OWNER", "SET", f"o{n}", "EMAIL", address)
+        post.ask("OWNER", "SET", f"o{n}", "ACCOUNT", address)
+    post.wait()
+    post.request_link()
+    post.wait()
+    post.hanging.pop().set_result(None)
+    post.wait(1)
+    assert post.tried[CONNECTIONS:] == [ANN]
+
+
+def test_an_open_problem_is_repeated_daily_with_its_current_cause() -> None:
+    world = World()
+    world.start()
+    world.troubles = ["Disk: 900 MB"]
+    world.wait(DAY_S // 2, 60)
+    world.restart()
+    world.wait(DAY_S // 2 - 100, 60)
+    assert world.take() == {"ops": ["Disk"]}
+    world.troubles = ["Disk: 5 MB"]
+    world.wait(DAY_S + 600, 60)
+    assert world.take() == {"ops": ["Reminder: Disk"] * 2} and "5 MB" in world.bodies["ops"]
+    world.troubles = []
+    world.wait(2 * DAY_S, 60)
+    assert world.take() == {"ops": ["Resolved: Disk"]}
+
+
+@pytest.mark.parametrize("code", [Code.UNMEASURED, Code.INTERVALS_EXCUSED])
+def test_a_problem_that_notices_announce_is_only_repeated(code: Code) -> None:
+    (alert,) = alerts_of([Problem(code=code, text="text", fix="fix")])
+    world = World()
+    world.start()
+    for world.troubles in ([f"{alert.name}: fix"], []):
+        world.wait(DAY_S + 600, 60)
+    assert world.take() == {"ops": [f"Reminder: {alert.name}"]}
+    assert world.book.ledger.notices.marks.keys() == {"place", "sender"}
+
+
+def test_an_election_makes_no_standby_repeat_an_alert() -> None:
+    world = World()
+    world.start()
+    world.start()
+    world.troubles = ["Disk: full"]
+    for world.quorum, seconds in ((True, 70), (False, 6), (True, 70)):
+        world.wait(seconds)
+    assert world.take() == {"ops": ["Disk"]}
+
+
+def test_a_mail_server_is_tested_without_a_mail() -> None:
+    with inbox(MailServer) as server:
+        server.password = "right"
+        try_mail_server(server.url("right"), None)
+        for url in (server.url("mistaken"), f"mailto://{server.at}?from=a@example.org", "mailto://"):
+            with pytest.raises(MailServerDown) as caught:
+                try_mail_server(url, None)
+            assert "mistaken" not in str(caught.value)
+    assert server.got == []
+
+
+@pytest.mark.parametrize("fault", ["password", "notifier", "quorum", "role", "unmeasured"])
+def test_the_heartbeat_stops_at_a_fault(post: Post, fault: str, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level("INFO")
+    with inbox(Webhook) as hook:
+        status = SimpleNamespace(role="leader", leader_id=1, has_quorum=True, node_id=1, term=1)
+        settings = SimpleNamespace(notify=NotifySettings(heartbeat_url=f"http://{hook.at}/token"))
+        node: Any = SimpleNamespace(parts=post, status=lambda: status, current_settings=lambda: settings)
+        heartbeat = HeartbeatUrl(node)
+
+        def requests_in(seconds: int) -> int:
+            hook.got.clear()
+            for _ in range(0, seconds, 5):
+                post.wait(5, 5)
+                heartbeat.poll(post.now())
+            return len(hook.got)
+
+        assert requests_in(60) == 0
+        post.run()
+        assert requests_in(180) == 3
+        status.has_quorum = fault != "quorum"
+        if fault == "password":
+            post.down = {SERVER}
+            post.wait(int(TEST_S), 5)
+        elif fault == "notifier":
+            post.runs.clear()
+        elif fault == "role":
+            status.role = "follower"
+        elif fault == "unmeasured":
+            post.machine.ledger.notices.unmeasured[DARK] = Unmeasured(turns=3, services=9, probed=9)
+        assert requests_in(180) == 0
+    assert "heartbeat_url" in caplog.text and "token" not in caplog.text

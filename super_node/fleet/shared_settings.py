@@ -14,12 +14,13 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from super_node.ledger.money.periods import unit_of
+from super_node.ledger.money.plan_commands import first_period
 from super_node.ledger.money.plans import PlanFile
 from super_node.ledger.settings import APPROVAL, PERIOD, PLAN_KEYS, REMOVED, TIMEZONE, SettingsFile, Values
 from super_node.ledger.settings_commands import Update, version_of
 from super_node.ledger.state import Ledger
 from super_node.pay.plan import file_of
-from super_node.pay.plan_keys import plan_file, plan_values, with_plan
+from super_node.pay.plan_keys import changed_plan, plan_file, plan_values, with_plan
 from super_node.settings import ConfigError, PayoutSettings, Settings
 from super_node.settings.shared import DEFAULTS, SHARED_KEYS, shared_values, with_values
 
@@ -81,7 +82,7 @@ def due_update(
         file = known.get(member)
         if member in received:
             file = _with_removals(received[member], file, before)
-        if file is not None and _is_same_directory(file.identity, identity):
+        if file is not None and identity in ("", file.identity):
             files[member] = file
     agreed = _agreed(before, files, len(identities))
     changes |= {key: value or DEFAULTS[key] for key, value in agreed.items() if value != before.get(key)}
@@ -111,13 +112,9 @@ def _without_plan(values: Values) -> Values:
     return {key: value for key, value in values.items() if key not in PLAN_KEYS}
 
 
-def _is_same_directory(one: str, other: str) -> bool:
-    return one == other or "" in (one, other)
-
-
 def _with_removals(file: SettingsFile, previous: SettingsFile | None, agreed: Values) -> SettingsFile:
     """Removing a value that never counted is no change."""
-    if previous is None or not _is_same_directory(previous.identity, file.identity):
+    if previous is None or previous.identity != file.identity:
         return file
     removed = {key: REMOVED for key in previous.values if key in agreed}
     return SettingsFile(file.identity, removed | file.values)
@@ -137,14 +134,15 @@ def _changed_plan(ledger: Ledger, changes: Values, at_ms: int, *, follows_period
     """Return the running plan with the changed keys; None if it stays. Raises ConfigError.
 
     follows_period: the files have amounts, which are therefore meant for the files' period."""
-    running, values = ledger.plans.at(at_ms), _values_of(ledger)
-    has_new_period = follows_period and changes.get(PERIOD) not in (None, values.get(PERIOD))
+    values, unit = _values_of(ledger), calendar_of(ledger, changes).period
+    has_new_period = follows_period and unit != calendar_of(ledger, {}).period
     if not has_new_period and changes.keys().isdisjoint(PLAN_KEYS):
         return None
-    before = running.plan if running else ""
-    file = plan_file(with_plan(values, before) | changes)
-    is_same = file.plan == before and (running is None or file.unit == running.unit)
-    return None if is_same else file
+    begins_at = first_period(ledger, at_ms, unit).begins_at if ledger.periods.running(at_ms) else at_ms
+    change = ledger.plans.at(begins_at)
+    before = PlanFile(change.unit, change.plan) if change else PlanFile(unit)
+    file = changed_plan(PlanFile(unit, before.plan) if has_new_period else before, values, changes)
+    return None if file == before else file
 
 
 def _files_of_rules_10(ledger: Ledger, identities: Mapping[str, str]) -> dict[str, SettingsFile]:
@@ -153,8 +151,10 @@ def _files_of_rules_10(ledger: Ledger, identities: Mapping[str, str]) -> dict[st
     The calendar was that of whichever member led, so it is known only for a single member."""
     calendar = _planned_calendar(ledger) if len(identities) == 1 else {}
     return {
-        member: SettingsFile("", _values_of_rules_10(ledger.plans.files.get(member, PlanFile())) | calendar)
-        for member in identities
+        member: SettingsFile(
+            identity, _values_of_rules_10(ledger.plans.files.get(member, PlanFile())) | calendar
+        )
+        for member, identity in identities.items()
         if calendar or member in ledger.plans.files
     }
 

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plans import PlanFile, read_plan
 from super_node.ledger.settings import (
     APPROVAL,
@@ -29,14 +30,14 @@ from super_node.ledger.state import Ledger
 from super_node.operations.plans import find_plan
 from super_node.pay.books import PeriodPlan
 from super_node.pay.plan import in_words
-from super_node.pay.plan_keys import plan_file, plan_values, with_plan
+from super_node.pay.plan_keys import AMOUNT_KEYS, changed_plan, plan_values
+from super_node.pay.sepa import compact
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError, ask_json
 from super_node.settings import ConfigError, Settings
 from super_node.settings.shared import DEFAULTS, shared_values, to_json, with_values
 
 DEFAULT = "default"  # the source of a value that was never set
 _CURRENCY, _TOKEN = "payouts.currency", "payouts.token"
-_AMOUNTS = ("payouts.pool", "payouts.rate", "payouts.budgets")
 _NEVER_LOCAL = (TIMEZONE, "database.enabled")  # a node would contradict the ledger with its own value
 
 
@@ -78,12 +79,21 @@ class Shared(msgspec.Struct, frozen=True):
         replaced them, and those of the keys in `keep` always stay."""
         given, by_command = shared_values(own), self.set_by_command
         kept = set(given)
-        if PAYER_IBAN in given:  # the details of two accounts must not be mixed
-            kept.update(PAYER_KEYS)
         if _CURRENCY in given:
             kept.update(PLAN_KEYS)
-        kept = (kept - by_command).union(keep)
-        return {key: value for key, value in _usable(self.values, own).items() if key not in kept}
+        values, iban = _usable(self.values, own), given.get(PAYER_IBAN)
+        if iban:
+            kept.update(PAYER_KEYS)
+        kept -= by_command
+        if iban and compact(iban) != compact(
+            values.get(PAYER_IBAN, iban)
+        ):  # do not mix two accounts' details
+            if PAYER_IBAN in by_command and PAYER_IBAN not in keep:
+                kept -= set(PAYER_KEYS)
+            else:
+                kept.update(PAYER_KEYS)
+        kept.update(keep)
+        return {key: value for key, value in values.items() if key not in kept}
 
     def inherited(self, taken: Values) -> set[str]:
         """Return the taken keys that nobody has set in order to correct a payment file."""
@@ -105,8 +115,8 @@ class Shared(msgspec.Struct, frozen=True):
 
 def _usable(values: Values, own: Settings) -> Values:
     """Each period has its own plan. A plan in a file is for periods without one, so it stays complete."""
-    given, unusable = shared_values(own), set(_AMOUNTS)
-    if not given.keys().isdisjoint(_AMOUNTS):
+    given, unusable = shared_values(own), set(AMOUNT_KEYS)
+    if not given.keys().isdisjoint(AMOUNT_KEYS):
         unusable.update((*PLAN_KEYS, PERIOD, APPROVAL))
     if _CURRENCY in given and given[_CURRENCY].upper() != values.get(_CURRENCY, given[_CURRENCY]).upper():
         unusable.add(_TOKEN)  # it is worth one unit of another currency
@@ -161,8 +171,9 @@ def differing_file(member: str, keys: Sequence[str]) -> str:
 
 
 def show(cluster: Asker) -> tuple[list[Row], list[str]]:
-    """Return all shared settings, and warnings. The plan is that of the running period."""
-    shared, planned = read_shared(cluster), find_plan(cluster, None)
+    """Return all shared settings, and warnings."""
+    shared = read_shared(cluster)
+    planned = _edited_plan(cluster, shared)
     rows = {key: Row(key, msgspec.json.decode(value), DEFAULT) for key, value in DEFAULTS.items()}
     rows |= {each.key: each for each in shared.settings}
     if (change := planned.change) and change.plan:
@@ -171,6 +182,15 @@ def show(cluster: Asker) -> tuple[list[Row], list[str]]:
             if values[key] != to_json(rows[key].value):
                 rows[key] = Row(key, msgspec.json.decode(values[key]), change.source, change.user, change.at)
     return [*rows.values()], [differing_file(each.member, each.keys) for each in shared.differing]
+
+
+def _edited_plan(cluster: Asker, shared: Shared) -> PeriodPlan:
+    """Return the plan of the running period, or of the next period if payouts.period has just changed."""
+    planned = find_plan(cluster, None)
+    is_ending = to_json(unit_of(planned.period)) != shared.values.get(
+        PERIOD, to_json(unit_of(planned.period))
+    )
+    return find_plan(cluster, planned.coming[0]) if is_ending and planned.coming else planned
 
 
 class Changed(NamedTuple):
@@ -187,7 +207,7 @@ def change(cluster: Asker, key: str, value: Any) -> Changed:
     more: list[str] = []
     words, warnings = "", []
     if key.startswith("payouts."):
-        planned = find_plan(cluster, None)
+        planned = _edited_plan(cluster, shared)
         warnings = _payout_warnings(key, value, shared, planned)
         if key in PLAN_KEYS:
             file = _plan_with(key, text, shared, planned)
@@ -202,12 +222,11 @@ def change(cluster: Asker, key: str, value: Any) -> Changed:
 
 
 def _plan_with(key: str, text: str, shared: Shared, planned: PeriodPlan) -> PlanFile:
-    before = planned.change.plan if planned.change else ""
-    values = with_plan(shared.values, before) | {key: text}
-    if key in _AMOUNTS and values.get(_CURRENCY, "null") == "null":
+    before = PlanFile(planned.change.unit, planned.change.plan) if planned.change else PlanFile()
+    if key in AMOUNT_KEYS and not before.plan and shared.values.get(_CURRENCY, "null") == "null":
         raise ConfigError(key, f"requires a currency: set {_CURRENCY} first", "")
-    file = plan_file(values)
-    if before and not file.plan:
+    file = changed_plan(before, shared.values, {key: text})
+    if before.plan and not file.plan:
         raise ConfigError(
             key, "is the plan's only amount: set a pool, a rate or budgets first, or set it to 0", ""
         )

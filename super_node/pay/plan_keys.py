@@ -14,6 +14,8 @@ from super_node.settings.amounts import with_exact_amounts
 from super_node.settings.keys import BudgetSettings
 from super_node.settings.shared import shared_values, with_values
 
+AMOUNT_KEYS = ("payouts.pool", "payouts.rate", "payouts.budgets")
+
 
 def as_settings(plan: Plan) -> PayoutSettings:
     """Return settings that give this plan. A budget with the plan's own steps inherits them."""
@@ -59,6 +61,15 @@ def with_plan(values: Values, text: str) -> Values:
     if not text:
         return values
     return {key: value for key, value in values.items() if key not in PLAN_KEYS} | plan_values(text)
+
+
+def changed_plan(before: PlanFile, values: Values, changes: Values) -> PlanFile:
+    """Return a plan with changed keys. values: the shared settings. Raises ConfigError.
+
+    A month's pool must not become a day's, so only a change of an amount takes a new period."""
+    file = plan_file(with_plan(values, before.plan) | changes)
+    keeps_unit = before.plan and changes.keys().isdisjoint(AMOUNT_KEYS)
+    return PlanFile(before.unit if keeps_unit else file.unit, file.plan)
 
 
 def plan_file(values: Values) -> PlanFile:

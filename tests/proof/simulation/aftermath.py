@@ -18,6 +18,7 @@ from tests.proof.simulation.machines import Machines
 from tests.proof.simulation.projector import Mongo
 from tests.proof.simulation.restore import restored
 from tests.proof.simulation.services import Services
+from tests.proof.simulation.shared_settings import Operator
 from tests.proof.simulation.turns import Turns
 
 _for_distance = lru_cache(16)(CoreOptions.for_distance)  # asked for after every step
@@ -27,6 +28,7 @@ class Aftermath(Turns):
     """A part of Simulation, which has what is declared here."""
 
     plan: Plan
+    operator: Operator
     machines: Machines
     mongo: Mongo | None
     services: Services
@@ -70,6 +72,8 @@ class Aftermath(Turns):
                 self._expect_pay(opened, limit)
                 if not cut_off:
                     self._expect_pay_behind_a_broken_link(limit)
+            if self.scenario.services:
+                self._until(lambda: self.operator.files_count(healthy), limit, "agreement of the files")
             self.cashier.is_closed = True
             self._expect_closed_periods(limit)
             self._until(lambda: not self.machines.books.money.is_booking, limit, "end of the booking")
@@ -205,7 +209,11 @@ class Aftermath(Turns):
         if money.transactions and money.index <= mongo.checkpoint and not money.is_booking:
             money.check_documents(mongo.tables)
             if backup:
-                money.compare(restored(backup, mongo, self.machines.model.at_ms), "after a restore")
+                settings, at_ms = self.machines.books.settings, self.machines.model.at_ms
+                ledger = restored(backup, mongo, at_ms)
+                money.compare(ledger, "after a restore")
+                if 0 < settings.index <= mongo.checkpoint:
+                    settings.check_restore(ledger, at_ms)
                 money.cases["books restored"] += 1
 
     def _expect_peace(self) -> None:

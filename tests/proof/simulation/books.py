@@ -20,6 +20,7 @@ from tests.proof.simulation.office import Office
 from tests.proof.simulation.periods import Periods
 from tests.proof.simulation.process import Happenings
 from tests.proof.simulation.roster import Roster, Standing
+from tests.proof.simulation.shared_settings import SharedValues
 from tests.proof.simulation.terms import Agreements
 from tests.proof.simulation.times import Times
 from tests.proof.simulation.verdicts import Verdicts
@@ -70,6 +71,7 @@ class Books:
     office: Office = field(init=False)
     periods: Periods = field(init=False)
     money: Money = field(init=False)
+    settings: SharedValues = field(init=False)
     verdicts: Verdicts = field(default_factory=Verdicts)
     before: dict[str, Standing] = field(default_factory=dict)  # the banned and gone ones, before the entry
     absent: set[str] = field(default_factory=set)  # those of them that can have no turns
@@ -81,6 +83,7 @@ class Books:
         self.office = Office(self.terms, self.roster, self.times)
         self.periods = Periods(self.times)
         self.money = Money(self.office, self.verdicts.cases)
+        self.settings = SharedValues(self.verdicts.cases)
 
     def take(
         self, machine: Machine, commands: list[list[bytes]], at_ms: int, voters: tuple[int, ...]
@@ -102,6 +105,7 @@ class Books:
             self.times.take(words, at_ms, machine.ledger.timeline.began)
             self.periods.take(words, at_ms)
             self.money.take(words)
+        self.settings.take(machine.ledger, commands, machine.rules, machine.applied_index, at_ms)
         if any(words[0] in (b"FOLLOWER", b"~BY") for words in commands):
             self.terms.compare(machine)
         self.office.compare(machine.ledger, machine.applied_index)

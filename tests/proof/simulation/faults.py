@@ -346,7 +346,7 @@ def draw_read_race(rng: random.Random) -> Scenario:
 
 def draw_checks(rng: random.Random) -> Scenario:
     """A scenario for checks. It has few clients and other faults, so it runs through many intervals. Some
-    begin with an upgrade from the rules that counted no time, whose steps are faults too."""
+    begin with an upgrade from rules 8 or 10, whose steps are faults too."""
     scenario = draw_scenario(rng)
     faults = replace(
         scenario.faults,
@@ -375,11 +375,11 @@ def draw_checks(rng: random.Random) -> Scenario:
         service=ServicePlan(policy),
         followers=2,
         services=4,
-        old_rules=Rules.UPTIME - 1,
         clock_rates={node: 1 + rng.uniform(-0.045, 0.045) for node in voters},
         clock_starts={node: rng.uniform(0, 1e6) for node in voters},
         clients=1,
         client_every_ms=80.0,
+        old_rules=rng.choice((Rules.UPTIME - 1, Rules.SHARED_SETTINGS - 1)),
     )
 
 

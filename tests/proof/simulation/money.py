@@ -9,13 +9,14 @@ from __future__ import annotations
 import json
 from collections import Counter, defaultdict
 from collections.abc import Mapping
+from copy import copy
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
 
 from super_node.commands import Words
 from super_node.ledger.money.journal import Transaction
-from super_node.ledger.money.plans import PlanFile, Plans
+from super_node.ledger.settings import APPROVAL
 from super_node.ledger.state import Ledger
 from super_node.runtime.rules import Rules
 from tests.proof.simulation.checker import violated
@@ -83,6 +84,7 @@ class Money:
     transactions: int = 0
     index: int = 0
     is_booking: bool = False
+    approval: bool | None = None  # the setting before the newest entry
 
     def total(self, owner: str, *states: str) -> Decimal:
         """Return the sum of an owner's payments in these states."""
@@ -115,6 +117,7 @@ class Money:
         self.cases["changes of the plan"] += any(
             it.applied_index == index for it in ledger.plans.changes[-1:]
         )
+        self.approval = ledger.settings.get(APPROVAL)
         self.is_booking = bool(ledger.books.queue)
         if new or self.commands:
             self.index, self.commands = index, []
@@ -122,16 +125,19 @@ class Money:
             self.cases["entries that leave booking to the leader"] += self.is_booking
 
     def _requires_approval(self, ledger: Ledger, export: Transaction, index: int, at_ms: int) -> bool:
-        """Whether the plan required an approval at the export's place among the entry's commands."""
-        plans = Plans()
+        """Whether approval was on at the export's place in the entry, which the audit trail shows."""
+        plans, approval = copy(ledger.plans), self.approval
         plans.changes = [it for it in ledger.plans.changes if it.applied_index < index]
-        pending = ledger.plans.changes[len(plans.changes) :]
-        for words, _ in self.commands:
-            if pending and words[:2] == ["SET", pending[0].period]:
-                if PlanFile(**json.loads(words[2])) == pending[0].file:
-                    plans.changes.append(pending.pop(0))
-            elif words[0] == "EXPORT" and export.key in words and not plans.requires_approval(at_ms):
-                return False
+        for entry in (each for each in ledger.audit_trail.entries if each.applied_index == index):
+            new = json.loads(entry.new)
+            if entry.action == "plan":
+                plans.changes.append(ledger.plans.changes[len(plans.changes)])
+            elif entry.action == "settings":
+                approval = new.get(APPROVAL, approval)
+            elif entry.action == "payout.export" and new["name"] == export.payout:
+                running = plans.at(at_ms)
+                if not (running and running.approval if approval is None else approval):
+                    return False
         return True
 
     def _command(self, transaction: Transaction, *words: str) -> tuple[list[str], dict[str, str]]:

@@ -38,6 +38,7 @@ from tests.proof.simulation.process import SimulatedNode
 from tests.proof.simulation.projector import Mongo
 from tests.proof.simulation.races import Races
 from tests.proof.simulation.services import Services, SimulatedTester
+from tests.proof.simulation.shared_settings import Operator
 from tests.proof.simulation.stored import StoredDisk
 from tests.proof.simulation.streaming import Library
 from tests.proof.simulation.workload import Workload
@@ -138,6 +139,7 @@ class Simulation(FaultEvents, Aftermath):
         )
         self.races = Races(self)
         self.services = Services(self)
+        self.operator = Operator(self)
         self.cashier = Cashier(self)
         self.cold_starts = ColdStarts(self)
         configuration = self.scenario.configuration
@@ -159,6 +161,7 @@ class Simulation(FaultEvents, Aftermath):
             self._begin(self.services.administer, self.plan.stream("admin"), 150, 300)
             self._begin(self.services.manage, self.plan.stream("office"), 300, 600)
             self._begin(self.cashier.act, self.plan.stream("cashier"), 300, 600)
+            self._begin(self.operator.act, self.plan.stream("operator"), 0, 200)
             self._begin(self.services.strike, self.plan.schedule("t"), 100, 600)
         for host in self.hosts.values() if self.scenario.sites else ():
             self._begin(

@@ -1,4 +1,4 @@
-"""The simulation finds bugs in pay periods, the books, log time and the handling of distance."""
+"""The simulation finds bugs in pay periods, the books, settings, log time and the handling of distance."""
 
 from __future__ import annotations
 
@@ -7,14 +7,21 @@ from typing import Any
 
 import pytest
 
+from super_node.fleet import shared_settings
 from super_node.ledger.money import book_commands, booking, budget, period_payouts
 from super_node.ledger.money.books import Books
+from super_node.ledger.settings import SettingsFile, SharedSettings, Values
 from super_node.ledger.state import Ledger
 from super_node.raft.worker import placement
 from super_node.raft.worker.member_clocks import MemberClocks
 from tests.proof.simulation.cold_starts import has_cold_starts
 from tests.proof.simulation.schedule import Schedule, execute
 from tests.proof.simulation.simulation import is_distant, is_for_checks
+
+
+def _any_file(_before: Values, files: dict[str, SettingsFile], _members: int) -> Values:
+    return {key: value for each in files.values() for key, value in each.values.items()}
+
 
 BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
     "in period": (is_for_checks, Ledger, "cut_running", lambda *_: None),
@@ -25,6 +32,8 @@ BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
     "is booked twice": (is_for_checks, book_commands, "_is_repeated", lambda *_: False),
     "without an approval": (is_for_checks, booking, "lacks_approval", lambda *_: False),
     "the books lag": (is_for_checks, booking, "_cancel_page", lambda *_: False),
+    "a minority's files": (is_for_checks, shared_settings, "_agreed", _any_file),
+    "after a restore the settings": (is_for_checks, SharedSettings, "recover", lambda *_: None),
     "followed a wrong clock": (has_cold_starts, MemberClocks, "majority_shows", lambda *_: True),
     "no log time that fits": (has_cold_starts, MemberClocks, "majority_shows", lambda *_: False),
     "no leader at the best site": (is_distant, placement, "is_better", lambda *_: False),

@@ -1,0 +1,264 @@
+"""Which shared settings the members' files and `settings set` change, and which they leave alone."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import msgspec
+import pytest
+
+from super_node.commands import Error
+from super_node.fleet.calendar import due_plan
+from super_node.fleet.shared_settings import calendar_of, due_update, settings_file
+from super_node.machine.machine import Machine
+from super_node.operations import settings as shared
+from super_node.operations.plans import find_plan, set_plan
+from super_node.pay.plan import file_of
+from super_node.runtime.asking import cluster_error
+from super_node.runtime.rules import NEWEST, Rules
+from super_node.settings import ConfigError, Settings, settings_from
+from super_node.settings.shared import typed_value
+from tests.ledger.ledger_driver import Driver
+
+PLAN = {"currency": "EUR", "pool": 1000}
+WEEKLY = PLAN | {"period": "week", "timezone": "Europe/Berlin", "approval": True, "payer_name": "Fleet"}
+MAIL = "mailtos://user:hunter2@example.org"
+IBAN, OTHER_IBAN = "DE89370400440532013000", "NL91ABNA0417164300"
+
+
+class Members(Driver):
+    """A ledger, and what its leader proposes when members start."""
+
+    def __init__(self, rules: int = NEWEST) -> None:
+        super().__init__(rules=rules)
+        self.identities = {f"node-{n}": "first" for n in "123"}
+        self.is_restored = False
+        self.take_office(*self.identities)
+
+    def start(self, nodes: str, **tree: Any) -> None:
+        names, settings = [f"node-{n}" for n in nodes], settings_from(tree)
+        if self.rules < Rules.SHARED_SETTINGS:
+            self.ok(*due_plan(self.ledger.periods, settings.payouts, self.at_ms))
+            for name in names:
+                self.ok("~PLAN", name, msgspec.json.encode(file_of(settings.payouts)))
+            return
+        files = {name: settings_file(settings, self.identities[name]) for name in names}
+        update = due_update(self.ledger, files, self.identities, self.at_ms, is_restored=self.is_restored)
+        calendar = calendar_of(self.ledger, update.values if update else {})
+        if periods := due_plan(self.ledger.periods, calendar, self.at_ms):
+            self.ok(*periods)
+        if update:
+            self.ok("~SETTINGS", msgspec.json.encode(update))
+        assert due_update(self.ledger, files, self.identities, self.at_ms) is None
+
+    def ask(self, *words: str) -> Any:
+        reply = self.do(*words)
+        if isinstance(reply, Error):
+            raise cluster_error(reply)
+        return reply
+
+    def set(self, key: str, text: str) -> list[str]:
+        warnings = shared.change(self, key, typed_value(key, text)).warnings
+        self.start("")
+        return warnings
+
+    def plan(self, period: str | None = None, **keys: Any) -> list[str]:
+        return set_plan(self, {"payouts": PLAN | keys}, "plan.yaml", period).warnings
+
+    @property
+    def values(self) -> dict[str, Any]:
+        return {each.key: each.value for each in shared.show(self)[0]}
+
+    @property
+    def following(self) -> str:
+        return find_plan(self, None).coming[0]
+
+
+@pytest.fixture
+def members() -> Members:
+    members = Members()
+    members.start("123", payouts=WEEKLY)
+    return members
+
+
+@pytest.mark.parametrize(
+    ("key", "value"), [("minimum", "5"), ("approval", False), ("timezone", "UTC"), ("payer_name", None)]
+)
+def test_a_majority_changes_or_removes_one_key_and_no_other(members: Members, key: str, value: Any) -> None:
+    members.set("payouts.pool", "3000")
+    before = members.values
+    members.start("1", payouts=WEEKLY | {key: value})
+    assert members.values == before
+    assert members.json("SETTINGS SHOW")["differing"] == [{"member": "node-1", "keys": [f"payouts.{key}"]}]
+    members.start("2", payouts=WEEKLY | {key: value})
+    assert members.values == before | {f"payouts.{key}": value}
+    assert find_plan(members, None).plan.pool == "3000.00"
+
+
+def test_a_set_value_outlasts_restarts_and_other_spellings_until_the_files_change(members: Members) -> None:
+    members.set("payouts.pool", "3,000 EUR")
+    members.start("123", payouts=WEEKLY | {"pool": "1000.00", "currency": "eur", "decimals": 2})
+    sources = {each.key: (each.value, each.source) for each in shared.show(members)[0]}
+    assert [sources[f"payouts.{key}"] for key in ("pool", "period", "cap")] == [
+        ("3000", "settings set"),
+        ("week", "config.yaml"),
+        (None, "default"),
+    ]
+    members.start("123", payouts=WEEKLY | {"pool": 2000})
+    assert members.values["payouts.pool"] == "2000"
+
+
+def test_default_files_on_new_disks_change_nothing_but_later_edits_do(members: Members) -> None:
+    members.set("payouts.pool", "3000")
+    before = members.values
+    for node in "123":
+        members.identities[f"node-{node}"] = "second"
+        members.start(node)
+        assert members.values == before
+    members.start("123", payouts={"pool": 1000})
+    assert members.values == before | {"payouts.pool": "1000"}
+
+
+def test_removing_values_that_never_counted_changes_nothing(members: Members) -> None:
+    members.set("web.title", "Mesh")
+    for node in "123":
+        members.start(node, payouts=WEEKLY, web={"title": "Draft"})
+        members.start(node, payouts=WEEKLY)
+    assert members.values["web.title"] == "Mesh"
+
+
+def test_an_invalid_plan_in_the_files_changes_only_the_other_keys(members: Members) -> None:
+    before = members.values
+    members.start("123", payouts=WEEKLY | {"pool": "2.500", "cap": 9}, web={"public": True})
+    assert members.values == before | {"web.public": True}
+    assert len(find_plan(members, None).differing) == 3
+    members.start("123", payouts=WEEKLY | {"pool": 2500, "cap": 9})
+    assert members.values == before | {"payouts.pool": "2500", "payouts.cap": "9"}
+
+
+def test_an_update_does_not_overwrite_a_plan_that_was_set_meanwhile(members: Members) -> None:
+    file = settings_file(settings_from({"payouts": WEEKLY | {"cap": 9}}), "first")
+    update = due_update(members.ledger, {"node-1": file, "node-2": file}, members.identities, members.at_ms)
+    members.plan(pool=3000)
+    assert isinstance(members.do("~SETTINGS", msgspec.json.encode(update)), Error)
+
+
+@pytest.mark.parametrize("zone", ["Asia/Tokyo", "America/Lima"])
+def test_a_plan_stays_with_its_period_in_another_time_zone(members: Members, zone: str) -> None:
+    members.plan(members.following, pool=3000)
+    members.set("payouts.timezone", zone)
+    members.ledger = Machine.load("test", list(members.machine().dump())).ledger
+    period = members.ledger.periods.named(members.following)
+    pools = [json.loads(members.ledger.plans.at(period.begins_at + ms).plan)["pool"] for ms in (-1, 0)]
+    assert (period.zone, pools) == (zone, ["1000.00", "3000.00"])
+
+
+def test_a_weekly_pool_is_not_paid_daily_until_it_is_set_again(members: Members) -> None:
+    assert members.set("payouts.period", "day")
+    members.set("payouts.minimum", "5")
+    assert find_plan(members, members.following).change.unit == "week"
+    members.set("payouts.pool", "100")
+    members.set("payouts.cap", "50")
+    daily = find_plan(members, members.following)
+    assert (daily.change.unit, daily.plan.pool, daily.plan.cap) == ("day", "100.00", "50.00")
+    assert find_plan(members, None).plan.pool == "1000.00"
+
+
+def test_approval_ends_only_when_it_is_turned_off(members: Members) -> None:
+    assert not members.plan(pool=5)
+    assert members.plan(members.following, approval=False)
+    members.at_ms += 8 * 86_400_000
+    assert find_plan(members, None).approval
+    assert members.plan(approval=False) and not find_plan(members, None).approval
+    assert members.plan(members.following, approval=True) and find_plan(members, None).approval
+
+
+def test_a_plan_can_be_built_key_by_key() -> None:
+    members = Members()
+    members.start("123")
+    with pytest.raises(ConfigError, match=r"payouts\.currency"):
+        members.set("payouts.pool", "10")
+    typed = {
+        "steps": "{90%: 50%, 99%: 1}",
+        "currency": "EUR",
+        "rate": "1.125",
+        "budgets": "{a: {rate: 2.125}}",
+    }
+    for key, text in (typed | {"cap": "7"}).items():
+        members.set(f"payouts.{key}", text)
+    plan = find_plan(members, None).plan
+    assert (plan.rate, plan.budgets[0].rate, len(plan.budgets[0].steps)) == ("1.125", "2.125", 2)
+
+
+@pytest.mark.parametrize(
+    ("is_restored", "payouts", "changed"),
+    [
+        (False, WEEKLY, {}),
+        (True, {}, {}),
+        (False, WEEKLY | {"cap": 9, "approval": False}, {"cap": "9", "approval": False}),
+    ],
+)
+def test_an_upgrade_changes_only_what_was_edited_with_it(
+    is_restored: bool, payouts: dict[str, Any], changed: dict[str, Any]
+) -> None:
+    members = Members(Rules.BOOKS)
+    members.start("123", payouts=WEEKLY)
+    members.plan(pool=3000, approval=True)
+    members.plan(members.following, pool=4000)
+    members.rules, members.is_restored = NEWEST, is_restored
+    for node in "123":
+        members.start(node, payouts=payouts)
+    wanted = {"pool": "3000", "cap": None, "period": "week", "timezone": "Europe/Berlin", "approval": True}
+    assert {key: members.values[f"payouts.{key}"] for key in wanted} == wanted | changed
+    members.at_ms += 8 * 86_400_000
+    planned = find_plan(members, None)
+    assert (planned.plan.pool, planned.approval) == ("4000.00", not changed)
+
+
+def test_secrets_are_only_in_the_reply_that_asks_for_them(members: Members) -> None:
+    members.start("123", notify={"mail_server": MAIL})
+    members.set("notify.alerts", "ops@example.org, json://hunter2@localhost/?a=b,c")
+    members.set("notify.heartbeat_url", "https://localhost/hunter2")
+    assert members.values["notify.alerts"] == ["ops@example.org", "json://***"]
+    assert "hunter2" not in str((members.values, members.audited(), members.ledger.pull(1000)))
+    assert members.ask("SETTINGS", "SECRETS").count(b"hunter2") == 3
+    assert shared.in_force(members, Settings()).notify.mail_server is None
+
+
+def test_a_command_keeps_its_own_payer_until_settings_set_replaces_it(members: Members) -> None:
+    members.start("123", payouts=WEEKLY | {"payer_iban": IBAN, "payer_bic": "COBADEFF"})
+    own = settings_from({"payouts": {"payer_iban": OTHER_IBAN}})
+    assert shared.in_force(members, Settings()).payouts.payer_bic == "COBADEFF"
+    kept = shared.in_force(members, own).payouts
+    assert (kept.payer_iban, kept.payer_bic, kept.timezone) == (OTHER_IBAN, None, "Europe/Berlin")
+    members.set("payouts.payer_iban", IBAN)
+    replaced = shared.in_force(members, own).payouts
+    assert (replaced.payer_iban, replaced.payer_bic) == (IBAN, "COBADEFF")
+    assert shared.in_force(members, own, ["payouts.payer_iban"]).payouts == kept
+
+
+def test_a_node_uses_its_own_file_only_for_keys_that_were_never_set(members: Members) -> None:
+    node = shared.NodeSettings(settings_from({"web": {"public": True, "title": "Old"}}))
+    members.set("web.title", "New")
+    current = node.current(members.ledger)
+    assert (current.web.public, current.web.title) == (True, "New")
+    assert node.current(members.ledger) is current
+
+
+@pytest.mark.parametrize(
+    ("key", "text"),
+    [
+        ("web.titel", "a"),
+        ("rewards.reward", "5"),
+        ("backup.dir", "a"),
+        ("payouts.timezone", "Berlin/Europe"),
+        ("backup.keep", "[1"),
+        ("notify.alerts", "hunter2"),
+        ("notify.heartbeat_url", "ftp://hunter2"),
+    ],
+)
+def test_an_invalid_key_or_value_is_named(key: str, text: str) -> None:
+    with pytest.raises(ConfigError, match=key) as refused:
+        typed_value(key, text)
+    assert "hunter2" not in str(refused.value)

@@ -3,6 +3,8 @@
 # A duration or size may have a unit: 500ms, 90s, 1h30m, 30d, 16MiB.
 # An environment variable overrides any key, which keeps passwords out of this file:
 # SUPER_NODE_DATABASE__URI=mongodb://… (two underscores between levels).
+# The cluster shares `payouts`, `web`, `notify`, `backup.keep` and `database.enabled`: an edit counts once a majority of the
+# nodes has restarted with it. `super-node settings` shows and changes the values in force.
 
 # The cluster's name and members.
 cluster:
@@ -104,10 +106,8 @@ rewards:
   # The minimum notice for a maintenance window, in seconds.
   away_notice_s: 0
 
-# The pay periods and the pay plan. The leader writes its own `period` and `timezone` into the log, so a change of
-# these two takes effect after the leader has restarted. The keys from `currency` to `approval` are the
-# plan. A changed plan applies from the running period, once a majority of the nodes has restarted with it;
-# `super-node plan set` changes the plan without a restart. `super-node payout` reads the keys for payment files.
+# The pay periods, the pay plan and the payer's details. The keys from `currency` to `cap` are the plan. A changed key of
+# the plan applies from the running period.
 payouts:
   # The length of a pay period: a calendar `month`, an ISO `week` from Monday, or a `day`. `monthly`, `weekly` and
   # `daily` mean the same.

@@ -18,6 +18,7 @@ OWN = {
     "REWARD": "Reward commands",
     "PERIOD": "Period commands",
     "PLAN": "Plan commands",
+    "SETTINGS": "Settings commands",
     "MONEY": "Money commands",
     "INTERVAL": "Interval commands",
     "NOTICE": "Notice commands",

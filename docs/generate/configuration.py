@@ -11,6 +11,7 @@ from msgspec import inspect
 
 from docs.generate.markdown import Blocks, code, code_block, link, listed, table
 from super_node.settings import PREFIX, Settings, shipped_file
+from super_node.settings.shared import SHARED_KEYS
 from super_node.settings.values import all_keys
 
 _INTRODUCTION = """\
@@ -18,7 +19,8 @@ _INTRODUCTION = """\
 
 One file, config.yaml, configures the whole cluster. Nodes and commands read the file named by `--config`,
 otherwise the file named by `SUPER_NODE_CONFIG`, otherwise `config.yaml` in the working directory. Every key
-is optional, and an unknown key is an error. A change takes effect when the node restarts.
+is optional, and an unknown key is an error. A change takes effect when the node restarts. A key marked
+*Shared* has [one value for the cluster](../operating/configure.md#shared-settings).
 
 An environment variable overrides the file. Its name is `SUPER_NODE_` followed by the key in upper case, with
 two underscores between levels. Write lists as in YAML:
@@ -57,7 +59,8 @@ def page() -> Blocks:
                 long_defaults += [f"The default of {code(key)}:", code_block(lines, "yaml")]
                 shown = "see below"
             variable = PREFIX + key.upper().replace(".", "__")
-            rows.append((f"{code(key)}<br>{code(variable)}", _type(kind), shown, descriptions[key]))
+            description = f"*Shared.* {descriptions[key]}" if key in SHARED_KEYS else descriptions[key]
+            rows.append((f"{code(key)}<br>{code(variable)}", _type(kind), shown, description))
         yield table(("Key and variable", "Type", "Default", "Description"), rows)
         yield from long_defaults
 

@@ -167,10 +167,18 @@ outputs:
     fields:
       period: (string) The period's name
       plan: (object or null) The period's plan; null if the period has none
-      approval: (boolean) Whether the plan in force now requires a second user
+      approval: (boolean) Whether payouts require a second user now
       set: (object or null) The plan's first period `from`, and `at`, `user` and `source` of its [change](mongodb.md#plans)
       next_change: (string or null) The period with which another plan begins
       warnings: (array) A warning if the nodes' config.yaml files have different plans
+  settings show:
+    notes: "`--json` prints `warnings` and the array `settings`, with one object for each key."
+    fields:
+      key: (string) The key, such as `web.title`
+      value: (any) The value in force. Of a secret URL, only the scheme is shown
+      source: (string) `default`, `config.yaml`, `settings set`, `plan set`, or `export` for the details of the latest SEPA file
+      user: (string or null) Who set the value
+      at: (string or null) When the value was set
   money balances:
     notes: >-
       `--json` prints `year` and the array `owners`, with one object for each owner and currency. Amounts are decimal
@@ -914,8 +922,27 @@ commands:
         (string) JSON with `period`, `change` (as in [`plans`](mongodb.md#plans), or null), `next_period` (with which
         another plan begins, or null), `approval` (whether it is required now), `configured` (the latest `payouts` that a
         majority of the members has had), `differing` (the members whose config.yaml differs from that), `changes` (how
-        often any plan was changed) and `coming` (the planned periods after the running one)
+        often any plan was changed) and `coming` (the planned periods after the running one). `approval_source` is the source
+        of `payouts.approval`
     errors: *invalid
+
+  SETTINGS SET:
+    notes: >-
+      The command is idempotent. A key of `payouts` also requires the permission for `PLAN SET`, and any other key that for
+      `ACL SETUSER`. `super-node settings set` prepares the arguments.
+    arguments:
+      key: A [shared key](../operating/configure.md#shared-settings), such as `web.public`.
+      json: The value as JSON. An amount is a string.
+      file changes: Only for a key of the pay plan. The resulting plan, and the condition, as in `PLAN SET`.
+    reply: OK
+    errors: *invalid
+  SETTINGS SHOW: &settings_show
+    reply: settings
+    fields:
+      settings: >-
+        (string) JSON with `settings` (each has `key`, `value`, `source`, `user` and `at`) and `differing` (each has a `member`, and the
+        `keys` for which its config.yaml does not count). `PLAN SHOW` has the plan in force
+  SETTINGS SECRETS: *settings_show
 
   MONEY BALANCES:
     arguments:
@@ -2132,7 +2159,7 @@ collections:
       applied_index: *index
   plans:
     for: each change of the pay plan
-    notes: A period has the plan with the latest `from` that is not after its beginning. Among those, the highest `serial` counts.
+    notes: A plan applies from its `period` on, or from `from` if no period has that name. For the same period, the highest `serial` counts.
     fields:
       _id: &plan_serial (int32) The change's serial number, from 1
       serial: *plan_serial
@@ -2143,7 +2170,7 @@ collections:
       from: (date) When that period begins
       unit: (`month`, `week` or `day`) The length of period that the plan's amounts are for
       plan: (string) The plan as JSON; empty if there is no plan from that period on
-      approval: (boolean) Whether a second user must approve each payout
+      approval: (boolean) Whether approval was on when the plan was set
       applied_index: *index
   periods:
     for: each pay period, including the 35 that are planned
@@ -2257,4 +2284,4 @@ since:
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]
-  0.11.0: [NOTICE OFFER, PERIOD OVERRIDE]
+  0.11.0: [SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE]

@@ -264,7 +264,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
     ],
     "Pay": [
-        ("Pay plan, as JSON", _size(plans.MAX_PLAN_BYTES), _REJECTED),
+        ("Pay plan or shared setting, as JSON", _size(plans.MAX_PLAN_BYTES), _REJECTED),
         ("Changes of the plan", plan_commands.MAX_CHANGES, "`plan set` is rejected"),
         ("Recorded exports of one payout", book_commands.MAX_EXPORTS, "A further export is rejected"),
         (

@@ -158,11 +158,13 @@ def _settings_set(connection: Connection, words: Words) -> Error | None:
         return denied
     if len(words[3]) > MAX_VALUE_BYTES:
         return None  # the ledger refuses it
-    given = arguments.json(words[3], object, "value")
     try:
+        given = arguments.json(words[3], object, "value")
         value = valid_value(key, given)
         if key == PAYER_IBAN and value:
             return _checksum("".join(value.split()).upper())
+    except RefusedError as refused:  # the deepest nesting that can be decoded differs between nodes
+        return refused.error
     except ConfigError as error:
         return Error(f"ERR {error}")
     if key not in PLAN_KEYS and to_json(value) != to_json(given):  # rules read "no" as true

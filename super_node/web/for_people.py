@@ -14,7 +14,7 @@ _EXPLANATIONS = {
     401: ("Please log in", "This page requires a login."),
     403: ("You do not have access to this page", "Your login gives access only to your own pages."),
     404: ("There is no such page", "Check the address. The service or the owner may have another id."),
-    421: ("Unknown address", "Use a node's address, or set web.url in config.yaml to this one."),
+    421: ("Unknown address", "Use a node's address, or set web.url to this one."),
     503: ("The cluster is unavailable", "It has no leader, or is busy."),
 }
 _RELOAD_S = 10

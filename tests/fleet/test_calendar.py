@@ -5,10 +5,13 @@ from __future__ import annotations
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
+import msgspec
 import pytest
 
 from super_node.fleet.calendar import PLANNED, due_plan, period_at
 from super_node.ledger.money.period_commands import due_closing
+from super_node.ledger.settings import SettingsFile
+from super_node.raft.peers.messages import Configured
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings
 from tests.fleet.test_intervals import run_interval, system
@@ -110,9 +113,16 @@ def test_a_period_is_due_to_close_once_every_follower_has_had_a_turn(book: Drive
     assert [each["up_ms"] for each in shares(book, 0)] == [5000] * 3
 
 
-def test_the_leader_plans_once_in_each_period_and_closes_the_one_that_has_ended() -> None:
+def test_the_leader_plans_the_majoritys_calendar_once_in_each_period_and_closes_what_has_ended() -> None:
     bench = leading(newest_rules=NEWEST)
     bench.network.releases = {2: NEWEST, 3: NEWEST}
+    run_interval(bench)
+    for peer in (2, 3):
+        assert not bench.machine.ledger.periods.in_order, "the leader's own file has the default calendar"
+        file = SettingsFile("", {"payouts.period": '"week"'})
+        bench.turn((peer, Configured(msgspec.json.encode(file))))
+        run_interval(bench)
+    assert "W" in bench.machine.ledger.periods.in_order[0].name
     for jump in (False, True):
         if jump:
             bench.clock.wall_offset_ms += bench.machine.ledger.periods.ends[0] - bench.at_ms

@@ -44,7 +44,7 @@ def find_period(cluster: Asker, typed: str, progress: Progress = quiet) -> Perio
             known = ", ".join(each.name for each in periods[:6]) or "none"
             raise ClusterError(
                 f"no period {typed!r} has begun; the latest are {known}. "
-                "payouts.period and payouts.timezone in the nodes' config.yaml define them"
+                "the settings payouts.period and payouts.timezone define them"
             )
         if found.state != "closing":
             return found

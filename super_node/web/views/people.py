@@ -20,7 +20,9 @@ from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
 _NEEDS = Needs("ACL SETUSER", "LOGIN LIST")
-_NO_MAIL = "ERR no mail is being sent, because no notifier runs or its mail server fails. Create a link instead"
+_NO_MAIL = (
+    "ERR no mail is being sent, because no notifier runs or its mail server fails. Create a link instead"
+)
 
 pages = Routes("people")
 

@@ -10,7 +10,7 @@ from super_node.web.routes import PUBLIC, Routes
 from super_node.web.views.dashboard import frame
 from super_node.web.visit import visit
 
-OFF = refusal("ERR the public status page is off: set web.public in config.yaml", 404)
+OFF = refusal("ERR the public status page is off: set web.public to true", 404)
 
 pages = Routes("public", dashboard=True)
 

@@ -118,3 +118,19 @@ def test_a_second_mark_covers_what_0_10_left_due_of_a_payout_of_0_9(office: Offi
 def test_a_list_is_not_written_with_another_pool(office: Office, output: list[str]) -> None:
     office.pay("first", "--period", office.day())
     assert [office.run("payout", "first", "--pool", pool, *output).code for pool in ("100", "300")] == [1, 0]
+
+
+def test_the_latest_payer_serves_new_files_and_only_a_set_payer_corrects_old_ones(office: Office) -> None:
+    office.pay("first", "--period", office.day(), "--sepa", "first.xml")
+    office.plan(POOL.replace("Net", "Successor"))
+    office.pay("second", "--period", office.day(), "--sepa", "second.xml")
+    office.plan("payouts: {period: day, currency: EUR, pool: 300}")
+    office.pay("third", "--period", office.day(), "--sepa", "third.xml")
+    office.pay("first", "--sepa", "copy.xml")
+    assert "Successor" in Path("third.xml").read_text()
+    assert Path("copy.xml").read_bytes() == Path("first.xml").read_bytes()
+
+    office.plan(POOL)
+    office.cluster.ok("SETTINGS", "SET", "payouts.payer_iban", f'"{NEW_IBAN}"')
+    assert "payouts.payer_iban" in office.run("payout", "first", "--sepa", "corrected.xml").err
+    assert NEW_IBAN in Path("corrected.xml").read_text()

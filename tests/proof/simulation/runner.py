@@ -44,6 +44,8 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "money: adjust": 70, "money: move": 12, "money: approve": 12, "money: export": 7, "money: settle": 3,
     "money: cancel": 10, "money: confirm": 6, "money: return": 8, "money: debit": 8, "money: reject": 8,
     "money: take back": 10, "money: revive": 3, "changes of the plan": 20,
+    "settings set": 10, "settings changed by the files": 1.5, "settings restored": 0.4,
+    "upgrades from rules 10": 0.2,
     "distant clusters that settled": 4, "distant clusters with leases": 1.2,
     "leaders chosen by priority": 0.8, "leaders moved to a better site": 0.2, "retransmissions": 25,
     "fault: reroute": 10, "fault: cold_start": 8, "pings with different timeouts in force": 300,

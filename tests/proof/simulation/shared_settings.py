@@ -103,17 +103,17 @@ class Operator:
         simulation = self._simulation
         if simulation.calm:
             return
-        simulation.at(simulation.now + rng.uniform(100, 500), partial(self.act, rng))
+        simulation.at(simulation.now + rng.uniform(50, 300), partial(self.act, rng))
         key, value = rng.choice(KEYS), json.dumps(f"v{next(self._numbers)}")
         if rng.random() < 0.4:
-            self.edit(rng, key, NULL if rng.random() < 0.3 else value)
+            self._edit(rng, key, NULL if rng.random() < 0.3 else value)
         elif (node := simulation.any_node(rng)) is not None:
             if rng.random() < 0.2:
                 key, value = "payouts.approval", rng.choice(("true", "false", "false"))
             words = f"SETTINGS SET {key} {value}".encode().split()
             simulation.workload.ask(node, [words], True, lambda _: None, lambda: None)
 
-    def edit(self, rng: random.Random, key: str, value: str) -> None:
+    def _edit(self, rng: random.Random, key: str, value: str) -> None:
         """Edit one node's file, or those of most nodes."""
         nodes = [*self._simulation.nodes.values()]
         for node in rng.sample(nodes, rng.choice((1, len(nodes) - 1, len(nodes)))):

@@ -265,9 +265,8 @@ class Bench:
         self.storage: Any = MemoryStorage(self.events, log or [], HardState(term), identity)
         if directory is not None:
             self.storage = NodeStorage.open(directory, "bench", 1, segment_bytes=4096, prepare_ahead=False)
-            self.storage.identity = SimpleNamespace(
-                identity="", cluster_id=""
-            )  # else its leader would record it in the log
+            # Its leader would record a real identity in the log.
+            self.storage.identity = SimpleNamespace(identity="", cluster_id="")
         self.network: Any = FakeNetwork(self.events)
         members = [
             Member(id=n, host="127.0.0.1", raft_port=7100 + n, client_port=7200 + n, http_port=7300 + n)

@@ -312,6 +312,20 @@ def _probes(found: Found, _amounts: Found) -> list[str]:
     ]
 
 
+def _backups(found: Found, amounts: Found) -> list[str]:
+    rows = [
+        ["size of a backup, MB", number(found["megabytes"]), "", ""],
+        ["longest time until every node has a backup, s", number(found["delay_s"]), "", ""],
+        ["longest step of a worker, ms elapsed", number(found["step_ms"]), "", ""],
+        ["elections", str(found["elections"]), "0", verdict(not found["elections"])],
+    ]
+    return [
+        f"Three nodes probe {amounts['services']:,} services. An account changes right after each round of "
+        f"backups, so the time includes the pause between two backups. The nodes write {found['backups']} backups.",
+        table(["", "measured", "goal", ""], rows),
+    ]
+
+
 def _periods(found: Found, amounts: Found) -> list[str]:
     small, large = sizes = found["sizes"]
     total_s = [each["close_s"] + each["pay_s"] for each in sizes]
@@ -571,6 +585,7 @@ _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
     "idle": ("An idle cluster", _idle),
     "probes": ("The cost of a probe", _probes),
     "checks": ("Health checks under write load", _checks),
+    "backups": ("Automatic backups", _backups),
     "periods": ("Closing and paying a period", _periods),
     "dashboards": ("The dashboard of a large fleet", _dashboards),
     "days": ("Daily totals", _days),

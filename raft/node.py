@@ -10,6 +10,7 @@
     ingress             IngressWatch          the connection that tests web.url
     heartbeat-url       HeartbeatUrl          the connection to notify.heartbeat_url
     notifier            NotifierSupervisor    the process that sends notifications; notifier.json
+    backup              AutomaticBackups      the files of the automatic backups
     tester              ChildTester           the process that runs health checks
     clients-acceptor    ClientServer          the listening socket; passes each client to handle_client
     client-handler      Handler               subscriptions; a connection during HELLO, INFO and the like
@@ -180,7 +181,8 @@ class RaftNode:
         self._run("ping", self.ping_nodes)
         self._run("meter", self.measure)
         self._run("tester", assembly.tester.run)
-        # A proxy or a resolver that hangs must not delay the node's exit.
+        # A proxy, a resolver or a backup directory that hangs must not delay the node's exit.
+        self._run("backup", partial(assembly.backups.run, self._stopping), joined=False)
         self._run("ingress", partial(assembly.ingress_watch.run, self._stopping), joined=False)
         self._run("heartbeat-url", partial(assembly.heartbeat_url.run, self._stopping), joined=False)
         assembly.notifier.start()

@@ -75,6 +75,7 @@ shared:
       figures.users_digest: &users (string) A hash of the node's users file; empty without a users file
       figures.newest_rules: &newest_known (integer) The newest rules version that the node knows; 0 before release 0.11.0
       figures.database_state: &own_database (string) The node's `database_state`
+      figures.backup_at: &backup_at (integer) The time of the node's newest automatic backup, in Unix seconds; 0 if there is none
       figures.problems: &own_problems (array) The problems that only this node can find. Internal; use `/api/v1/problems`
       priority: (integer) This node's `priority` in `cluster.nodes`
       timing: (object) The [timeouts in force](../operating/sites.md#timeouts) on this node
@@ -98,6 +99,7 @@ shared:
       heard.ID.users_digest: *users
       heard.ID.newest_rules: *newest_known
       heard.ID.database_state: *own_database
+      heard.ID.backup_at: *backup_at
       heard.ID.problems: *own_problems
       uptime_s: (integer) Seconds since the process started
       ready: (boolean) Whether `/health/ready` returns 200
@@ -1373,6 +1375,7 @@ commands:
       disk_free_bytes: *disk_free
       certificate_expires: *expires
       users_digest: *users
+      backup_at: *backup_at
       problems: (string) The [open problems](../operating/monitoring.md#problems) as this node sees them, as a JSON array
       uptime_s:
       version:

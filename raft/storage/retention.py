@@ -1,4 +1,4 @@
-"""Names the files of `backup --dir DIR`, and decides which old backups may be deleted.
+"""Names the files of `backup --dir DIR` and of automatic backups, and decides which may be deleted.
 
 A cluster's name does not identify it: a single node that starts with an empty disk founds a new cluster of
 the same name. So a backup only ever replaces backups with its own cluster id.
@@ -19,7 +19,9 @@ from super_node.raft.storage.disk import ReadOnlyDisk
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotFile
 
-_DATED = re.compile(r"\d{4}-\d\d-\d\dT\d{6}\.\d{6}Z\.backup(\.partial)?")
+DAILY, EXTRA = ".backup", ".extra.backup"  # the kinds of backups, as their names end
+_DATE = r"\d{4}-\d\d-\d\dT\d{6}\.\d{6}Z"
+_DATE_FORMAT = "%Y-%m-%dT%H%M%S.%fZ"
 ABANDONED_S = 86_400  # a partial file that nobody has written for so long is of a run that was killed
 
 
@@ -28,6 +30,14 @@ class Origin(NamedTuple):
 
     name: str
     cluster_id: str
+
+
+class Dated(NamedTuple):
+    """A backup: its time in epoch seconds, and the index of the last log entry that it covers."""
+
+    at_s: int
+    entry: int
+    file: Path
 
 
 def origin_of(file: Path) -> Origin | None:
@@ -39,14 +49,15 @@ def origin_of(file: Path) -> Origin | None:
         return None
 
 
-def new_name() -> str:
-    """What a backup that begins now is called. The names sort by time."""
-    return f"{datetime.now(UTC):%Y-%m-%dT%H%M%S.%fZ}.backup"
+def new_name(now_s: float, kind: str = DAILY) -> str:
+    """Return the name of a new backup. The names sort by time."""
+    return datetime.fromtimestamp(now_s, UTC).strftime(_DATE_FORMAT) + kind
 
 
-def _dated_files(directory: Path) -> list[Path]:
-    """Return the files that `backup --dir` has named, newest first."""
-    named = (file for file in directory.iterdir() if _DATED.fullmatch(file.name))
+def _dated_files(directory: Path, kind: str = DAILY) -> list[Path]:
+    """Return the files that new_name() has named, newest first."""
+    pattern = re.compile(rf"{_DATE}{re.escape(kind)}(\.partial)?")
+    named = (file for file in directory.iterdir() if pattern.fullmatch(file.name))
     return sorted((file for file in named if file.is_file() and not file.is_symlink()), reverse=True)
 
 
@@ -77,6 +88,31 @@ def drop_oldest(new: Path, keep: int) -> tuple[str, ...]:
     for file in dropped:
         file.unlink(missing_ok=True)
     return tuple(map(str, dropped))
+
+
+def drop_extras(daily: Path, keep: int) -> None:
+    """Leave at most `keep` extra backups of the cluster, and none from before its oldest daily backup.
+
+    daily: one of its daily backups. Raises OSError."""
+    own = origin_of(daily)
+    if own is None:
+        return
+    oldest = min((file for file in _dated_files(daily.parent) if origin_of(file) == own), default=daily)
+    extras = [file for file in _dated_files(daily.parent, EXTRA) if origin_of(file) == own]
+    extras.sort(key=lambda file: SnapshotFile(ReadOnlyDisk(), file).header.index, reverse=True)  # clocks err
+    for place, file in enumerate(extras):
+        if place >= keep or file < oldest:
+            file.unlink(missing_ok=True)
+
+
+def newest_intact(directory: Path, own: Origin, kind: str, now_s: float) -> Dated | None:
+    """Return the cluster's newest backup that verifies, and is not from the future. Raises OSError."""
+    for file in _dated_files(directory, kind):
+        with suppress(StorageError, ValueError):
+            at_s = datetime.strptime(file.name, _DATE_FORMAT + kind).replace(tzinfo=UTC).timestamp()
+            if at_s <= now_s and origin_of(file) == own:
+                return Dated(int(at_s), SnapshotFile(ReadOnlyDisk(), file).verify().index, file)
+    return None
 
 
 def set_aside(old: Path, new: Path) -> tuple[str, ...]:

@@ -289,6 +289,7 @@ def _raft_info(connection: Connection, _words: Words) -> Reply:
         "disk_free_bytes": status.figures.disk_free_bytes,
         "certificate_expires": status.figures.certificate_expires,
         "users_digest": status.figures.users_digest,
+        "backup_at": status.figures.backup_at,
         "problems": json.dumps(msgspec.to_builtins(connection.server.meter.problems)),  # ASCII, so one line
         "uptime_s": status.uptime_s(time.monotonic()),
         "version": status.version,

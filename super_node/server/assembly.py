@@ -36,6 +36,7 @@ from super_node.runtime.page_file import PageFile
 from super_node.runtime.sockets import Stream
 from super_node.security.tls import certificates_of
 from super_node.server.advice import why_unreachable
+from super_node.server.backups import AutomaticBackups
 from super_node.server.heartbeat_url import HeartbeatUrl
 from super_node.server.monitor import Monitor, alert_ban
 from super_node.server.notifier import NotifierSupervisor
@@ -121,6 +122,7 @@ class Assembly:
                 settings.database, settings.cluster.name, lambda: state.committed_configuration.cluster_id
             )
             opened.callback(records.close)
+            self.backups = AutomaticBackups(node.parts, node.current_settings, node.submit)
             self.problems = ProblemList(node.status, node.current_settings, self._mail_problems)
             self.web = self._new_http_server(records)
             opened.callback(self.clients.close)
@@ -137,7 +139,8 @@ class Assembly:
                 confirmed,
                 self._certificates,
                 self.problems,
-                self._own_problems,
+                self.ingress_watch,
+                self.backups,
             )
             self._opened = opened.pop_all()
 
@@ -170,9 +173,6 @@ class Assembly:
 
     def _mail_problems(self, now_ms: int) -> list[Problem]:
         return mail_problems(self._node.parts.machine.ledger, self._node.current_settings(), now_ms)
-
-    def _own_problems(self) -> list[Problem]:
-        return self.ingress_watch.problems()
 
     def _publish(self, channel: str, payload: str) -> None:
         if isinstance(payload, BanEvent):

@@ -6,7 +6,6 @@ import logging
 import os
 import threading
 import time
-from collections.abc import Callable, Iterable
 
 from super_node.clients.server import ClientServer
 from super_node.ledger.events import BanEvent
@@ -15,10 +14,12 @@ from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.worker.parts import Owner, Parts
 from super_node.security.tls import Certificates
 from super_node.server.advice import why_no_election
+from super_node.server.backups import AutomaticBackups
 from super_node.server.problems import ProblemList
 from super_node.status import Figures, NodeStatus, why_no_quorum
 from super_node.status.meter import BAN, LOOK_S, NO_QUORUM, Meter
 from super_node.status.problems import Problem
+from super_node.web.ingress_watch import IngressWatch
 
 log = logging.getLogger(__name__)
 
@@ -27,9 +28,7 @@ MOST_FILES = 5  # that are reported, because each pong carries their problems
 
 
 class Monitor:
-    """The body of the meter thread. It also saves confirmed.json, which keeps that write off the worker.
-
-    found_here(): the problems that the node's other threads have found."""
+    """The body of the meter thread. It also saves confirmed.json, which keeps that write off the worker."""
 
     def __init__(
         self,
@@ -39,7 +38,8 @@ class Monitor:
         confirmed: ConfirmedFile,
         certificates: Certificates | None,
         problems: ProblemList,
-        found_here: Callable[[], Iterable[Problem]],
+        ingress: IngressWatch,
+        backups: AutomaticBackups,
     ) -> None:
         self._node = node
         self._parts = parts
@@ -47,7 +47,8 @@ class Monitor:
         self._confirmed = confirmed
         self._certificates = certificates
         self._problems = problems
-        self._found_here = found_here
+        self._ingress = ingress
+        self._backups = backups
         self._expiring: list[Problem] = []
         self._list_files_at_s = 0.0
         self._samples_until_lost = 0
@@ -95,6 +96,7 @@ class Monitor:
             users_digest=self._node.users.digest,
             newest_rules=status.newest_rules,
             database_state=status.database_state,
+            backup_at=self._backups.newest.at_s if self._backups.newest else 0,
             problems=self._own_problems(),
         )
 
@@ -103,7 +105,7 @@ class Monitor:
             self._list_files_at_s = time.monotonic() + LIST_FILES_S
             self._expiring = expiring_certificates(self._node.settings.security, time.time())[:MOST_FILES]
         full = [disk_full(self._node.node_id)] if self._parts.core.state.log.low else []
-        return (*full, *self._found_here(), *self._expiring)
+        return (*full, *self._ingress.problems(), *self._backups.problems(), *self._expiring)
 
 
 def alert_ban(meter: Meter, ban: BanEvent) -> None:

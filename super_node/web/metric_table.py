@@ -60,6 +60,7 @@ GROUPS = {
         "problem_since_timestamp_seconds": _gauge(
             "Unix time at which each open problem began", "code", "subject"
         ),
+        "backup_last_timestamp_seconds": _gauge("Unix time of the node's newest automatic backup; 0 if none"),
         "tls_certificate_expiry_timestamp_seconds": _gauge(
             "Unix time at which the node's certificate expires; no series without TLS", "use"
         ),

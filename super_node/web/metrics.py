@@ -87,6 +87,7 @@ def _server(status: NodeStatus, meter: Meter) -> Iterator[Metric]:
         problems.add_metric([problem.code, problem.subject], problem.since / 1000)
     yield problems
     yield _metric("problems", len(meter.problems))
+    yield _metric("backup_last_timestamp_seconds", figures.backup_at)
     expiry = {"node": figures.certificate_expires} if figures.certificate_expires else {}
     yield _labelled("tls_certificate_expiry_timestamp_seconds", expiry)
 

@@ -293,7 +293,7 @@ def _dated_file(directory: Path) -> Path:
         ensure_directory(Disk(), directory)
     except (StorageError, DiskFullError, OSError) as error:
         raise BackupError(f"--dir: {error}") from error
-    return directory / new_name()
+    return directory / new_name(time.time())
 
 
 def _rotate(backup: Backup, keep: int | None) -> Backup:

@@ -68,6 +68,7 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
         ("scoring", "| `mongod` for that turn, µs |"),
         ("idle", "| three idle nodes, ms per second |"),
         ("failover", "| 1 |"),
+        ("backups", "| elections | 0 |"),
     ],
 )
 def test_a_case_fills_its_table(tmp_path: Path, case: str, row: str) -> None:

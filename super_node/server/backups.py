@@ -1,0 +1,209 @@
+"""The backups that a node makes by itself: one for each UTC day, and an extra one soon after a change.
+
+A backup is a verified copy of a new snapshot. What is due follows from the files and the ledger, so a restart
+neither repeats a backup nor forgets one. The copy does not use the node's Disk: a backup directory that hangs
+must not stop the node.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from collections.abc import Callable
+from contextlib import closing
+from itertools import takewhile
+from pathlib import Path
+from queue import SimpleQueue
+
+from super_node.clients.request import BUSY, Request
+from super_node.ledger.enrollment.audit import BY_OWNERS
+from super_node.ledger.state import Ledger
+from super_node.raft.storage import retention
+from super_node.raft.storage.disk import Disk, ensure_directory
+from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.storage.retention import DAILY, EXTRA, Dated, Origin
+from super_node.raft.storage.snapshots import SYNC_BYTES, NewSnapshotFile, RawReader, SnapshotFile
+from super_node.raft.worker.parts import Parts
+from super_node.runtime.formatting import utc_minute
+from super_node.settings import Settings
+from super_node.status import LOW_DISK_BYTES, why_not_ready
+from super_node.status.problems import Code, Problem
+
+log = logging.getLogger(__name__)
+
+CHECK_S = 5.0
+GAP_S = 30.0  # between two backups
+LONGEST_GAP_S = 600.0  # the gap doubles with each failure, because each attempt may cost a snapshot
+EXTRAS = 10
+DAY_S = 86_400
+LATE_S = 3600  # for so long a daily backup may be missing
+REST_S = 0.025  # after each MiB, which leaves the disk to the log
+_NO_SPACE = "Free some space, lower backup.keep, or set backup.dir to another disk"
+_CHECK_DISK = "Check the node's log, and that the node may write to backup.dir (systemd: ReadWritePaths=)"
+
+
+class AutomaticBackups:
+    """The body of the backup thread. Any thread may call problems() and read `newest`."""
+
+    def __init__(
+        self,
+        parts: Parts,
+        settings: Callable[[], Settings],
+        submit: Callable[[Request], bool],
+        wall: Callable[[], float] = time.time,
+    ) -> None:
+        self._parts = parts
+        self._settings = settings
+        self._submit = submit
+        self._wall = wall
+        self._node = parts.board.current.node_id
+        base = settings().backup.dir or Path(settings().storage.data_dir, "backups")
+        self.directory = Path(base, f"node-{self._node}")
+        self._disk = Disk()
+        self.newest: Dated | None = None
+        self._daily: Dated | None = None  # the newest one
+        self._enabled_s: float | None = None  # since when this process makes backups
+        self._failure: Problem | None = None
+        self._gap_s = GAP_S
+
+    def run(self, stopping: threading.Event) -> None:
+        """Make each backup that is due, until the node stops."""
+        pause_s = CHECK_S
+        while not stopping.wait(pause_s):
+            pause_s = self.step()
+
+    def step(self) -> float:
+        """Make a backup if one is due. Return the seconds until the next step."""
+        if not self._settings().backup.keep:
+            self._enabled_s = self._failure = None
+            return CHECK_S
+        self._enabled_s = self._enabled_s or self._wall()
+        try:
+            kind = self._due()
+            # The read waits until this node has applied every acknowledged write.
+            if kind is None or self._error_of(b"DBSIZE", writes=False):
+                return CHECK_S
+            if keep := self._settings().backup.keep:
+                self._back_up(kind, keep)
+        except (DiskFullError, StorageError, OSError) as error:
+            self._fail(error)
+            self._gap_s = min(2 * self._gap_s, LONGEST_GAP_S)
+        else:
+            self._failure = None
+            self._gap_s = GAP_S
+        return self._gap_s
+
+    def problems(self) -> list[Problem]:
+        """Return the problems with this node's backups."""
+        enabled_s, newest, failure = self._enabled_s, self.newest, self._failure
+        if enabled_s is None or not self._settings().backup.keep:
+            return []
+        found = [failure] if failure else []
+        due_s = newest.at_s + DAY_S if newest else enabled_s
+        if self._wall() > max(due_s + LATE_S, enabled_s + LONGEST_GAP_S):
+            last = f"the last one is from {utc_minute(newest.at_s * 1000)}" if newest else "it has none"
+            text = f"Node {self._node} has no recent backup"
+            fix = f"Check that the node has a leader, and that it can write to {self.directory}"
+            found.append(
+                Problem(code=Code.BACKUP_OLD, subject=str(self._node), text=text, detail=last, fix=fix)
+            )
+        return found
+
+    def _fail(self, error: Exception) -> None:
+        self._failure = Problem(
+            code=Code.BACKUP_FAILED,
+            subject=str(self._node),
+            text=f"The backup of node {self._node} failed",
+            detail=str(error),
+            fix=_NO_SPACE if isinstance(error, DiskFullError) else _CHECK_DISK,
+        )
+        log.warning("%s", self._failure.sentence())
+
+    def _due(self) -> str | None:
+        """Return the kind of backup that is due, if any."""
+        status = self._parts.board.current
+        if not status.cluster_id:
+            return None
+        if self.newest is None and self.directory.is_dir():
+            own = Origin(status.cluster_name, status.cluster_id)
+            self._daily = retention.newest_intact(self.directory, own, DAILY, self._wall())
+            extra = retention.newest_intact(self.directory, own, EXTRA, self._wall())
+            self.newest = max(filter(None, (self._daily, extra)), default=None)
+        if why_not_ready(status):
+            return None
+        if self.newest is None or self._daily is None or self._daily.at_s // DAY_S != self._wall() // DAY_S:
+            return DAILY
+        if self._failure or has_changed(self._parts.machine.ledger, self.newest.entry):
+            return EXTRA
+        return None
+
+    def _back_up(self, kind: str, keep: int) -> None:
+        ensure_directory(self._disk, self.directory)
+        self._make_room(kind, keep)  # the snapshot needs space too
+        error = self._error_of(b"RAFT", b"SNAPSHOT", writes=True)
+        snapshot = self._parts.storage.snapshots.latest()
+        if error or snapshot is None:
+            raise StorageError(error)
+        self._make_room(kind, keep)
+        now_s = self._wall()
+        file = self.directory / retention.new_name(now_s, kind)
+        self._copy(snapshot.path, file)
+        log.info("backup of entry %d written and verified: %s", snapshot.index, file)
+        self.newest = Dated(int(now_s), snapshot.index, file)
+        if kind == DAILY:
+            self._daily = self.newest
+            if others := retention.of_other_clusters(file):
+                log.warning("kept the backups of another cluster, up to %s: restore or move them", others[0])
+        self._rotate(keep, EXTRAS)
+
+    def _make_room(self, kind: str, keep: int) -> None:
+        """Raise DiskFullError unless a backup leaves enough space for the log and its snapshots.
+
+        The reserve applies to any directory, because two file systems may share their space."""
+        snapshot = self._parts.storage.snapshots.latest()
+        needed = LOW_DISK_BYTES + (3 if kind == DAILY else 4) * (snapshot.bytes if snapshot else 0)
+        if self._disk.free_bytes(self.directory) < needed:
+            self._rotate(keep, extras=1)
+        if (free := self._disk.free_bytes(self.directory)) < needed:
+            sizes = f"{free // 10**6:,} MB free, and a backup requires {needed // 10**6:,} MB"
+            raise DiskFullError(f"{self.directory} has {sizes}")
+
+    def _rotate(self, keep: int, extras: int) -> None:
+        if self._daily is not None:
+            retention.drop_oldest(self._daily.file, keep)
+            retention.drop_extras(self._daily.file, extras)
+
+    def _copy(self, snapshot: Path, file: Path) -> None:
+        # With one temporary name, the next backup replaces what a crash has left.
+        new = NewSnapshotFile(self._disk, self.directory / ".partial")
+        try:
+            with closing(RawReader(self._disk, snapshot)) as reader:
+                while piece := reader.read_at(new.size, SYNC_BYTES):
+                    new.write(piece)
+                    time.sleep(REST_S)
+            SnapshotFile(self._disk, new.path).verify()
+            new.put_in_place(file)
+        finally:
+            new.discard()
+
+    def _error_of(self, *words: bytes, writes: bool) -> str:
+        """Have the worker run a command. Return its error, or "" if it succeeded."""
+        replies: SimpleQueue[list[bytes]] = SimpleQueue()
+        request = Request([list(words)], writes, 2, replies.put)
+        request.stays = True
+        if not self._submit(request):
+            return BUSY
+        (reply,) = replies.get()
+        return reply[1:].decode(errors="replace").strip() if reply.startswith(b"-") else ""
+
+
+def has_changed(ledger: Ledger, index: int) -> bool:
+    """Return whether the books or the audit trail have changed after this log entry. Any thread.
+
+    Maintenance does not count, because any owner can announce it at any rate."""
+    journal = ledger.books.journal
+    if journal and journal[-1].applied_index > index:
+        return True
+    later = takewhile(lambda entry: entry.applied_index > index, reversed(ledger.audit_trail.entries))
+    return any(entry.action != BY_OWNERS for entry in later)

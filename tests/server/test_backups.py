@@ -1,0 +1,159 @@
+"""Automatic backups of a real node. The tests take the steps of its backup thread, with their own clock."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from super_node.cli.backup.verify import load_file
+from super_node.raft.storage.disk import Disk
+from super_node.raft.storage.snapshots import RawReader
+from super_node.server.backups import DAY_S, EXTRAS, AutomaticBackups
+from super_node.settings import BackupSettings, Settings
+from super_node.status import LOW_DISK_BYTES
+from tests.support.nodes import Nodes, through
+from tests.support.waiting import eventually
+
+
+class World:
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory
+        self.now_s = 20_000.0 * DAY_S
+        self.keep = 2
+        self.start()
+
+    def start(self) -> None:
+        nodes = Nodes(self.directory, 1, raft={"election_timeout_ms": [300, 600]})
+        nodes.start()
+        self.node = nodes.leader()
+        eventually(lambda: self.node.status().cluster_id, "the cluster's id", 10)
+        self.forget()
+
+    def forget(self) -> None:
+        self.backups = AutomaticBackups(self.node.parts, self.settings, self.node.submit, lambda: self.now_s)
+
+    def settings(self) -> Settings:
+        return replace(self.node.settings, backup=BackupSettings(keep=self.keep))
+
+    def step(self, after_s: float = 60) -> str:
+        """Return a letter for each file, oldest first: Daily or extra."""
+        self.now_s += after_s
+        self.backups.step()
+        return "".join("e" if "extra" in each.name else "D" for each in self.files())
+
+    def files(self) -> list[Path]:
+        return sorted(self.backups.directory.glob("*"))
+
+    def change_account(self) -> str:
+        account = f"a{self.now_s:.0f}@example.org"
+        through(self.node, ("OWNER", "SET", "ann", "ACCOUNT", account))
+        return account
+
+    def codes(self) -> list[str]:
+        return [each.code for each in self.backups.problems()]
+
+
+@pytest.fixture
+def world(tmp_path: Path) -> Iterator[World]:
+    made = World(tmp_path)
+    yield made
+    made.node.stop()
+
+
+def test_without_keep_there_is_no_backup_and_no_problem(world: World) -> None:
+    world.keep = 0
+    assert world.step() == world.step(9 * DAY_S) == "" and not world.codes()
+    world.keep = 1
+    assert world.step() == "D" and not world.codes()
+
+
+def test_extra_backups_are_bounded_and_expire_with_their_day(world: World) -> None:
+    assert [world.step(), world.step(), world.step(DAY_S)] == ["D", "D", "DD"]
+    for _ in range(EXTRAS + 2):
+        account = world.change_account()
+        world.step()
+    assert world.step() == "DD" + "e" * EXTRAS
+    assert load_file(world.files()[-1], lambda _: None).machine.ledger.owners["ann"].account == account
+    assert not any(each.stat().st_mode & 0o077 for each in (world.backups.directory, *world.files()))
+    assert [world.step(DAY_S), world.step(DAY_S)] == ["D" + "e" * EXTRAS + "D", "DD"]
+
+
+def test_a_restart_neither_repeats_nor_forgets_a_backup(world: World) -> None:
+    world.step()
+    world.change_account()
+    for _ in range(2):
+        world.forget()
+        assert world.step() == "De"
+
+
+def test_a_damaged_backup_is_made_again(world: World) -> None:
+    world.step()
+    (file,) = world.files()
+    file.write_bytes(file.read_bytes()[:-1])
+    world.forget()
+    assert world.step() == "DD"
+
+
+def test_a_backup_from_a_wrong_clock_neither_blocks_nor_repeats_the_daily_one(world: World) -> None:
+    world.step(400 * DAY_S)
+    assert world.step(-399 * DAY_S) == "DD"
+    world.forget()
+    assert world.step() == "DD"
+
+
+def test_a_new_cluster_keeps_the_backups_of_the_old_one(world: World) -> None:
+    world.keep = 1
+    world.step()
+    world.change_account()
+    world.step()
+    old = world.files()
+    world.node.stop()
+    shutil.rmtree(world.node.settings.storage.node_dir(1))
+    world.start()
+    assert world.step() == world.step(DAY_S) == "DeD" and world.files()[:2] == old
+
+
+def test_a_nearly_full_disk_costs_extra_backups_first(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    def free_bytes(_disk: Disk, _directory: Path) -> int:
+        return LOW_DISK_BYTES + 10**6 * (places - len(world.files()))
+
+    places = 3
+    monkeypatch.setattr(Disk, "free_bytes", free_bytes)
+    for _ in range(3):
+        world.change_account()
+        world.step()
+    assert world.step(DAY_S) == "DeD" and not world.codes()
+    before = world.files()
+    world.step(DAY_S)
+    assert world.files() == before and world.codes() == ["backup_failed"]
+    assert "backup.keep" in world.backups.problems()[0].fix
+    world.step(2 * 3600)
+    assert world.codes() == ["backup_failed", "backup_old"]
+    world.keep = 1
+    assert world.step() == "D" and not world.codes()
+
+
+def test_a_bad_copy_leaves_no_file_and_replaces_none(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
+    class Truncated(RawReader):
+        def read_at(self, offset: int, size: int) -> bytes:
+            return b"" if offset else super().read_at(offset, size)[:-1]
+
+    world.keep = 1
+    world.step()
+    before = world.files()
+    monkeypatch.setattr("super_node.server.backups.RawReader", Truncated)
+    world.step(DAY_S)
+    assert world.files() == before and world.codes() == ["backup_failed"]
+
+
+def test_an_unusable_directory_is_a_problem_until_it_is_fixed(world: World) -> None:
+    obstacle = world.backups.directory.parent
+    obstacle.touch()
+    world.step()
+    assert str(obstacle) in world.backups.problems()[0].detail
+    obstacle.unlink()
+    assert world.step() == "D" and not world.codes()

@@ -1,0 +1,65 @@
+"""The leader's test of web.url."""
+
+from __future__ import annotations
+
+import threading
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from super_node.ledger.measurement.pushes import Pushes
+from super_node.settings import Settings, WebSettings
+from super_node.web.ingress_watch import IDLE_PAUSES, IngressWatch, certificate_problems
+from tests.support.certificates import Authority
+from tests.support.services import page, service
+from tests.web.web_support import status
+
+
+class World:
+    def __init__(self) -> None:
+        self.site: Any = Mock(status=lambda: status(role="leader", cluster_id="ours"))
+        self.pushes = Pushes()
+        self._watch = IngressWatch(self.site, lambda: self.pushes)
+
+    def codes(self, url: str | None) -> list[str]:
+        self.site.settings = Settings(web=WebSettings(url=url))
+        self._watch.step(threading.Event())
+        return [each.code for each in self._watch.problems()]
+
+
+def test_it_follows_the_setting_and_rests_while_all_is_well() -> None:
+    world = World()
+    with service(page(b"ours")) as good, service(page(b"a parked domain")) as bad:
+        assert world.codes(None) == []
+        assert not any(world.codes(good.url()) for _ in range(IDLE_PAUSES + 1))
+        assert len(good.requests) == 2
+        assert world.codes(bad.url()) == ["site_down"]
+        assert world.codes(None) == []
+    world.site.reader.ask.assert_not_called()
+
+
+def test_removing_the_url_ends_the_outage_of_pushes() -> None:
+    world = World()
+    world.pushes.test_failed("the old URL", 5, 5)
+    world.codes(None)
+    world.site.reader.ask.assert_called_once_with("~INGRESS", "")
+
+
+@pytest.mark.parametrize(("age_days", "codes"), [(0, []), (820, ["site_certificate"]), (830, ["site_down"])])
+def test_the_served_certificate_is_checked(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, age_days: int, codes: list[str]
+) -> None:
+    files = Authority(tmp_path).files("site", "urn:site", datetime.now(UTC) - timedelta(days=age_days))
+    monkeypatch.setenv("SSL_CERT_FILE", str(files.ca))
+    with service(page(b"ours"), files) as proxy:
+        assert World().codes(proxy.url("https")) == codes
+
+
+@pytest.mark.parametrize("hours", [12, 160, 45 * 24, 90 * 24])
+def test_a_certificate_is_a_problem_only_once_its_renewal_is_overdue(hours: int) -> None:
+    ends_s = hours * 3600
+    assert not certificate_problems("", 0, ends_s, ends_s * 0.75)
+    assert certificate_problems("", 0, ends_s, ends_s * 0.85)

@@ -321,7 +321,8 @@ def _backups(found: Found, amounts: Found) -> list[str]:
     ]
     return [
         f"Three nodes probe {amounts['services']:,} services. An account changes right after each round of "
-        f"backups, so the time includes the pause between two backups. The nodes write {found['backups']} backups.",
+        f"backups, so the time includes the pause between two backups. The nodes write "
+        f"{found['backups']} backups.",
         table(["", "measured", "goal", ""], rows),
     ]
 

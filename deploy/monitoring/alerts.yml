@@ -151,3 +151,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: its certificate ends in {{ $value | humanizeDuration }}; make a new one with certs node"
+
+      # The codes that are left out have their own alerts above.
+      - alert: SuperNodeProblem
+        expr: |
+          min by (job, code, subject) (
+            supernode_problem_since_timestamp_seconds{code!~"no_leader|disk_low|node_certificate|database_.*"}
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.code }} {{ $labels.subject }}; `super-node status` shows the fix"

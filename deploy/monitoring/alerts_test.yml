@@ -288,3 +288,17 @@ tests:
           - exp_labels: {severity: warning, instance: a, use: node}
             exp_annotations:
               summary: "a: its certificate ends in 10d 0h 0m 0s; make a new one with certs node"
+
+  - name: two nodes report the same problem
+    interval: 1m
+    input_series:
+      - {series: 'supernode_problem_since_timestamp_seconds{job="j", instance="a", code="backup_failed", subject="2"}', values: "1x9"}
+      - {series: 'supernode_problem_since_timestamp_seconds{job="j", instance="b", code="backup_failed", subject="2"}', values: "2x9"}
+      - {series: 'supernode_problem_since_timestamp_seconds{job="j", instance="b", code="no_leader"}', values: "2x9"}
+    alert_rule_test:
+      - alertname: SuperNodeProblem
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: j, code: backup_failed, subject: "2"}
+            exp_annotations:
+              summary: "j: backup_failed 2; `super-node status` shows the fix"

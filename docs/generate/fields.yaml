@@ -289,7 +289,7 @@ outputs:
 # The routes outside web/openapi.json.
 routes:
   /: The dashboard of the fleet. An owner's login is redirected to that owner's page.
-  /cluster: The cluster's members, load and recent problems.
+  /cluster: The cluster's problems, members, load and recent events.
   /f/{id}: The page of one service.
   /o/{owner}: >-
     The [page of one owner](../guides/owners.md#the-owners-page), by their id or name.

@@ -84,7 +84,7 @@ def rejected(node: int, refusal: str, fix: str = "") -> Problem:
         subject=str(node),
         text=f"The cluster rejects node {node}",
         detail=refusal,
-        fix=fix or "Replace the node's data: see docs/operating/troubleshooting.md",
+        fix=fix or "Replace the node, as docs/operating/membership.md describes",
     )
 
 

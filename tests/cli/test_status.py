@@ -301,3 +301,12 @@ def test_nodes_may_have_their_mongodb_from_the_environment(state: str) -> None:
     settings = settings_from({"cluster": {"nodes": nodes}}, check_security=False)
     cluster = judge(reports(f"{info(1, 'leader')}\r\ndatabase_state:{state}", info(2), info(3)))
     assert len(missing(cluster, settings, Path("config.yaml"))) == (state == "away")
+
+
+@pytest.mark.parametrize(
+    ("listed", "codes"),
+    [('[{"code":"later","since":5,"text":"a","fix":"b","more":1}]', ["later"]), ("[5]", []), ("[", [])],
+)
+def test_a_newer_nodes_problem_is_shown_and_an_invalid_list_is_ignored(listed: str, codes: list[str]) -> None:
+    cluster = judge(reports(f"{info(1, 'leader')}\r\nproblems:{listed}", info(2), info(3)))
+    assert cluster.sound and [each["code"] for each in to_tree(cluster)["problems"]] == codes

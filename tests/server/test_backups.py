@@ -10,9 +10,11 @@ import pytest
 from msgspec.structs import replace
 
 from super_node.cli.backup.verify import load_file
+from super_node.ledger.money.journal import DEBIT, Transaction
+from super_node.ledger.state import Ledger
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshots import RawReader
-from super_node.server.backups import DAY_S, EXTRAS, AutomaticBackups
+from super_node.server.backups import DAY_S, EXTRAS, AutomaticBackups, has_changed
 from super_node.settings import BackupSettings, Settings
 from super_node.status import LOW_DISK_BYTES
 from tests.support.nodes import Nodes, through
@@ -28,6 +30,7 @@ class World:
 
     def start(self) -> None:
         nodes = Nodes(self.directory, 1, raft={"election_timeout_ms": [300, 600]})
+        nodes.by_id[1].rng.seed(self.now_s)  # it draws the cluster's id
         nodes.start()
         self.node = nodes.leader()
         eventually(lambda: self.node.status().cluster_id, "the cluster's id", 10)
@@ -157,3 +160,10 @@ def test_an_unusable_directory_is_a_problem_until_it_is_fixed(world: World) -> N
     assert str(obstacle) in world.backups.problems()[0].detail
     obstacle.unlink()
     assert world.step() == "D" and not world.codes()
+
+
+def test_a_reconciliation_is_a_change_without_an_audit_entry() -> None:
+    ledger = Ledger()
+    fields = {"serial": 1, "at": 0, "date": 0, "user": "", "currency": "EUR", "decimals": 2, "content": b""}
+    ledger.books.journal.append(Transaction(action=DEBIT, applied_index=7, **fields))
+    assert has_changed(ledger, 6) and not has_changed(ledger, 7)

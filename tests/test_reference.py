@@ -403,7 +403,10 @@ def add_follower_close_to_a_ban(node: RaftNode, comparison: Comparison) -> None:
     comparison.add("GET /api/v1/overview", "", eventually(overview, "a follower close to a ban", 30))
 
 
-def test_replies_responses_and_documents_have_the_documented_fields(nodes: Nodes, server: Any) -> None:
+def test_replies_responses_and_documents_have_the_documented_fields(
+    nodes: Nodes, server: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("super_node.operations.diagnosis.LOW_DISK_BYTES", 2**62)  # provokes a problem
     comparison, rounds = Comparison(), count()
     responses = {
         path: http_api.response_fields(operation["responses"]["200"])

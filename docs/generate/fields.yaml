@@ -76,6 +76,7 @@ shared:
       figures.newest_rules: &newest_known (integer) The newest rules version that the node knows; 0 before release 0.11.0
       figures.database_state: &own_database (string) The node's `database_state`
       figures.backup_at: &backup_at (integer) The time of the node's newest automatic backup, in Unix seconds; 0 if there is none
+      figures.problem_starts: &starts (array) When each open problem began. Internal
       figures.problems: &own_problems (array) The problems that only this node can find. Internal; use `/api/v1/problems`
       priority: (integer) This node's `priority` in `cluster.nodes`
       timing: (object) The [timeouts in force](../operating/sites.md#timeouts) on this node
@@ -100,6 +101,7 @@ shared:
       heard.ID.newest_rules: *newest_known
       heard.ID.database_state: *own_database
       heard.ID.backup_at: *backup_at
+      heard.ID.problem_starts: *starts
       heard.ID.problems: *own_problems
       uptime_s: (integer) Seconds since the process started
       ready: (boolean) Whether `/health/ready` returns 200

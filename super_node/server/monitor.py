@@ -98,6 +98,7 @@ class Monitor:
             database_state=status.database_state,
             backup_at=self._backups.newest.at_s if self._backups.newest else 0,
             problems=self._own_problems(),
+            problem_starts=tuple((each.key, each.since) for each in self._node.meter.problems),
         )
 
     def _own_problems(self) -> tuple[Problem, ...]:

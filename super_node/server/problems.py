@@ -41,7 +41,12 @@ class ProblemList:
         """Return the problems that exist now."""
         with self._lock:
             now_ms = int(self._wall() * 1000)
-            found = tuple(self._dated(each, now_ms) for each in self._find(now_ms))
+            status = self._status()
+            starts = self._starts(status)
+            found = tuple(
+                replace(each, since=starts.get(each.key) or each.since or now_ms)
+                for each in self._find(status, now_ms)
+            )
             self._seen = {
                 key: (first, last)
                 for key, (first, last) in self._seen.items()
@@ -50,13 +55,16 @@ class ProblemList:
             self._seen.update({each.key: (each.since, now_ms) for each in found})
             return found
 
-    def _dated(self, problem: Problem, now_ms: int) -> Problem:
-        if problem.key in self._seen:
-            return replace(problem, since=self._seen[problem.key][0])
-        return replace(problem, since=problem.since or now_ms)
+    def _starts(self, status: NodeStatus) -> dict[tuple[str, str], int]:
+        """Return the earliest start that any node knows, so that all nodes agree even after a restart."""
+        starts = {key: first for key, (first, _) in self._seen.items()}
+        for heard in status.heard:
+            if heard.peer not in status.silent:
+                for key, since in heard.figures.problem_starts:
+                    starts[key] = min(since, starts.get(key, since))
+        return starts
 
-    def _find(self, now_ms: int) -> list[Problem]:
-        status = self._status()
+    def _find(self, status: NodeStatus, now_ms: int) -> list[Problem]:
         # The members do not talk to such a node, so it knows nothing about them.
         if status.refusal:
             return [rejected(status.node_id, status.refusal)]

@@ -38,6 +38,7 @@ class Figures(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     database_state: str = "ok"  # of its projector
     backup_at: int = 0  # epoch s of its newest automatic backup; 0: none
     problems: tuple[Problem, ...] = ()  # those that only this node can find
+    problem_starts: tuple[tuple[tuple[str, str], int], ...] = ()  # key and `since` of all that it lists
 
 
 class Heard(msgspec.Struct, frozen=True):

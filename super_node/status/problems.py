@@ -9,15 +9,15 @@ import msgspec
 
 
 class Code(StrEnum):
-    """The kinds of problems. The values are public: docs/operating/monitoring.md lists them."""
+    """The kinds of problems, in the order in which they are shown. The values are public."""
 
     NO_LEADER = auto()
     NODE_UNREACHABLE = auto()
     NODE_REJECTED = auto()
     NODE_REMOVED = auto()
     LINK_DOWN = auto()
-    DISK_LOW = auto()
     DISK_FULL = auto()
+    DISK_LOW = auto()
     NODE_CERTIFICATE = auto()
     CERTIFICATE_FILE = auto()
     USERS_DIFFER = auto()
@@ -39,6 +39,9 @@ class Code(StrEnum):
     NO_ALERT_ADDRESS = auto()
     ADDRESS_FILE_UNUSED = auto()
     SENDER_IGNORES_SETTINGS = auto()
+
+
+_ORDER: dict[str, int] = {code: place for place, code in enumerate(Code)}
 
 
 class Problem(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,8 +84,8 @@ class Problem(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def distinct(problems: Iterable[Problem]) -> list[Problem]:
-    """Return the first report of each problem."""
+    """Return the first report of each problem, in the order of the codes."""
     found: dict[tuple[str, str], Problem] = {}
     for problem in problems:
         found.setdefault(problem.key, problem)
-    return list(found.values())
+    return sorted(found.values(), key=lambda each: _ORDER.get(each.code, len(_ORDER)))

@@ -74,6 +74,7 @@ class Overview:
     def _page(self, since: int) -> Page:
         status, now_s, ledger, history = self._status(), time.monotonic(), self._ledger, self._meter.history
         level, text = health(status)
+        problems = self._problems()
         shown = {
             "cluster": status.cluster_name,
             "node": status.node_id,
@@ -81,7 +82,8 @@ class Overview:
             "leader": status.leader_id,
             "term": status.term,
             "health": {"level": level, "text": text},
-            "problems": [each.to_json() for each in self._problems()],
+            "cluster_health": headline_level(status, problems),
+            "problems": [each.to_json() for each in problems],
             "members": self.members(),
             "interval": ledger.interval,
             "intervals": ledger.intervals,

@@ -12,7 +12,8 @@ from super_node import main
 from super_node.server.problems import ProblemList
 from super_node.settings import DatabaseSettings, Settings
 from super_node.status import Figures, Heard
-from super_node.status.problems import Problem
+from super_node.status.problems import Code, Problem
+from tests.conftest import ROOT
 from tests.support.services import page, service
 from tests.support.waiting import eventually
 from tests.web.browsing import network
@@ -45,6 +46,17 @@ def test_a_problem_keeps_its_start_until_it_ends() -> None:
     assert world.since(heard=heard(10**7), leader_id=None) == {"disk_low": 1, "no_leader": 2}
     assert world.since(heard=heard()) == {}
     assert world.since(heard=heard(5)) == {"disk_low": 4}
+
+
+def test_a_restarted_node_takes_the_start_from_its_peers() -> None:
+    world = World()
+    world.now_s = 100
+    assert world.since(heard=heard(5, problem_starts=((("disk_low", "2"), 7000),))) == {"disk_low": 7}
+
+
+def test_the_manual_lists_every_code() -> None:
+    manual = (ROOT / "docs/operating/monitoring.md").read_text()
+    assert [code for code in Code if f"`{code}`" not in manual] == []
 
 
 def test_the_leaders_problem_keeps_its_start_across_an_election() -> None:

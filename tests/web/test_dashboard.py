@@ -552,3 +552,12 @@ def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> 
         expect(page.get_by_role("heading", name="worker-17")).to_be_visible()
         expect(page.get_by_role("status")).to_contain_text(re.compile("since|first turn"))
         page.close()  # it would go on asking the nodes while they stop
+
+
+def test_the_cluster_is_not_called_healthy_above_a_problem(page: Page) -> None:
+    problem = {"code": "disk_full", "since": NOW, "text": "<b>full</b>", "fix": "Run `df`"}
+    serve(page, lambda path: {**overview(), "cluster_health": "warning", "problems": [problem]})
+    page.goto(CLUSTER)
+    expect(page.get_by_role("status").first).to_have_text("The cluster has 1 problem")
+    expect(page.locator("#problems strong")).to_have_text("<b>full</b>")
+    expect(page.locator("#problems code")).to_have_text("df")

@@ -33,7 +33,7 @@ ADMITTED = {
     "dashboard.fleet api.me api.fleet jobs.watch": USERS,
     "dashboard.service api.one_follower api.records api.turns": {*READERS, "ann"},
     "owners.page owners.statement owners.figures": {*READERS, "ann"},
-    "api.overview api.members api.followers api.newest api.rewards": READERS,
+    "api.overview api.problems api.members api.followers api.newest api.rewards": READERS,
     "monitoring.cluster monitoring.unknown": READERS,
     "monitoring.status monitoring.metrics": {"operator", "viewer"},
     "api.follower_audit": {"operator", "viewer", "ann"},

@@ -17,7 +17,7 @@ function overall(fleet) {
 }
 
 function draw(fleet) {
-  const { node, at, measuring, counts, problems } = fleet;
+  const { node, at, measuring, counts, problems = [] } = fleet;
   const [level, sentence] = overall(fleet);
   const isEmpty = measuring && !Object.values(counts).some(Boolean);
   document.title = `${sentence} – ${title}`;

@@ -21,11 +21,12 @@ keepAsking(() => `overview${history ? `?since=${history.next}` : ""}`, 2000, dra
 function draw(overview) {
   latest = overview;
   history = grown(history, overview.history);
-  const { health, cluster, node, term, at } = overview;
-  document.title = `${TITLES[health.level]} – ${cluster}`;
+  const { health, cluster_health: level = health.level, problems = [], cluster, node, term, at } = overview;
+  const sentence = level === health.level ? health.text : `The cluster has ${count(problems.length, "problem")}`;
+  document.title = `${TITLES[level]} – ${cluster}`;
   show("place", cluster);
-  drawHeader(health.level, health.text, `Reported by node ${node} in term ${term}, at ${time(at)}`);
-  drawProblems(overview.problems);
+  drawHeader(level, sentence, `Reported by node ${node} in term ${term}, at ${time(at)}`);
+  drawProblems(problems);
   drawMembers(overview);
   drawIntervals(overview);
   if (overview.fleet) drawFleet(overview.fleet);

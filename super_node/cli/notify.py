@@ -7,7 +7,7 @@ import signal
 import sys
 import threading
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -21,11 +21,12 @@ from super_node.notify.marks import LEASE_S, LeaseLost, Marks, converted, pages
 from super_node.notify.messages import FollowerState
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
 from super_node.operations.sender import CANNOT_SEND, EMBEDDED
+from super_node.operations.settings import read_shared
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
-from super_node.runtime.asking import Asker
 from super_node.runtime.program import PROGRAM
 from super_node.settings import ConfigError, Settings
+from super_node.settings.shared import with_values
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -76,12 +77,13 @@ def run(options: argparse.Namespace) -> int:
             check_mail_server(mail_server)
     except AddressError as error:
         raise ConfigError("notify.mail_server", str(error), str(options.config)) from None
+    if options.retire:
+        return _retire(settings)
     followed = FollowedSettings(settings)
-    with connect(settings, RETRY_S, wait_for_nodes=False) as cluster:
+    # `--test operator` with an address file works without access to the cluster.
+    with suppress(ConfigError), connect(settings, RETRY_S, wait_for_nodes=False) as cluster:
         followed.read(cluster)
-        setup = followed.setup()
-        if options.retire:
-            return _retire(cluster, is_embedded=setup.notify.embedded)
+    setup = followed.setup()
     try:
         file = AddressFile(options.file, setup.notify.mail_server)
     except AddressError as error:
@@ -99,12 +101,16 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _retire(cluster: Asker, *, is_embedded: bool) -> int:
-    marks = Marks(cluster.ask, time.monotonic)
-    # The nodes' notifiers yield to this rank. Without them, no running notifier may lose its lease.
-    marks.rank = 0 if is_embedded else EMBEDDED + CANNOT_SEND
+def _retire(settings: Settings) -> int:
     try:
-        marks.retire(keep_progress=is_embedded)
+        with connect(settings, RETRY_S) as cluster:
+            # A wrong guess would discard the messages that the nodes have yet to send.
+            shared = read_shared(cluster)
+            is_embedded = with_values(settings, shared.taken_by(settings)).notify.embedded
+            marks = Marks(cluster.ask, time.monotonic)
+            # The nodes' notifiers yield to rank 0. Without them, no running notifier may lose its lease.
+            marks.rank = 0 if is_embedded else EMBEDDED + CANNOT_SEND
+            marks.retire(keep_progress=is_embedded)
     except LeaseLost:
         return failed(
             "notify", f"a notifier is still running: stop it, and try again after {LEASE_S} seconds"

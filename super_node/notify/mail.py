@@ -123,7 +123,7 @@ def try_account(service: Any, web_url: str | None) -> None:
     server, sender = _connect(Account.of(service), _own_name(web_url)), service.from_addr[1]
     try:
         # Some servers demand a login only at RCPT. The sender's address need not have a mailbox.
-        with suppress(smtplib.SMTPRecipientsRefused):
+        with suppress(smtplib.SMTPRecipientsRefused, _Interrupted):
             _send_envelope(server, sender, SimpleNamespace(body="", to_addrs=[sender], recipient=sender))
     finally:
         _quit(server)

@@ -10,7 +10,6 @@ import logging
 import threading
 import time
 import urllib.request
-from http.client import HTTPException
 from urllib.error import HTTPError
 
 from super_node.ledger.measurement.unmeasured import PARTLY
@@ -81,6 +80,6 @@ def _request(url: str) -> str:
     except HTTPError as error:
         error.close()
         return f"responds with status {error.code}: check the URL"
-    except (OSError, HTTPException, ValueError) as error:
+    except Exception as error:  # noqa: BLE001  # no response, such as a bad redirect, may stop the node
         return f"cannot be reached ({type(getattr(error, 'reason', error)).__name__}): check the URL"
     return "is requested"

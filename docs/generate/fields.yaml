@@ -699,7 +699,7 @@ commands:
     reply: page
     fields:
       page: >-
-        (string) JSON with `cursor`, `mailing` (whether `notify` runs with a mail server) and `logins`. Each login has `user`,
+        (string) JSON with `cursor`, `mailing` (whether a notifier can send email) and `logins`. Each login has `user`,
         `name`, `role`, `email`, `state` (`active`, `revoked`, or `none` for an owner without a user), `invited` and `logged_in_at`
     errors: *invalid
 

@@ -6,6 +6,7 @@ import json
 import random
 import tarfile
 import time
+from itertools import dropwhile
 from pathlib import Path
 from typing import Any
 
@@ -78,7 +79,10 @@ class Kept:
         finally:
             node.stop()
         for (words, was), reply in zip(self.answers, replies, strict=True):
-            assert (words, same(was, answer(words, reply))) == (words, was)
+            now = answer(words, reply)
+            if words == ["FLEET", "AUDIT"]:  # the upgrade records the settings that it takes from config.yaml
+                now["entries"] = [*dropwhile(lambda each: each["action"] == "settings", now["entries"])]
+            assert (words, same(was, now)) == (words, was)
 
 
 def leads_with_its_whole_log(status: NodeStatus) -> bool:
@@ -121,7 +125,7 @@ def test_a_backup_is_restored_whole(release: str, tmp_path: Path) -> None:
 def test_terms_and_explained_turns_that_waited_for_mongodb_become_documents(
     release: str, tmp_path: Path
 ) -> None:
-    _, machine, _ = load_file(Kept(release, tmp_path).snapshots[-1], lambda _more: None)
+    _, machine, *_ = load_file(Kept(release, tmp_path).snapshots[-1], lambda _more: None)
     waiting = machine.ledger.pull(1_000_000)
     terms = {each["_id"]: each for name, each in map(row_document, waiting.rows) if name == "terms"}
     assert (terms["up"]["weight"], terms["down"]["check"]["status"]) == (4, 418)
@@ -175,7 +179,7 @@ def test_verify_knows_data_of_74e8c6b(tmp_path: Path, capsys: pytest.CaptureFixt
 def test_data_of_a_newer_release_is_refused_with_the_cure(tmp_path: Path) -> None:
     found = Kept(RELEASES[0], tmp_path)
     newest = found.snapshots[-1]
-    header, machine, _ = load_file(newest, lambda _more: None)
+    header, machine, *_ = load_file(newest, lambda _more: None)
     machine.rules = machine.newest_rules + 1
     encoder = SnapshotEncoder(header)
     newest.write_bytes(encoder.header() + b"".join(map(encoder.chunk, machine.dump())) + encoder.footer())

@@ -186,6 +186,22 @@ def test_a_user_who_may_not_change_users_cannot_become_one(net: Network) -> None
         people.make_link(cluster, "", "admin")
 
 
+@pytest.mark.parametrize(
+    ("denied", "command"),
+    [
+        ("-acl", "SETTINGS SET notify.mail_server null"),
+        ("-plan|set", "SETTINGS SET payouts.approval false"),
+        ("-raft|backup", "SETTINGS SECRETS"),
+    ],
+)
+def test_the_settings_give_no_way_around_a_denied_command(net: Network, denied: str, command: str) -> None:
+    net.cluster.ask("ACL", "SETUSER", "limited", "reset", "on", "~*", "+@all", denied, f">{SECRET}")
+    limited = LoginSettings(user="limited", secret=SECRET)
+    settings = replace(net.settings, security=replace(net.settings.security, login=limited))
+    with connect(settings, 10) as cluster, pytest.raises(NoPermissionError):
+        cluster.ask(*command.split())
+
+
 def test_only_an_upload_may_be_large(net: Network) -> None:
     page = net.visitor("operator").send("/people", "Send", user="x" * 2 * MAX_BODY_BYTES)
     assert page.code == 413 and "64 KiB" in page.text

@@ -154,11 +154,11 @@ def mail_account(address: str, mail_server: str | None) -> mail.Account | None:
     return None
 
 
-def try_mail_server(url: str, web_url: str | None) -> None:
+def try_mail_server(url: str, web_url: str | None, recipient: str = "") -> None:
     """Find out whether the server would accept a mail, without sending one. Raises AddressError."""
     service = _service_to_send("somebody@example.org", url)
     try:
-        mail.try_account(service, web_url)
+        mail.try_account(service, recipient, web_url)
     except OSError as error:
         raise _mail_failure(error, service) from None
     except ValueError:  # such as a host name that IDNA cannot encode

@@ -20,11 +20,11 @@ FORGET_S = 2 * LAST_RETRY_S  # a standby does not retry a failed alert, so its f
 
 
 class Health:
-    """`start_test(url)` tries a mail server without sending a mail. `clock` returns monotonic seconds."""
+    """`start_test(url, recipient)` tries a mail server without a mail. `clock` returns monotonic seconds."""
 
     def __init__(self, marks: Marks, say: Callable[[str], None], clock: Callable[[], float]) -> None:
         self._marks, self._say, self._clock = marks, say, clock
-        self.start_test: Callable[[str], Future[None]] | None = None
+        self.start_test: Callable[[str, str], Future[None]] | None = None
         self.is_embedded = False
         self.follows_settings = False
         self._tests: dict[Future[None], MailServer] = {}
@@ -51,7 +51,7 @@ class Health:
         # A standby tests only to recover its rank. It finds any other fault once it has the lease.
         if url and self.start_test and (self._marks.turn or server.problem) and server.needs_test(now):
             server.in_flight += 1
-            self._tests[self.start_test(url)] = server
+            self._tests[self.start_test(url, server.refused)] = server
         self._marks.rank = EMBEDDED if self.is_embedded else 0
         if not url or server.is_down or self._why_no_alerts(addresses):
             self._marks.rank += CANNOT_SEND

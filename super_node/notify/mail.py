@@ -118,13 +118,16 @@ def send_mail(service: Any, title: str, body: str, connections: Connections) -> 
         _deliver(connections, account, sender, mail)
 
 
-def try_account(service: Any, web_url: str | None) -> None:
-    """Log in and begin a mail to the sender's own address, but do not send it. Raises OSError."""
+def try_account(service: Any, recipient: str, web_url: str | None) -> None:
+    """Log in and begin a mail, by default to the sender, but do not send it. Raises OSError."""
     server, sender = _connect(Account.of(service), _own_name(web_url)), service.from_addr[1]
+    recipient = recipient or sender
     try:
         # Some servers demand a login only at RCPT. The sender's address need not have a mailbox.
         with suppress(smtplib.SMTPRecipientsRefused, _Interrupted):
-            _send_envelope(server, sender, SimpleNamespace(body="", to_addrs=[sender], recipient=sender))
+            _send_envelope(
+                server, sender, SimpleNamespace(body="", to_addrs=[recipient], recipient=recipient)
+            )
     finally:
         _quit(server)
 

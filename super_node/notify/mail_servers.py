@@ -28,6 +28,7 @@ class MailServer:
     fewer: int = CONNECTIONS
     fewer_until: float = 0.0
     tried_at: float | None = None  # when the latest mail or test ended
+    refused: str = ""  # the recipient for tests: some servers demand a login only for other domains
 
     @property
     def works(self) -> bool:

@@ -53,7 +53,7 @@ class Marks:
     def __init__(self, ask: Callable[..., Any], clock: Callable[[], float], run: str = "") -> None:
         self._ask, self._clock = ask, clock
         self._run = run or secrets.token_hex(8)
-        self.rank = 0  # see NOTICE OFFER
+        self.rank = self._sent_rank = 0  # see NOTICE OFFER
         self.turn = 0  # of the lease under which the values were read
         self._renewed_at = -float("inf")
         self.stands_by = False
@@ -68,13 +68,13 @@ class Marks:
     def hold(self) -> bool:
         """Take or renew the lease. True: the values were read anew."""
         now = self._clock()
-        if now - self._renewed_at < _RENEWED_S:
+        if now - self._renewed_at < _RENEWED_S and self.rank == self._sent_rank:
             if self.stands_by:
                 raise LeaseLost
             if self.turn:
                 return False
         turn = self._request_lease()
-        self._renewed_at, self.stands_by = now, False
+        self._renewed_at, self.stands_by, self._sent_rank = now, False, self.rank
         if not turn or self.turn not in (0, turn):
             self._lose()
         if self.turn:
@@ -114,6 +114,10 @@ class Marks:
             self.values[name] = self._unsaved[name] = value
             if not value:
                 del self.values[name]
+
+    def is_saved(self, name: str) -> bool:
+        """Whether the next holder of the lease will find the mark as it is here."""
+        return bool(self.turn) and name not in self._unsaved
 
     def named(self, kind: str) -> dict[str, str]:
         """The values of one kind, by KEY."""

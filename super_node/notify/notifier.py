@@ -93,6 +93,7 @@ class _Failure(NamedTuple):
     pause_s: float
     again_at: float
     not_before: float  # as the server's Retry-After asks
+    is_server_fault: bool  # the shared mail server accepted no mail at all
 
 
 class _Sending(NamedTuple):
@@ -151,7 +152,7 @@ class Notifier:
     @property
     def has_work(self) -> bool:
         """Whether it holds the lease, is sending, or has yet to report the end of an alert."""
-        owes_ending = any(each in self._sent_alerts.without_lease for each in self.addresses.operators)
+        owes_ending = any(each in self._sent_alerts.unsaved for each in self.addresses.operators)
         return bool(self._marks.turn or self._sending or owes_ending)
 
     def use(self, addresses: Addresses) -> None:
@@ -177,7 +178,7 @@ class Notifier:
         owners = (
             each
             for each in waiting
-            if each not in self.addresses.operators and not (server.is_down and _is_mail(each))
+            if each not in self.addresses.operators and not self._failures[each].is_server_fault
         )
         for address in islice(owners, MOST_FAILING):
             cure = f"Delivery is retried for a day. `{PROGRAM} notify [FILE] --test NAME` tests each address"
@@ -542,9 +543,11 @@ class Notifier:
             if address in self._queues:
                 self._queues[address] = self._queues.pop(address)
         asked_s = min(error.retry_after_s, LONGEST_RETRY_AFTER_S)
-        self._failures[address] = _Failure(str(error), pause_s, now + wait_s, now + asked_s)
         is_server_fault = _is_mail(address) and isinstance(error, MailServerDown)
-        if last and address in self.addresses.operators and not is_server_fault:
+        self._failures[address] = _Failure(str(error), pause_s, now + wait_s, now + asked_s, is_server_fault)
+        if is_server_fault:
+            self._shared_server().refused = address
+        elif last and address in self.addresses.operators:
             self.health.operator_failed(address, str(error))
         self._say(f"cannot notify {whose}: {error}; retrying in {max(wait_s, asked_s):.0f} s")
         events = self._queues[address].events if address in self._queues else []

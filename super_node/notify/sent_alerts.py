@@ -1,6 +1,6 @@
 """Remembers which alerts each operator has received, and decides what is sent next.
 
-The lease's holder keeps this in marks. A notifier that alerts without the lease keeps it in memory, and
+The lease's holder keeps this in marks. A notifier that cannot save the mark keeps it in memory, and
 reports the end of those alerts itself, because the next holder does not know of them.
 """
 
@@ -37,7 +37,7 @@ class SentAlerts:
 
     def __init__(self, marks: Marks, alerts: AlertTracker) -> None:
         self._marks, self._alerts = marks, alerts
-        self.without_lease: dict[str, Received] = {}  # by address
+        self.unsaved: dict[str, Received] = {}  # by address
 
     def news(self, address: str, now_ms: int, *, only_endings: bool) -> AlertNews | None:
         """Return the message that is due for an address, if any."""
@@ -68,10 +68,11 @@ class SentAlerts:
         if marks.turn:
             marks.put(f"troubles {key}", msgspec.json.encode(names).decode() if names else "")
             marks.put(f"reminded {key}", str(received.reminded_at) if names else "")
-        if names and not marks.may_send:
-            self.without_lease[address] = received
+        owed = [name for name in names if not is_announced(name)]
+        if owed and not marks.is_saved(f"troubles {key}"):
+            self.unsaved[address] = received._replace(names=owed)
         else:
-            self.without_lease.pop(address, None)
+            self.unsaved.pop(address, None)
 
     def _with_announced(self, received: Received) -> Received:
         """Count the beginnings and ends that the ledger's notices report as received."""
@@ -82,7 +83,7 @@ class SentAlerts:
 
     def _received(self, address: str, now_ms: int) -> Received:
         values, key = self._marks.values, key_of(address)
-        own = self.without_lease.get(address, Received([], now_ms))
+        own = self.unsaved.get(address, Received([], now_ms))
         names = msgspec.json.decode(values.get(f"troubles {key}", "[]"), type=list[str])
         reminded_at = int(values.get(f"reminded {key}", own.reminded_at))
         return Received([*dict.fromkeys([*names, *own.names])], reminded_at)

@@ -28,7 +28,7 @@ class Service:
         self._sources: tuple[object, ...] = ()  # of the addresses in use
         self._invalid: list[Alert] = []
         self.notifier = Notifier("", marks, self._alerts, pool, partial(send, connections=mail), say)
-        self.notifier.health.start_test = lambda url: pool.submit(try_mail_server, url, mail.web_url)
+        self.notifier.health.start_test = lambda url, to: pool.submit(try_mail_server, url, mail.web_url, to)
 
     def configure(self, setup: NotifierSetup, file: Addresses) -> None:
         """Use these settings and this content of the address file from now on."""

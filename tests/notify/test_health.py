@@ -45,10 +45,10 @@ class Post(Office):
         self.wait(10)
         return run
 
-    def _test(self, url: str) -> Future[None]:
+    def _test(self, url: str, recipient: str) -> Future[None]:
         self.tests += 1
         future: Future[None] = Future()
-        if url in self.down:
+        if url in self.down or recipient in self.failing:
             future.set_exception(MailServerDown("535"))
         else:
             future.set_result(None)
@@ -134,6 +134,28 @@ def test_the_lease_stays_when_no_notifier_can_send(post: Post) -> None:
     post.wait(3600, 2)
     assert post.machine.ledger.notices.lease.turn <= 3 and post.tests < 40
     assert post.take() == {HOOK: ["Email cannot be delivered"]}
+
+
+def test_a_server_that_refuses_only_other_domains_does_not_pass_the_test(post: Post) -> None:
+    post.run(), post.run()
+    post.failing, post.error = {ANN}, MailServerDown("530")
+    post.request_link()
+    post.wait(60)
+    for _ in range(600):
+        post.wait(1)
+        assert not post.works()
+    assert post.take() == {HOOK: ["Email cannot be delivered"]}
+
+
+def test_a_notifier_that_loses_the_lease_while_it_alerts_reports_the_end(post: Post) -> None:
+    post.run(embedded=True)
+    post.troubles = ["Disk: full"]
+    while not post.got:
+        post.wait(1)
+    post.troubles = []
+    post.ask("NOTICE", "LEASE", "separate", "600000")
+    post.wait(100)
+    assert post.take() == {HOOK: ["Disk", "Resolved: Disk"]}
 
 
 def test_a_separate_notifier_precedes_the_nodes_and_its_file_is_missed(post: Post) -> None:

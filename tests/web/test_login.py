@@ -191,7 +191,7 @@ def test_a_user_who_may_not_change_users_cannot_become_one(net: Network) -> None
     [
         ("-acl", "SETTINGS SET notify.mail_server null"),
         ("-plan|set", "SETTINGS SET payouts.approval false"),
-        ("-raft|backup", "SETTINGS SECRETS"),
+        ("-raft", "SETTINGS SECRETS"),
     ],
 )
 def test_the_settings_give_no_way_around_a_denied_command(net: Network, denied: str, command: str) -> None:

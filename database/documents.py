@@ -26,6 +26,7 @@ from super_node.ledger.enrollment.terms import FormerOwner, Terms, Window
 from super_node.ledger.field_types import MAX_LONG, Long, Spans, Time
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.daily import Day, sum_of
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Outage, Totals, Untimed
 from super_node.ledger.money.journal import Transaction
@@ -33,7 +34,7 @@ from super_node.ledger.money.payments import Huge, Moment, Page, PageRow, Signed
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import Cut, FiguresRow, Part
-from super_node.ledger.outbox import BanRow, DayRow, OutageRow, Row
+from super_node.ledger.outbox import BanRow, DayRow, OutageRow, Pause, Row
 from super_node.ledger.points.claims import (
     Adjustment,
     AdjustmentRow,
@@ -150,6 +151,18 @@ def reason_fields(outage: Outage) -> Document:
 def summary_document(closed: ClosedInterval) -> Document:
     """A document of `summary`: an interval as a whole, for ever the same."""
     return _document(closed.number, ClosedInterval, closed)
+
+
+def pause_document(pause: Pause) -> Document:
+    """Return a document of `pauses`."""
+    return _document(to_date(pause.begins_at), Pause, pause)
+
+
+def paused_day_document(node: str, start: int, day: Day, applied_index: int) -> Document:
+    """Return a document of `paused_days`. One of `days` would need the day's points, which are not kept."""
+    key = {"node": node, "day": to_date(start)}
+    times = sum_of([day]).seconds()
+    return {"_id": key, **key, **times, "mean_ms": day.mean_ms, "applied_index": Int64(applied_index)}
 
 
 def row_document(row: Row | Terms) -> tuple[str, Document]:
@@ -288,6 +301,8 @@ COLLECTIONS = (
     "terms",
     "owners",
     "windows",
+    "pauses",
+    "paused_days",
     "summary",
     "rewards",
     "projection",

@@ -5,8 +5,8 @@ the checkpoint, and only then tells the node that the batch is written, so that 
 trimmed. Whatever fails in between, the same rows are written again; LedgerWriter makes that harmless.
 
 At the start of every leadership and after every outage the checkpoint in MongoDB is compared with the ledger,
-and before every batch with what was found last. Behind it, MongoDB was wiped or set back: all that the ledger
-keeps is written anew. Ahead of it, or another cluster's: nothing is written there.
+and before every batch with what was found last. Behind it, MongoDB was wiped, restored or disabled: all that
+the ledger keeps is written anew. Ahead of it, or another cluster's: nothing is written there.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from super_node.database.writer import (
     NewerFormatError,
     RefusedDocumentError,
 )
-from super_node.ledger.outbox import ProjectionBatch
+from super_node.ledger.outbox import Pause, ProjectionBatch
 from super_node.settings import redact_uri
 from super_node.status.meter import DATABASE, Meter
 
@@ -75,7 +75,7 @@ class Projector:
     """One per node, started once. Any thread may call start() and stop(), and read `state`.
 
     state: ok (also: not the writer) | away | refused (MongoDB takes no document of ours) | foreign |
-    newer (a newer release has changed the documents' format: this one writes none)
+    newer (a newer release has changed the documents' format: this one writes none) | disabled
     """
 
     def __init__(
@@ -90,6 +90,8 @@ class Projector:
         intervals_ttl_days: int,
         on_fatal: Callable[[str, BaseException], None],
         meter: Meter | None = None,
+        is_enabled: Callable[[], bool] = lambda: True,
+        pauses: Callable[[], tuple[Pause, ...]] = tuple,
         chunk_rows: int = 1000,
         poll_s: float = 1.0,
         foreign_confirm_s: float = 3.0,
@@ -100,6 +102,7 @@ class Projector:
         changed. Messages show the uri without its secrets.
 
         on_fatal(thread name, exception): a bug; the thread has ended.
+        is_enabled(): database.enabled. pauses(): the outbox's, as of the source's latest batch.
         foreign_confirm_s: a checkpoint ahead of the ledger must still be so after this long, because a leader
         that is being deposed without knowing it may see its successor's.
         """
@@ -112,6 +115,8 @@ class Projector:
         self._ttl_days = intervals_ttl_days
         self._on_fatal = on_fatal
         self._meter = meter or Meter()
+        self._is_enabled = is_enabled
+        self._pauses = pauses
         self._chunk_rows = chunk_rows
         self._poll_s = poll_s
         self._foreign_confirm_s = foreign_confirm_s
@@ -125,6 +130,7 @@ class Projector:
         self._client: MongoClient[Document] | None = None
         self._writer: LedgerWriter | None = None
         self._in_contact = False
+        self._known_pauses: tuple[Pause, ...] = ()
         self._checkpoint: Checkpoint | None = None  # as last seen or written in this leadership
         self._rewriting: int | None = None  # the ordinal of the next follower, while all is written anew
         self._looks_s: list[float] = []  # the pauses before MongoDB is compared again once that is done
@@ -158,7 +164,7 @@ class Projector:
         """The thread's body. It survives every error of MongoDB; anything else is a bug: on_fatal."""
         try:
             while not self._stopping.is_set():
-                pause_s = self._round()
+                pause_s = self._round() if self._is_enabled() else self._stay_disconnected()
                 if pause_s:
                     self._stopping.wait(pause_s)
         except Exception as bug:  # noqa: BLE001  handed on, never swallowed
@@ -182,9 +188,16 @@ class Projector:
         return self._writer
 
     def _may_write(self) -> bool:
-        return not self._stopping.is_set() and self._source.applied_index() is not None
+        return not self._stopping.is_set() and self._is_enabled() and self._source.applied_index() is not None
 
     # --- one round ---
+
+    def _stay_disconnected(self) -> float:
+        if self.state != "disabled":
+            self._reset()
+            self._connection.close()
+            self._meter.database_state = "disabled"
+        return self._poll_s
 
     def _round(self) -> float:
         """Do the next piece of work; returns how long to pause, in seconds."""
@@ -221,6 +234,11 @@ class Projector:
 
     def _make_contact(self, writer: LedgerWriter) -> bool:
         """Compare MongoDB with the ledger. False: not now, and look again soon."""
+        if (pauses := self._pauses()) != self._known_pauses:
+            self._known_pauses = pauses
+            self._rewriting = None
+        if pauses and pauses[-1].until is None:  # the source has yet to see that MongoDB is enabled
+            return False
         projected = self._source.projected_index()  # before the checkpoint, which only moves forward
         checkpoint = writer.read_checkpoint()
         applied, cluster_id = self._source.applied_index(), self._source.cluster_id()
@@ -249,18 +267,7 @@ class Projector:
         wanted = max(projected, 0 if self._checkpoint is None else self._checkpoint.applied_index)
         if stored < wanted:
             if self._rewriting is None:
-                logger.warning(
-                    "MongoDB database %s at %s was wiped or restored from a backup: it has log indexes up "
-                    "to %d, the ledger had written up to %d. All balances, claims, adjustments and terms "
-                    "are written again; outcomes, days and bans of log indexes %d to %d may be permanently "
-                    "missing there",
-                    self._database_name,
-                    self._address,
-                    stored,
-                    wanted,
-                    stored + 1,
-                    wanted,
-                )
+                self._log_rewrite(checkpoint, wanted)
             if self._rewriting is None or _place(checkpoint) != _place(self._checkpoint):
                 self._rewriting = 0  # else an outage broke it off
             self._looks_s = list(LOOK_AGAIN_S)
@@ -268,10 +275,34 @@ class Projector:
         self._in_contact = ours or self._write_checkpoint(writer, stored, checkpoint)
         return self._in_contact
 
+    def _lacks_pause(self, checkpoint: Checkpoint | None) -> bool:
+        stored = 0 if checkpoint is None else checkpoint.applied_index
+        return any(stored < each.applied_index for each in self._known_pauses)
+
+    def _log_rewrite(self, checkpoint: Checkpoint | None, wanted: int) -> None:
+        if self._lacks_pause(checkpoint):
+            logger.info("MongoDB at %s was disabled: writing everything that the ledger has", self._address)
+            return
+        stored = 0 if checkpoint is None else checkpoint.applied_index
+        logger.warning(
+            "MongoDB database %s at %s was wiped or restored from a backup: it has log indexes up "
+            "to %d, the ledger had written up to %d. All balances, claims, adjustments and terms "
+            "are written again; outcomes, days and bans of log indexes %d to %d may be permanently "
+            "missing there",
+            self._database_name,
+            self._address,
+            stored,
+            wanted,
+            stored + 1,
+            wanted,
+        )
+
     def _write(self, writer: LedgerWriter, batch: ProjectionBatch) -> bool:
         """Write a batch in the order that a crash forgives. False: the checkpoint was not as expected."""
-        if _place(writer.read_checkpoint()) != _place(self._checkpoint):
-            # Wiped or set back meanwhile, or somebody else is at work: look again before anything else.
+        if self._pauses() != self._known_pauses or _place(writer.read_checkpoint()) != _place(
+            self._checkpoint
+        ):
+            # MongoDB was disabled, wiped or restored meanwhile, or has another writer: compare it again.
             self._in_contact = False
             return False
         upto = batch.upto_index
@@ -280,6 +311,8 @@ class Projector:
             writer.write_rows(batch.rows)
             writer.write_rewards(batch.rewards)
         else:
+            if self._lacks_pause(self._checkpoint):
+                writer.write_pauses(self._known_pauses, batch.rewards)
             # What is newer still waits in the outbox, and comes by itself.
             lacked = writer.write_anew(
                 [each for each in batch.rewards if each.applied_index <= upto],

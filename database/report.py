@@ -1,6 +1,8 @@
 """Who earned what on which days, read from MongoDB: the collection `days` holds each follower's sums as they
 were at the end of each day (UTC), so that what a period brought is the difference of two documents.
 A correction that was made after such a day is applied to its document when it is read.
+
+The sums at a midnight are unknown if MongoDB was disabled then. Nothing is computed from such a midnight.
 """
 
 from __future__ import annotations
@@ -12,7 +14,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from copy import copy
 from datetime import UTC, datetime, timedelta
-from itertools import chain, pairwise
+from itertools import chain, pairwise, takewhile
 from typing import Any, NamedTuple
 
 from pymongo import ASCENDING, DESCENDING, MongoClient
@@ -29,6 +31,7 @@ from super_node.runtime.program import PROGRAM
 from super_node.settings import DatabaseSettings, redact_uri
 
 DAY = timedelta(days=1)
+DISABLED = "this needs MongoDB, but database.enabled is false"
 AWAY_S = 5.0  # after a failure MongoDB counts as away so long: nobody waits for it
 CHECKPOINT_S = 2.0
 _FIRST_DAY = datetime(2000, 1, 1, tzinfo=UTC)  # no cluster is older
@@ -44,6 +47,7 @@ UNTIMED_NOTE = (
 )
 # Followers whose time the ledger keeps counting. A full ledger skips absent ones that never earned points.
 _COUNTED = {"retired": False, "$or": [{"state": "active"}, {"earned": {"$gt": 0}}]}
+_PAUSES = Query("pauses", {}, "from")
 _NOTHING: Document = dict.fromkeys(("amount", *_SUMS, *_TURNS), 0)
 _UPTIME_FIELDS = {"_id": 0} | dict.fromkeys(
     ("node", "day", "up_s", "down_s", "maintenance_s", "untimed", "answered", "missed"), 1
@@ -58,6 +62,10 @@ class AwayError(ReportError):
     """MongoDB does not answer. The text has its address, which is not for everybody."""
 
     public = "MongoDB does not respond"
+
+
+class DisabledError(ReportError):
+    """The cluster runs without MongoDB."""
 
 
 class RefusalError(AwayError):
@@ -102,6 +110,14 @@ class Line(NamedTuple):
         return self
 
 
+class Report(NamedTuple):
+    """until: when the last interval in MongoDB ended. warnings: what the lines lack."""
+
+    until: datetime | None
+    lines: Iterator[Line]
+    warnings: list[str]
+
+
 class FollowerRecord(NamedTuple):
     """One follower's history. periods: empty if MongoDB does not know the follower. newest: its documents for
     each kind, with times in ms since the epoch. A claim also has the state of its payment."""
@@ -129,12 +145,13 @@ def total(lines: Iterable[Line]) -> Line:
     return Line(follower="all", uptime_percent=None, uptime_basis=basis, **sums).checked()
 
 
-def notes(period: str, together: Line) -> list[tuple[str, str | int]]:
+def notes(period: str, together: Line, warnings: Sequence[str] = ()) -> list[tuple[str, str | int]]:
     """What a spreadsheet says of its lines: from when they are, and their sums."""
     sums = [(name, value) for name, value in together._asdict().items() if isinstance(value, int)]
     return [
         ("period", period),
         *sums,
+        *(("warning", each) for each in warnings),
         *([("uptime", UNTIMED_NOTE)] if together.uptime_basis != BY_TIME else []),
     ]
 
@@ -151,9 +168,14 @@ class Records:
     MongoDB may be far away, so queries that do not depend on each other are sent together."""
 
     def __init__(
-        self, settings: DatabaseSettings, cluster_name: str = "", cluster_id: Callable[[], str] = str
+        self,
+        settings: DatabaseSettings,
+        cluster_name: str = "",
+        cluster_id: Callable[[], str] = str,
+        is_enabled: Callable[[], bool] = lambda: True,
     ) -> None:
         self._settings = settings
+        self.is_enabled = is_enabled
         self._cluster_name, self._cluster_id = cluster_name, cluster_id
         self._connection = Connection(settings.uri, lambda: new_client(settings.uri))
         self._lock = threading.Lock()
@@ -180,18 +202,27 @@ class Records:
             time.sleep(0.05)
         return False
 
-    def report(
-        self, begin: datetime, end: datetime, *, members: bool = True
-    ) -> tuple[datetime | None, Iterator[Line]]:
-        """Return when the last interval in MongoDB ended, and the lines that `lines` yields."""
-        newest, followers = self._ask(Query("summary", {}, "-closed_at", 1), _followers_after("", members))
+    def report(self, begin: datetime, end: datetime, *, members: bool = True) -> Report:
+        """Return the lines that `lines` yields, and how complete they are."""
+        newest, followers, pauses, checkpoints = self._ask(
+            Query("summary", {}, "-closed_at", 1),
+            _followers_after("", members),
+            _PAUSES,
+            Query("projection", {}),
+        )
+        written = max((each["applied_index"] for each in checkpoints), default=0)
+        if any(written < each["applied_index"] for each in pauses):
+            raise ReportError("MongoDB is still being filled after database.enabled was set: try again later")
+        warnings = [
+            _check_pause(each, begin, end) for each in pauses if each["from"] < end and begin <= each["until"]
+        ]
         lines = self._lines(followers, max(begin, _FIRST_DAY), end, members)
-        return newest[0]["closed_at"] if newest else None, lines
+        return Report(newest[0]["closed_at"] if newest else None, lines, warnings)
 
     def lines(self, begin: datetime, end: datetime, *, members: bool = True) -> Iterator[Line]:
         """Each follower that had time, turns or points from begin to end, both midnights, by name.
         members: with the cluster's own nodes."""
-        return self.report(begin, end, members=members)[1]
+        return self.report(begin, end, members=members).lines
 
     def _lines(
         self, followers: list[Document], begin: datetime, end: datetime, members: bool
@@ -223,7 +254,8 @@ class Records:
         lengths: in ascending order. Those that reach beyond the tenure are left out."""
         begins = [midnight(datetime.now(UTC)) - (length - 1) * DAY for length in lengths]
         own, shown = {"node": name}, [{"$project": {"node": 0, "applied_index": 0}}]
-        days, corrections, *found = self._ask(
+        pauses, days, corrections, *found = self._ask(
+            _PAUSES,
             # There is a document a day at most, so these reach as far back as is needed.
             Query("days", own, "-day", max(lengths) + 1),
             _corrections(name, min(begins)),
@@ -232,6 +264,7 @@ class Records:
             Query("claims", own | _claims_within(tenure), "-at", count, shown),
         )
         begins = [each for each in begins if plain(each) > tenure.spans[-1][0]]
+        begins = list(takewhile(lambda each: not _is_paused(pauses, each), begins))
         before = [next((each for each in days if each["day"] < begin), _NOTHING) for begin in begins]
         before = [_corrected(day, corrections, begin) for day, begin in zip(before, begins, strict=True)]
         newest = dict(zip(RECORD_KINDS, found, strict=True))
@@ -249,7 +282,8 @@ class Records:
         dates, before = [begin + n * DAY for n in range(count)], begin - DAY
         stored: dict[str, dict[datetime, Document]] = {name: {} for name in names}
         some, fields = {"$in": names}, {"$project": _UPTIME_FIELDS}
-        within, earlier, found = self._ask(
+        pauses, within, earlier, found = self._ask(
+            _PAUSES,
             Query("days", {"node": some, "day": {"$gte": begin, "$lte": dates[-1]}}, then=[fields]),
             _last_days(some, begin),
             _corrections(some, begin),
@@ -257,10 +291,12 @@ class Records:
         for each in (*within, *earlier):
             stored[each["node"]][max(each["day"], before)] = each
         corrections = _by_follower(found)
-        return {
-            name: _daily_uptime(days, [before, *dates], corrections.get(name, []))
-            for name, days in stored.items()
-        }
+        unknown = [_is_paused(pauses, each) or _is_paused(pauses, each + DAY) for each in dates]
+        uptimes = {}
+        for name, days in stored.items():
+            times = _daily_uptime(days, [before, *dates], corrections.get(name, []))
+            uptimes[name] = [(0, 0) if unknown[at] else each for at, each in enumerate(times)]
+        return uptimes
 
     def _add_payments(self, name: str, claims: Sequence[Document]) -> None:
         """Add `paid_at`, `undone_at` and `state` to a follower's claims. Only an OwnClaim has `owner`."""
@@ -339,6 +375,8 @@ class Records:
 
     def _ask(self, *queries: Query) -> list[list[Document]]:
         """Return the documents of each query, in one round trip that also checks whose database this is."""
+        if not self.is_enabled():
+            raise DisabledError(DISABLED)
         if time.monotonic() < self._away_until:
             raise copy(self._problem)
         try:
@@ -372,6 +410,19 @@ class Records:
             return
         cure = "set database.name in config.yaml to a database that only this cluster uses"
         raise ReportError(f"the database {self._settings.name} holds the ledger {owner}; {cure}")
+
+
+def _is_paused(pauses: Iterable[Document], at: datetime) -> bool:
+    return any(each["from"] < at <= each["until"] for each in pauses)
+
+
+def _check_pause(pause: Document, begin: datetime, end: datetime) -> str:
+    """Return the warning for a report that contains a pause. Raises ReportError if it has only a part."""
+    span = f"from {pause['from']:%Y-%m-%d %H:%M} to {pause['until']:%Y-%m-%d %H:%M} UTC"
+    cause = f"MongoDB has no history {span}, because database.enabled was false"
+    if _is_paused([pause], begin) or _is_paused([pause], end):
+        raise ReportError(f"{cause}: report all of those days or none, or use `{PROGRAM} rewards --period`")
+    return f"{cause}: the totals include that time, but not its bans or its corrections of earlier days"
 
 
 def _followers_after(name: str, members: bool) -> Query:

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 from functools import cached_property
-from itertools import groupby
+from itertools import groupby, islice
 from operator import itemgetter
 from typing import Any, TypeVar
 
@@ -37,6 +37,8 @@ from super_node.database.documents import (
     Document,
     checkpoint_document,
     ensure_indexes,
+    pause_document,
+    paused_day_document,
     row_document,
     summary_document,
 )
@@ -44,9 +46,11 @@ from super_node.database.faults import DUPLICATE_KEY
 from super_node.database.turn_documents import SimilarDocuments, follower_documents, interval_documents
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.terms import Terms
+from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.money.tally import FiguresRow
-from super_node.ledger.outbox import IntervalRow, OutageRow, Row
+from super_node.ledger.outbox import IntervalRow, OutageRow, Pause, Row
 
 _Row = TypeVar("_Row")
 STATEMENT_ROWS = 125  # documents in one update statement, each of which scans the statement's list
@@ -210,6 +214,21 @@ class LedgerWriter:
                 rewards, days = follower_documents(some)
                 lacked += self._complete(self._rewards, rewards.whole())
             lacked += self._complete(self._database["days"], days.whole())
+        return lacked + self._complete_rows(followers, rows)
+
+    def write_pauses(self, pauses: Sequence[Pause], followers: Sequence[Follower]) -> None:
+        """Write the pauses, and these followers' history from them, which no queued row will bring."""
+        self._complete(self._database["pauses"], [pause_document(each) for each in pauses])
+        self._complete_rows(followers, ())
+        days = (document for each in followers if each.daily for document in _paused_days(each, pauses))
+        while documents := list(islice(days, self._chunk_rows)):
+            if not self._keep_going():
+                raise InterruptedWriteError
+            self._complete(self._database["paused_days"], documents)
+
+    def _complete_rows(self, followers: Sequence[Follower], rows: Sequence[Row | Terms]) -> int:
+        """Write what MongoDB lacks of these rows, and of the followers' outages and shares."""
+        lacked = 0
         outages = [row for each in followers for row in OutageRow.kept(each)]
         shares = [row for each in followers for row in FiguresRow.kept(each)]
         for some_rows in self._chunks([*rows, *outages, *shares]):
@@ -370,6 +389,12 @@ class LedgerWriter:
                 f"{collection.name} {ours['_id']!r} is stored with {name} {stored.get(name)!r}, "
                 f"this cluster's ledger has {ours[name]!r}"
             )
+
+
+def _paused_days(follower: Follower, pauses: Sequence[Pause]) -> Iterator[Document]:
+    for start, day in DailyTotals.decode(follower.daily).closed_by_day().items():
+        if any(each.begins_at < start + DAY_MS and start <= (each.until or start) for each in pauses):
+            yield paused_day_document(follower.id, start, day, follower.applied_index)
 
 
 def _key(document: Document) -> object:

@@ -46,7 +46,7 @@ shared:
       match.ID: (integer) The index of the last log entry that the peer is known to have
       database_lag: (integer) The number of ledger rows that are not yet known to be in MongoDB
       database_state: >-
-        (`ok`, `away`, `refused`, `foreign` or `newer`) The state of this node's writes to MongoDB. `ok`: working, or
+        (`ok`, `away`, `refused`, `foreign`, `newer` or `disabled`) The state of this node's writes to MongoDB. `ok`: working, or
         this node is not the writer. `away`: MongoDB is unreachable. `refused`: MongoDB rejects the writes. `foreign`:
         the database belongs to another cluster, or is ahead of this one. `newer`: a later release has changed the
         document format
@@ -2222,6 +2222,26 @@ collections:
       cut.unmeasured_ms: *unmeasured_ms
       cut.points: *points
       cut.gained: (int64) The points of all periods that have ended, without the periods' losses
+      applied_index: *index
+  pauses:
+    for: each time that MongoDB was [disabled](../operating/mongodb.md#run-without-mongodb)
+    fields:
+      _id: (date) The same as `from`
+      from: (date) When the missing history begins
+      until: (date) When MongoDB was enabled again
+      applied_index: *index
+  paused_days:
+    for: each checked or pushing service and each day that ended while MongoDB was disabled
+    notes: Unlike in `days`, the times are those of that day alone. Later corrections do not change them.
+    fields:
+      _id: (object) `node` and `day`
+      node: (string) The follower's id
+      day: (date) The start of the day, UTC
+      up_s: (double) Seconds up
+      down_s: (double) Seconds down
+      maintenance_s: (double) Seconds in maintenance
+      unmeasured_s: (double) Seconds unmeasured
+      mean_ms: (int32 or null) The mean response time
       applied_index: *index
   projection:
     for: the cluster

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable
 
 from super_node.ledger.notification.notices import Lease
-from super_node.ledger.outbox import ProjectionBatch
+from super_node.ledger.outbox import Pause, ProjectionBatch
 from super_node.ledger.state import Ledger
 
 ROWS_PER_BATCH = 2400  # what the worker copies per iteration: the rows of about 1,000 turns
@@ -32,6 +32,7 @@ class ProjectorFeed:
         self._applied: int | None = None
         self._projected = 0
         self._cluster_id = ""
+        self.pauses: tuple[Pause, ...] = ()  # the outbox's; any thread may read it
         self._closed = False
         self._lease: Lease | None = None  # of `fleet apply`, as last seen
         self._import_began = self._import_until = -math.inf
@@ -83,6 +84,7 @@ class ProjectorFeed:
         """
         self._applied, self._projected = applied_index, ledger.outbox.projected_index
         self._cluster_id = cluster_id
+        self.pauses = ledger.outbox.pauses
         if self._is_importing(ledger, now) or (not self._wanted and self._to_acknowledge is None):
             return None
         with self._changed:

@@ -8,6 +8,9 @@ When full, the outbox drops the oldest outcomes, and does not take new days, ban
 entries and refused claims. All of these are counted. Totals stay right: a day without a row counts for the
 next one. Accepted claims and their marks as paid, adjustments, payouts, periods, plans, the books, owners,
 windows and corrections are always kept.
+
+While database.enabled is false, nothing is queued: every entry counts as projected. That time is a Pause.
+Afterwards MongoDB is behind `projected_index`, so the projector writes all that the ledger keeps.
 """
 
 from __future__ import annotations
@@ -26,7 +29,7 @@ from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.followers import OUTCOME_NAMES, Follower
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Terms, Window
-from super_node.ledger.field_types import Long, Time, day_of
+from super_node.ledger.field_types import DAY_MS, Long, Time, day_of
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Outage, Timesheet, Totals
@@ -136,6 +139,14 @@ class DayRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="day"):
         )
 
 
+class Pause(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A time whose history MongoDB did not get, because it was disabled: a document of `pauses`."""
+
+    begins_at: Time = msgspec.field(name="from")
+    until: Time | None  # None while it lasts
+    applied_index: Long
+
+
 _OfBooks = PlanChange | Transaction
 _AlwaysKept = (
     PayoutRecord | PaidClaim | Adjustment | Owner | Window | CorrectionRow | Period | PageRow | _OfBooks
@@ -208,7 +219,7 @@ class Outbox:
     def __init__(self, max_bytes: int = DEFAULT_BYTES) -> None:
         self.max_bytes = max_bytes
         self.records: deque[IntervalRecord] = deque()
-        self.rows = PagedList[Row](Row)  # without MongoDB, they wait for ever
+        self.rows = PagedList[Row](Row)  # very many, if MongoDB stays unreachable
         self.terms: dict[str, Terms] = {}  # by follower, in the order of their last changes
         # What changed() tells, by ordinal. Each dict has the changes of so many entries: a single one of a
         # million followers would be made anew now and then, while everything waits.
@@ -219,9 +230,39 @@ class Outbox:
         self.projected_index = 0  # MongoDB has everything up to here
         self.dropped_rows = 0  # documents given up because the outbox was full, ever
         self.overflowing = False
+        self.pauses: tuple[Pause, ...] = ()
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether MongoDB is disabled."""
+        return bool(self.pauses) and self.pauses[-1].until is None
+
+    def set_enabled(self, index: int, at_ms: int, *, enabled: bool) -> None:
+        """End or begin a pause. A new pause discards the queue, so it begins with the oldest queued history."""
+        if enabled != self.is_paused:
+            return
+        if enabled:
+            self.pauses = (*self.pauses[:-1], Pause(self.pauses[-1].begins_at, at_ms, index))
+        else:
+            first_turn = self.records[0].interval.closed_at if self.records else at_ms
+            day_ends = (row.day + DAY_MS - 1 for row in self.rows if isinstance(row, DayRow))
+            self.pauses += (Pause(min(first_turn, next(day_ends, at_ms)), None, index),)
+        self.trim(index)
+
+    def _skip(self, index: int) -> bool:
+        """Count an entry as projected if it lies in a pause or has ended one. Return whether it does."""
+        if not self.pauses:
+            return False
+        if self.is_paused:
+            self.projected_index = max(self.projected_index, index)
+        return index <= self.projected_index
 
     def touch(self, index: int, followers: Iterable[Follower]) -> None:
         """Make index, the highest so far, the applied_index of these followers: their rows have changed."""
+        if self._skip(index):
+            for follower in followers:
+                follower.applied_index = index
+            return
         newest = self.touched.setdefault(index // ENTRIES_A_DICT, {})
         for follower in followers:
             if self.lacks(follower):
@@ -241,6 +282,8 @@ class Outbox:
     def add_row(self, row: Row) -> bool:
         """Keep a row if there is room, or if it is of a kind that is always kept. True: the outbox
         began to drop something now."""
+        if self._skip(row.applied_index):
+            return False
         accepted = isinstance(row, _AlwaysKept) or (isinstance(row, Claim) and row.accepted)
         if accepted or len(self.rows) < MOST_ROWS:
             self.rows.append(row)
@@ -249,6 +292,8 @@ class Outbox:
 
     def add_terms(self, terms: Terms) -> None:
         """They take the place of the follower's earlier ones."""
+        if self._skip(terms.applied_index):
+            return
         self.terms.pop(terms.node, None)
         self.terms[terms.node] = terms
 
@@ -259,6 +304,8 @@ class Outbox:
 
         Returns True when the outbox began to drop something now: told once, until the projection moves on.
         """
+        if self._skip(index):
+            return False
         record = IntervalRecord(index, interval, len(outcomes), msgspec.msgpack.encode(outcomes))
         self.records.append(record)
         self.bytes += len(record.outcomes)

@@ -69,6 +69,7 @@ from super_node.ledger.outbox import (
     IntervalRecord,
     OutageRow,
     Outbox,
+    Pause,
     ProjectionBatch,
     Row,
 )
@@ -130,6 +131,7 @@ REPLICATED: dict[str, Any] = {
     "outbox.records": list[IntervalRecord],
     "outbox.rows": list[Row],
     "outbox.terms": dict[str, Terms],
+    "outbox.pauses": Annotated[tuple[Pause, ...], Rules.OPTIONAL_DATABASE],
     "intervals.decided": Annotated[Decided | None, Rules.HEALTH_CHECKS],
     "terms.latest": dict[str, Terms],
     "terms.at_open": dict[str, Terms],

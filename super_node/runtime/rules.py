@@ -95,6 +95,7 @@ class Rules(IntEnum):
     SENDER_RANKS = 11  # a notifier takes the lease from a notifier that is less able to send
 
     DAILY_TOTALS = 11  # 90 days of uptime and response time for each service
+    OPTIONAL_DATABASE = 11  # nothing is queued for MongoDB while database.enabled is false
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

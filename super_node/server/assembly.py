@@ -119,7 +119,10 @@ class Assembly:
             opened.callback(self.projector.stop, PROJECTOR_STOP_S)
             opened.callback(node.fleet.feed.close)
             records = Records(
-                settings.database, settings.cluster.name, lambda: state.committed_configuration.cluster_id
+                settings.database,
+                settings.cluster.name,
+                lambda: state.committed_configuration.cluster_id,
+                self._uses_database,
             )
             opened.callback(records.close)
             self.backups = AutomaticBackups(node.parts, node.current_settings, node.submit)
@@ -225,6 +228,9 @@ class Assembly:
             meter=node.meter,
         )
 
+    def _uses_database(self) -> bool:
+        return self._node.current_settings().database.enabled
+
     def _new_projector(self) -> Projector:
         node, database = self._node, self._node.settings.database
         return Projector(
@@ -234,6 +240,8 @@ class Assembly:
             node.settings.cluster.name,
             node.node_id,
             uri=database.uri,
+            is_enabled=self._uses_database,
+            pauses=lambda: node.fleet.feed.pauses,
             intervals_ttl_days=database.intervals_ttl_days,
             on_fatal=node.on_fatal,
             meter=node.meter,

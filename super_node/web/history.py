@@ -99,7 +99,8 @@ def rewards(
     """The days from first to last as a file. kind: csv or xlsx."""
     if not records.has_all_until(last + DAY):
         raise RefusedError("NODATABASE MongoDB does not have all of these days yet: try again later")
-    lines = list(islice(records.lines(first, last + DAY, members=members), MOST_LINES + 1))
+    report = records.report(first, last + DAY, members=members)
+    lines = list(islice(report.lines, MOST_LINES + 1))
     if len(lines) > MOST_LINES:
         raise RefusedError(f"ERR more than {MOST_LINES} followers: use {PROGRAM} rewards --{kind}")
     together = total(lines)
@@ -108,5 +109,5 @@ def rewards(
     if kind == "csv":
         return Page(200, CSV, "".join(lines_as_csv(lines, all_columns=all_columns)).encode(), (disposition,))
     file, period = io.BytesIO(), f"{first:%Y-%m-%d} to {last:%Y-%m-%d} UTC"
-    to_xlsx(file, "rewards", Line._fields, lines, notes(period, together))
+    to_xlsx(file, "rewards", Line._fields, lines, notes(period, together, report.warnings))
     return Page(200, XLSX, file.getvalue(), (disposition,))

@@ -88,7 +88,7 @@ class Overview:
             "interval": ledger.interval,
             "intervals": ledger.intervals,
             "fleet": ledger.fleet,
-            "database": {"waiting_rows": status.database_lag},
+            "database": {"waiting_rows": status.database_lag, "enabled": status.database_state != "disabled"},
             "ledger_age_s": round(now_s - self._told_s, 3) if self._told_s else None,
             "troubles": [{"at": each.at_ms, "what": each.what} for each in tuple(self._meter.troubles)],
             "history": {"step_s": History.STEP_S, "next": history.next, **history.since(since)},

@@ -148,7 +148,7 @@ class PublicStatus:
         history = None
         with suppress(PageError):
             history = self._from_ledger.result(str(page), partial(_days, rows, begin, {}), HISTORY_PATIENCE_S)
-            if history.incomplete and self._records is not None:
+            if history.incomplete and self._records is not None and self._records.is_enabled():
                 read = partial(_with_mongodb, self._records, history.incomplete, rows, begin)
                 history = self._completed.result(str(page), read, HISTORY_PATIENCE_S)
         return history if history and history.services else None

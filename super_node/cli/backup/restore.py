@@ -438,6 +438,8 @@ def _database_advice(restored: Restored, name: str) -> str:
     database = restored.later.database if restored.later else "other"
     if database == "continued":
         return f"Leave database.name as it is ({name}): the new cluster continues in that database."
+    if database == "disabled":
+        return "MongoDB stays disabled. If you enable it later, database.name must be an empty database."
     if database == "empty":
         return f"Leave database.name as it is ({name}): the database is empty."
     other = f"{name[:50]}_{restored.cluster_id[:6]}"

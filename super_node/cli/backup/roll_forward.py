@@ -54,7 +54,7 @@ class RecoveredChanges(msgspec.Struct, frozen=True):
     """A summary of the changes recovered from after the backup. `claims` does not include payouts.
 
     database: "continued" if the new cluster keeps using the old database, "empty" if that database is empty,
-        or "other" if the new cluster needs another database.
+        "disabled" if the backup's cluster used none, or "other" if the new cluster needs another database.
     warning: why payouts and claims may be missing, or None.
     predecessor: the id of the cluster whose database is continued, or "" if there is none or it is unknown.
     """
@@ -193,6 +193,8 @@ def _ask_mongodb(
 ) -> tuple[Later | None, str, str | None]:
     """What came later, what becomes of the database, and what is to be feared."""
     machine = loaded.machine
+    if machine.ledger.outbox.is_paused:
+        return None, "disabled", "database.enabled is false in the backup, so MongoDB was not read"
     if loaded.of_prerelease:
         return None, "other", "data that a release before 0.1.0 wrote to MongoDB is not recovered"
 
@@ -241,10 +243,11 @@ def _is_complete(payout: Payout) -> bool:
 
 def to_warning(later: RecoveredChanges) -> str:
     """What may go wrong, and what to do about it."""
+    with_mongodb = "" if later.database == "disabled" else "with MongoDB and its data running, or "
     return (
         f"{later.warning}. Payouts and claims since the backup that are not named here are unknown and would "
-        "be paid again. If there were any, remove the new directories and restore again: with MongoDB and "
-        "its data running, or with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
+        "be paid again. If there were any, remove the new directories and restore again: "
+        f"{with_mongodb}with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
         "changes of accounts, checks, push tokens, weights, maintenance and the plan, and mark own claims "
         "that were paid since as paid again. A list has the balances as of its payout: repeat only the "
         "adjustments and returns that came after the last list, and reconcile no earlier reply of the bank"

@@ -13,6 +13,7 @@ import msgspec
 
 from super_node.cli.backup.verify import LoadedFile, data_files, open_read_only, read_identity
 from super_node.cli.output import Advance, Stage
+from super_node.ledger.outbox import Outbox
 from super_node.machine.machine import Machine, MachineError
 from super_node.machine.sessions import BatchFormatError
 from super_node.raft.core.configuration import encode_configuration
@@ -68,13 +69,19 @@ def load_directory(
             raise StorageError(
                 f"{directory}: its log cannot be applied: {error}. Install the release that wrote it"
             ) from error
-        committed = max(first, machine.ledger.outbox.projected_index)  # only committed entries reach MongoDB
+        committed = max(first, _written_index(machine.ledger.outbox))
         replayed = ReplayedLog(identity.node_id, first, committed, last, log.last_index, bool(log.torn_tail))
     header = SnapshotHeader(
         index=last, term=machine.applied_term, cluster=identity.cluster, configuration=configuration
     )
     has_tail = upto is None and committed < last
     return LoadedFile(header, machine, of_prerelease=False, may_be_uncommitted=has_tail), replayed
+
+
+def _written_index(outbox: Outbox) -> int:
+    """Return an entry that has reached MongoDB, as only committed entries do; 0 if none is known."""
+    ends_pause = any(each.applied_index == outbox.projected_index for each in outbox.pauses)
+    return 0 if outbox.is_paused or ends_pause else outbox.projected_index
 
 
 def _replay(machine: Machine, log: LogStore, last: int, advance: Advance) -> bytes:

@@ -17,6 +17,7 @@ from super_node.database.report import (
     BY_TIME,
     DAY,
     UNTIMED_NOTE,
+    DisabledError,
     Line,
     Records,
     ReportError,
@@ -108,7 +109,7 @@ def run(options: argparse.Namespace) -> int:
             check_target(options.xlsx, "rewards")
         with ended_by_sigterm(), progress_bar() as (stage, advance):
             stage("reading MongoDB", None)
-            until, found = records.report(begin, end, members=not options.no_members)
+            until, found, warnings = records.report(begin, end, members=not options.no_members)
             until, lines = until and min(until, end), []
             for line in found:
                 lines.append(line)
@@ -119,11 +120,15 @@ def run(options: argparse.Namespace) -> int:
                 period = f"{begin:%Y-%m-%d} to {until:%Y-%m-%d %H:%M:%S} UTC"
             if options.xlsx is not None:
                 stage(f"writing {options.xlsx}", None)
-                write_xlsx(options.xlsx, "rewards", Line._fields, lines, notes(period, together))
+                write_xlsx(options.xlsx, "rewards", Line._fields, lines, notes(period, together, warnings))
+    except DisabledError as error:
+        return failed("rewards", f"{error}. `rewards --period current` works without it")
     except (ReportError, SpreadsheetError) as error:
         return failed("rewards", error)
     finally:
         DaemonThreads().submit(records.close)  # ending MongoDB's sessions takes a round trip
+    for warning in warnings:
+        print(f"rewards: warning: {warning}", file=sys.stderr)
     if options.json:
         followers = [{**line._asdict(), "points": line.points} for line in lines]
         print_json({"since": begin, "until": until, "followers": followers})
@@ -144,7 +149,7 @@ def run(options: argparse.Namespace) -> int:
 
 def open_records(settings: Settings, command: str) -> Records:
     """Return a reader of the database of the cluster that runs at the configured addresses."""
-    cluster_name, cluster_id = _which_cluster(settings)
+    cluster_name, cluster_id, is_enabled = _which_cluster(settings)
     database = settings.database
     if cluster_name == DEMO_CLUSTER != settings.cluster.name:
         database = database.of_demo()
@@ -152,15 +157,15 @@ def open_records(settings: Settings, command: str) -> Records:
             f"{command}: the demo is running on these ports: reading its database {database.name}",
             file=sys.stderr,
         )
-    return Records(database, cluster_name, lambda: cluster_id)
+    return Records(database, cluster_name, lambda: cluster_id, lambda: is_enabled)
 
 
-def _which_cluster(settings: Settings) -> tuple[str, str]:
-    """Its name and id, as the nearest node reports them; the name of config.yaml and "" if none answers."""
+def _which_cluster(settings: Settings) -> tuple[str, str, bool]:
+    """Return its name, its id and database.enabled, from the nearest node or else from config.yaml."""
     with contextlib.suppress(ConfigError):  # no login here: MongoDB alone is enough
         if info := ask_nearest(settings.cluster.nodes, settings.security):
-            return info["cluster_name"], info.get("cluster_id", "")
-    return settings.cluster.name, ""
+            return info["cluster_name"], info.get("cluster_id", ""), info.get("database_state") != "disabled"
+    return settings.cluster.name, "", settings.database.enabled
 
 
 _COLUMNS = (

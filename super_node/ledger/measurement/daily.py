@@ -16,6 +16,7 @@ from super_node.ledger.measurement.response_times import mean_of_day
 from super_node.ledger.measurement.uptime import Timesheet, Totals, overlap_ms
 
 DAYS = 90  # including the open day
+_MAX_UNPADDED, _MIN_PADDED, _PADDING_STEP = 128, 512, 64  # bytes
 
 
 class Day(msgspec.Struct, array_like=True, gc=False):
@@ -52,17 +53,25 @@ class DailyTotals(msgspec.Struct, array_like=True, gc=False):
     @staticmethod
     def decode(data: bytes) -> DailyTotals:
         """Return the totals that encode() has packed."""
-        return _decode(data)
+        return _decode(data.lstrip(b"\0"))
 
     def encode(self) -> bytes:
-        """Return the totals packed. The copy has no spare room, unlike the encoder's result."""
-        return bytes(memoryview(_encode(self)))
+        """Return the totals packed, with leading zeros as padding.
+
+        All services' totals grow a little each day. Without padding they would pass through every size class
+        of the allocator, and leave almost as much memory unused as they take."""
+        packed = bytes(memoryview(_encode(self)))  # without the encoder's spare room
+        if len(packed) <= _MAX_UNPADDED:
+            return packed
+        size = len(packed) + -len(packed) % _PADDING_STEP
+        return packed.rjust(max(size, _MIN_PADDED), b"\0")
 
     def by_day(self, timesheet: Timesheet, points: bytes = b"") -> dict[int, Day]:
         """Return all days by their first millisecond, oldest first. points: see response_times.py."""
-        return self._closed_by_day() | {self.open_day: self._open(timesheet, points)}
+        return self.closed_by_day() | {self.open_day: self._open(timesheet, points)}
 
-    def _closed_by_day(self) -> dict[int, Day]:
+    def closed_by_day(self) -> dict[int, Day]:
+        """Return the closed days by their first millisecond."""
         starts = range(self.open_day - len(self.closed) * DAY_MS, self.open_day, DAY_MS)
         return dict(zip(starts, self.closed, strict=True))
 
@@ -86,7 +95,7 @@ class DailyTotals(msgspec.Struct, array_like=True, gc=False):
 
     def excuse(self, spans: Spans) -> None:
         """Count these spans of downtime as maintenance, as the timesheet has done."""
-        for start, day in self._closed_by_day().items():
+        for start, day in self.closed_by_day().items():
             if day.down_ms:
                 within_ms = overlap_ms(spans, start + DAY_MS) - overlap_ms(spans, self._counted_from(start))
                 excused_ms = min(within_ms, day.down_ms)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager
 from typing import NamedTuple
 
-from super_node.database.report import Records, ReportError
+from super_node.database.report import DisabledError, Records, ReportError
 from super_node.ledger.money.payments import UNOWNED
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.pay import record
@@ -107,20 +107,25 @@ def _complete_outages(facts: Facts, open_records: Callable[[], AbstractContextMa
     """Add the outages that only MongoDB has. Return warnings."""
     if not facts.lacking():
         return []
-    why = "MongoDB does not have these outages"
+    advice = _when_up_to_date("MongoDB does not have these outages")
     try:
         with open_records() as records:
             facts.complete(records)
+    except DisabledError:
+        advice = "Only MongoDB keeps older outages, and database.enabled is false"
     except ReportError as error:
-        why = str(error)
+        advice = _when_up_to_date(str(error))
     if not (lines := facts.lacking()):
         return []
     examples = ", ".join(line.follower for line in lines[:5]) + ", …" * (len(lines) > 5)
     return [
         f"some downtime of {counted(len(lines), 'service')} ({examples}) is not itemized. The amounts "
-        "are not affected. "
-        + worded(
-            f"Repeat the command when MongoDB is up to date: {why}",
-            page="Download the statements again when MongoDB is up to date",
-        )
+        f"are not affected. {advice}"
     ]
+
+
+def _when_up_to_date(why: str) -> str:
+    return worded(
+        f"Repeat the command when MongoDB is up to date: {why}",
+        page="Download the statements again when MongoDB is up to date",
+    )

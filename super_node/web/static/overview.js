@@ -133,5 +133,5 @@ function drawTroubles({ troubles, database }) {
     element("li", {}, element("time", {}, time(at)), element("span", {}, what)));
   show("troubles", lines.length ? lines : none("None since this node started."));
   const rows = database.waiting_rows;
-  show("database", rows ? `${count(rows, "row")} queued for MongoDB` : "MongoDB is up to date");
+  show("database", rows ? `${count(rows, "row")} queued for MongoDB` : `MongoDB is ${database.enabled === false ? "disabled" : "up to date"}`);
 }

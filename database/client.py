@@ -127,8 +127,8 @@ class Connection:
             given = _options(self._uri)
             self._files = [Path(given[name]) for name in _FILES if name in given]
         seen: list[object] = [stamp(file) for file in self._files]
-        if self._client is not None and seen == self._seen:
-            return self._client
+        if (client := self._client) is not None and seen == self._seen:
+            return client
         self._seen = seen
         try:
             made = self._make()
@@ -147,9 +147,10 @@ class Connection:
         return made
 
     def close(self) -> None:
-        """Close the connections."""
-        if self._client is not None:
-            self._client.close()
+        """Close the connections. A later client() creates a new client."""
+        client, self._client = self._client, None
+        if client is not None:
+            client.close()
 
 
 def _secrets(uri: str, given: Mapping[str, str]) -> list[str]:

@@ -91,6 +91,7 @@ class Projector:
         on_fatal: Callable[[str, BaseException], None],
         meter: Meter | None = None,
         is_enabled: Callable[[], bool] = lambda: True,
+        on_disabled: Callable[[], None] = lambda: None,
         pauses: Callable[[], tuple[Pause, ...]] = tuple,
         chunk_rows: int = 1000,
         poll_s: float = 1.0,
@@ -102,7 +103,8 @@ class Projector:
         changed. Messages show the uri without its secrets.
 
         on_fatal(thread name, exception): a bug; the thread has ended.
-        is_enabled(): database.enabled. pauses(): the outbox's, as of the source's latest batch.
+        is_enabled(): database.enabled. on_disabled(): closes the node's other connections to MongoDB.
+        pauses(): the outbox's, as of the source's latest batch.
         foreign_confirm_s: a checkpoint ahead of the ledger must still be so after this long, because a leader
         that is being deposed without knowing it may see its successor's.
         """
@@ -116,6 +118,7 @@ class Projector:
         self._on_fatal = on_fatal
         self._meter = meter or Meter()
         self._is_enabled = is_enabled
+        self._on_disabled = on_disabled
         self._pauses = pauses
         self._chunk_rows = chunk_rows
         self._poll_s = poll_s
@@ -196,6 +199,7 @@ class Projector:
         if self.state != "disabled":
             self._reset()
             self._connection.close()
+            self._on_disabled()
             self._meter.database_state = "disabled"
         return self._poll_s
 
@@ -206,6 +210,8 @@ class Projector:
                 self._reset()
                 self._source.pull(None, self._poll_s)
                 return IDLE_PAUSE_S
+            if self.state == "disabled":
+                self._end_outage()
             writer = self._connected()
             look_again = self._look_again_s is not None and self._monotonic_s() >= self._look_again_s
             if (look_again or not self._in_contact) and not self._make_contact(writer):
@@ -280,7 +286,7 @@ class Projector:
         return any(stored < each.applied_index for each in self._known_pauses)
 
     def _log_rewrite(self, checkpoint: Checkpoint | None, wanted: int) -> None:
-        if self._lacks_pause(checkpoint):
+        if self._lacks_pause(checkpoint) and self._lacks_pause(self._checkpoint):
             logger.info("MongoDB at %s was disabled: writing everything that the ledger has", self._address)
             return
         stored = 0 if checkpoint is None else checkpoint.applied_index

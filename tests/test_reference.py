@@ -32,6 +32,7 @@ from super_node.commands import COMMANDS, Error
 from super_node.database import documents
 from super_node.database.client import new_client
 from super_node.database.report import Line
+from super_node.database.writer import LedgerWriter
 from super_node.fleet.calendar import period_at
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.money import journal
@@ -53,6 +54,7 @@ from super_node.web import pages
 from super_node.web.metric_table import METRICS, PREFIX
 from super_node.web.reader import WorkerAsker
 from tests.ledger.ledger_driver import Driver
+from tests.ledger.test_daily import at_midnight, hours
 from tests.support.documents import reward_document
 from tests.support.mongodb import need_mongod
 from tests.support.nodes import Nodes, through
@@ -383,6 +385,15 @@ def add_upgraded_follower(comparison: Comparison) -> None:
     comparison.add("days", "", documents.row_document(DayRow.of(follower, 1))[1], BSON_TYPES)
 
 
+def write_past_pause(client: Any) -> None:
+    """Write the documents of a pause that includes a midnight."""
+    book = at_midnight()
+    book.ok("SETTINGS SET", "database.enabled", "false")
+    hours(book, 50)
+    book.ok("SETTINGS SET", "database.enabled", "true")
+    LedgerWriter(client, "reference", "", 1).write_pauses(book.ledger.outbox.pauses, [book.ledger.known("a")])
+
+
 def add_unpaid_period(node: RaftNode, comparison: Comparison) -> None:
     """Add an owner's page from before the scenario pays the closed period."""
     ask(node, "OWNER SET a", SET_PLAN)
@@ -437,6 +448,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(
 
     with new_client(server.uri) as client:
         database = client["reference"]
+        write_past_pause(client)
         eventually(compare, "every documented field and error, and no other", 40)
         assert not comparison.wrong, "correct web/openapi.json or docs/generate/fields.yaml"
         assert set(database.list_collection_names()) == DATA["collections"].keys()

@@ -2234,7 +2234,9 @@ collections:
     for: each checked or pushing service and each day that ended while MongoDB was disabled
     notes: Unlike in `days`, the times are those of that day alone. Later corrections do not change them.
     fields:
-      _id: (object) `node` and `day`
+      _id: (object) The key
+      _id.node: (string) The same as `node`
+      _id.day: (date) The same as `day`
       node: (string) The follower's id
       day: (date) The start of the day, UTC
       up_s: (double) Seconds up

@@ -168,7 +168,7 @@ def _row(report: NodeReport, newest_commit: int) -> list[str]:
         info.get("commit_index", "?"),
         "?" if applied is None else str(max(0, newest_commit - applied)),
         f"{info.get('first_log_index', '?')}–{info.get('last_log_index', '?')}",
-        info.get("database_lag") or "–",
+        "disabled" if info.get("database_state") == "disabled" else info.get("database_lag") or "–",
         duration(info.get("uptime_s", "")),
     ]
 

@@ -238,7 +238,7 @@ class Outbox:
         return bool(self.pauses) and self.pauses[-1].until is None
 
     def set_enabled(self, index: int, at_ms: int, *, enabled: bool) -> None:
-        """End or begin a pause. A new pause discards the queue, so it begins with the oldest queued history."""
+        """End or begin a pause. A pause discards the queue, so it begins with the oldest queued history."""
         if enabled != self.is_paused:
             return
         if enabled:

@@ -602,6 +602,12 @@ class Ledger:
         if new:
             settings.revision += 1
             self.audit(context, AUDITED, old, new | {"source": source})
+            self.follow_database_setting(context)
+
+    def follow_database_setting(self, context: Context) -> None:
+        """Pause or resume the outbox if database.enabled has changed."""
+        enabled = bool(self.settings.get("database.enabled", True))
+        self.outbox.set_enabled(context.index, context.at_ms, enabled=enabled)
 
     def requires_approval(self, at_ms: int) -> bool:
         """Whether payouts require a second user. Until the key is set, the plans of rules 10 decide."""

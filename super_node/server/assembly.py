@@ -115,15 +115,15 @@ class Assembly:
             state = node.parts.core.state
             if confirmed.cluster_id == state.configuration.cluster_id:  # so that id is committed
                 self.network.peers.set_members(peer_addresses(state), confirmed.cluster_id)
-            self.projector = self._new_projector()
-            opened.callback(self.projector.stop, PROJECTOR_STOP_S)
-            opened.callback(node.fleet.feed.close)
             records = Records(
                 settings.database,
                 settings.cluster.name,
                 lambda: state.committed_configuration.cluster_id,
                 self._uses_database,
             )
+            self.projector = self._new_projector(records)
+            opened.callback(self.projector.stop, PROJECTOR_STOP_S)
+            opened.callback(node.fleet.feed.close)
             opened.callback(records.close)
             self.backups = AutomaticBackups(node.parts, node.current_settings, node.submit)
             self.problems = ProblemList(node.status, node.current_settings, self._mail_problems)
@@ -231,7 +231,7 @@ class Assembly:
     def _uses_database(self) -> bool:
         return self._node.current_settings().database.enabled
 
-    def _new_projector(self) -> Projector:
+    def _new_projector(self, records: Records) -> Projector:
         node, database = self._node, self._node.settings.database
         return Projector(
             node.fleet.feed,
@@ -241,6 +241,7 @@ class Assembly:
             node.node_id,
             uri=database.uri,
             is_enabled=self._uses_database,
+            on_disabled=records.close,
             pauses=lambda: node.fleet.feed.pauses,
             intervals_ttl_days=database.intervals_ttl_days,
             on_fatal=node.on_fatal,

@@ -31,6 +31,7 @@ from super_node.ledger.enrollment.terms import Away, AwayRules, Terms, Window
 from super_node.ledger.field_types import Long, Time
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Timesheet
 from super_node.ledger.measurement.why import Why
@@ -62,6 +63,7 @@ SINCE = {
     **dict.fromkeys(("OwnClaim", "PaidClaim"), 9),
     "Verdict": 5,
     "Ingress": 11,
+    **dict.fromkeys(("DailyTotals", "Day", "Pause"), 11),
     **dict.fromkeys(("Request", "Login", "Ticket", "Job", "Endpoint"), 10),
     "users.lines": 6,
     **dict.fromkeys(("Decided", "Findings", "Terms", "Check", "Away", "AwayRules", "Trail", "Why"), 8),
@@ -107,7 +109,15 @@ def stored() -> dict[str, Fields]:
             f"state in a snapshot {rules + snapshot._BEFORE_FIRST}": state(
                 tuple(
                     type_at(kind, rules)
-                    for kind in (*snapshot.REPLICATED.values(), Why, Timesheet, Tally, Page, Entry)
+                    for kind in (
+                        *snapshot.REPLICATED.values(),
+                        Why,
+                        Timesheet,
+                        Tally,
+                        Page,
+                        Entry,
+                        DailyTotals,
+                    )
                 ),
                 *[path for path, kind in snapshot.REPLICATED.items() if split(kind)[1] > rules],
                 *[name for name, since in SINCE.items() if since > rules],

@@ -21,10 +21,12 @@ import shutil
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 from rich.markup import escape
 
+from super_node.cli.backup.restored_settings import RestoredSettings, describe_settings, review_settings
 from super_node.cli.backup.roll_forward import (
     RecoveredChanges,
     RollForwardError,
@@ -104,6 +106,17 @@ class Restored(msgspec.Struct, frozen=True):
     addresses: int = 0
     push_tokens: tuple[str, ...] = ()
     log: ReplayedLog | None = None
+    settings: RestoredSettings = RestoredSettings()
+
+
+class _Recovered(NamedTuple):
+    """The new cluster's state. The other fields are those of Restored."""
+
+    loaded: LoadedFile
+    log: ReplayedLog | None
+    backup_at: datetime
+    later: RecoveredChanges | None
+    settings: RestoredSettings
 
 
 def restore(
@@ -117,7 +130,7 @@ def restore(
     for directory in targets.values():
         _check_free(directory, file)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{TEMPORARY}*")))
-    loaded, log, backup_at, later = _recover(file, settings, paid, stage, advance)
+    loaded, log, backup_at, later, reviewed = _recover(file, settings, paid, stage, advance)
     header, machine = loaded.header, loaded.machine
     backup_of, machine.cluster_name = machine.cluster_name, settings.cluster.name
     configuration = new_configuration(settings, later.predecessor if later else "")
@@ -155,6 +168,7 @@ def restore(
         addresses=addresses,
         push_tokens=push_tokens,
         log=log,
+        settings=reviewed,
     )
 
 
@@ -165,8 +179,8 @@ def _recover(
     stage: Stage,
     advance: Advance,
     upto: int | None = None,
-) -> tuple[LoadedFile, ReplayedLog | None, datetime, RecoveredChanges | None]:
-    """Load the state and roll it forward. The time is that of the state as it was loaded."""
+) -> _Recovered:
+    """Load the state and roll it forward. upto: see load_directory."""
     loaded, log = _load(file, stage, advance, upto)
     backup_at = to_date(loaded.machine.at_ms)
     audited = loaded.machine.ledger.audit_trail.newest
@@ -178,7 +192,8 @@ def _recover(
     except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
     after_restore(loaded.machine.directory(), audited)
-    return loaded, log, backup_at, later
+    reviewed = review_settings(loaded.machine, audited, is_drill=paid is None)
+    return _Recovered(loaded, log, backup_at, later, reviewed)
 
 
 def new_configuration(settings: Settings, predecessor: str = "") -> Configuration:
@@ -344,7 +359,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     later.add_argument(
         "--backup-only",
         action="store_true",
-        help="do not recover later changes from MongoDB, for example in a restore drill",
+        help="for a drill: recover no later changes from MongoDB, and turn off mail and heartbeats",
     )
 
 
@@ -387,6 +402,7 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
         *(f"node {node.id}: {escape(node.directory)}" for node in restored.nodes),
         "",
         *(escape(line) for line in describe_changes(restored.later)),
+        *(escape(line) for line in describe_settings(restored.settings)),
         "",
         "Next:",
         "1. Stop all nodes of the old cluster. The new nodes reject them, but they would keep serving their "
@@ -411,6 +427,11 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
         lines.append(
             "Warning: push tokens are as in the backup: revoked tokens work again, and newer tokens do not. "
             "Repeat each later `fleet push`. These followers have a token: " + ", ".join(restored.push_tokens)
+        )
+    if settings.security.users_file:
+        lines.append(
+            "The users file and the certificates are not restored. If they are new, add your own users to "
+            "the file again, and give all clients and follower programs the new CA."
         )
     if restored.leftovers:
         lines += [

@@ -123,6 +123,7 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     take_books(ledger, later.plans, later.journal, context)
     _take_notices(ledger, later, context)
     _put_in_order(ledger)
+    ledger.follow_database_setting(context)
 
 
 def _take_intervals(ledger: Ledger, later: Later) -> None:

@@ -16,9 +16,10 @@ from super_node.database.client import new_client
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.runtime.rules import NEWEST
 from super_node.settings import Settings
 from tests.cli.backup.backup_support import FilledMachine, write_snapshot
-from tests.cli.backup.test_restore import config_of, opened, settings_of
+from tests.cli.backup.test_restore import config_of, opened, run, settings_of
 from tests.support.ports import absent_mongodb
 
 
@@ -244,3 +245,32 @@ def test_for_a_drill_mongodb_is_not_even_asked(
     assert super_node.main(["restore", str(lost.file), "--config", config, "--backup-only", "--json"]) == 0
     assert json.loads(capsys.readouterr().out)["later"] is None
     assert ["good", 13] in pay(lost, "2026-11")
+
+
+def back_up_with(lost: Lost, values: dict[str, str]) -> None:
+    lost.data("~RULES", NEWEST)
+    for key, value in values.items():
+        assert lost.data("SETTINGS", "SET", key, value) == "OK"
+    lost.file = write_snapshot(SnapshotStore.open(lost.file.parent / "node", "old"), lost.data.machine)
+
+
+def test_a_backup_without_mongodb_does_not_read_it(lost: Lost) -> None:
+    back_up_with(lost, {"database.enabled": "false"})
+    later = lost.restore().later
+    assert later.database == "disabled" and "database.enabled" in later.warning
+
+
+@pytest.mark.parametrize("is_drill", [True, False])
+def test_a_drill_is_silent_and_an_outdated_secret_is_named(lost: Lost, is_drill: bool) -> None:
+    keys = "notify.embedded", "notify.heartbeat_url"
+    back_up_with(lost, {keys[0]: "true", keys[1]: '"https://ping.example/old"'})
+    lost.data("SETTINGS", "SET", keys[1], '"https://ping.example/new"')
+    lost.project()
+    restored = run(lost.file, lost.settings) if is_drill else lost.restore()
+    storage, machine = opened(lost.settings, 1)
+    storage.close()
+    assert [bool(machine.ledger.settings.get(key)) for key in keys] == [not is_drill] * 2
+    assert (restored.settings.silenced, restored.settings.outdated) == (
+        (keys, ()) if is_drill else ((), keys[1:])
+    )
+    assert "ping.example" not in repr(restored)

@@ -228,7 +228,7 @@ def _check_free(directory: Path, source: Path) -> None:
 
 
 def _load(
-    file: Path, stage: Stage, advance: Advance, upto: int | None
+    file: Path, stage: Stage, advance: Advance, upto: int | None = None
 ) -> tuple[LoadedFile, ReplayedLog | None]:
     """Verify a file or a data directory, and return its state. upto: see load_directory."""
     try:

@@ -56,7 +56,7 @@ export function key() {
 }
 
 /** The uptime and the response time in a follower's `days`. */
-export function dailyCharts(days) {
+export function dailyCharts(days, isComplete) {
   const axis = (caption) =>
     element("p", { class: "axis" }, [dayName(days[0].day), caption, "Today"].map((text) => element("span", {}, text)));
   const timed = days.filter(({ mean_ms }) => mean_ms !== null);
@@ -69,7 +69,7 @@ export function dailyCharts(days) {
   const caption = `Mean response time, up to ${number(slowest, " ms")}`;
   return [
     element("p", { class: "legend" }, key()),
-    strip(days.map((each) => each.uptime_percent), days[0].day), axis("Uptime"),
+    strip(days.map((each) => each.uptime_percent), days[0].day), axis(isComplete ? "Uptime" : "Uptime; some earlier measurements are not shown"),
     timed.length > 0 && [shape("svg", { ...STRIP, "aria-label": caption }, columns), axis(caption)],
   ];
 }

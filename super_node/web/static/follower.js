@@ -134,7 +134,7 @@ function drawUptime() {
   if (!countsTime(latest)) return;
   const kept = latest.recent_uptime ?? [];
   const recent = [...kept, ...periods.slice(kept.length)];
-  show("days", latest.days && dailyCharts(latest.days));
+  show("days", latest.days && dailyCharts(latest.days, kept.at(-1)?.days === latest.days.length));
   show("percentages", latest.period && uptime(`Period ${latest.period.name}`, latest.period),
     recent.length ? recent.map((each) => uptime(PERIODS[each.days], each)) : uptime("Total", latest));
   const outages = latest.outages.slice(0, OUTAGES).map(outage);

@@ -169,7 +169,7 @@ def backup_file(data: bytes) -> None:
     report = verify_backup(path, _ignore, _ignore)
     _shown(report)
     try:
-        header, machine, _ = _load(path, _ignore, _ignore)
+        (header, machine, *_), _ = _load(path, _ignore, _ignore)
     except RestoreError:
         check(not report.sound, "sound, but not restored")
         raise

@@ -569,3 +569,9 @@ cases:
       acknowledged: 178899
       lost: 0
       errors: {NOTURN: 1025, LOST: 57}
+  days:
+    without: {memory_mb: 108.1344, snapshot_mb: 25.726466, midnight_us: 97.62747664999836}
+    with: {memory_mb: 133.881856, snapshot_mb: 46.54888, midnight_us: 186.3494825000032}
+repeated:
+  days: {started: '2026-12-31 09:59 UTC', commit: ce72c39f-dirty, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.10.0,
+      not compiled: a checkout runs from its sources', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.1, minutes: 15.7}

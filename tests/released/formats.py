@@ -143,7 +143,7 @@ def state(kinds: tuple[Any, ...], *newer: str) -> Fields:
     """What is replicated, with these types, under rules that do not know the newer structs and paths."""
     known = {path: text(kind) for path, kind in snapshot.REPLICATED.items() if path not in newer}
     for name in newer:
-        known = {path: its.replace(f" | {name}", "") for path, its in known.items()}
+        known = {path: re.sub(rf" \| {name}\b", "", its) for path, its in known.items()}
     known = {path: its for path, its in known.items() if set(newer).isdisjoint(re.findall(r"\w+", its))}
     parts = {name: its for name, its in structs(kinds).items() if name not in newer}
     outcome = PackedOutcome if "Why" in newer else PackedOutcome | ExplainedOutcome

@@ -461,6 +461,7 @@ def test_an_owner_reads_uptime_and_outages(page: Page) -> None:
     expect(page.locator("#percentages dd")).to_have_text(["40.00%16.67% unmeasured"] * 4)
     expect(page.locator("#days .strip")).to_have_count(2)
     book.ledger.known("web").daily = b""  # as before the upgrade
+    visit(page, book, "web")
     today, week, month = record()["periods"]
     week |= {"uptime_percent": 99.99, "unmeasured_percent": 0.01, "uptime_basis": "mixed"}
     month |= {"uptime_percent": None, "unmeasured_percent": 100.0}

@@ -305,9 +305,8 @@ class Projector:
 
     def _write(self, writer: LedgerWriter, batch: ProjectionBatch) -> bool:
         """Write a batch in the order that a crash forgives. False: the checkpoint was not as expected."""
-        if self._pauses() != self._known_pauses or _place(writer.read_checkpoint()) != _place(
-            self._checkpoint
-        ):
+        was_paused = self._pauses() != self._known_pauses
+        if was_paused or _place(writer.read_checkpoint()) != _place(self._checkpoint):
             # MongoDB was disabled, wiped or restored meanwhile, or has another writer: compare it again.
             self._in_contact = False
             return False

@@ -217,6 +217,11 @@ def change(cluster: Asker, key: str, value: Any) -> Changed:
                 words = in_words(plan, file.unit)
         elif key == _TOKEN and planned.plan and value:
             _set_currency_of_plan(cluster, shared, planned)
+    elif key == "database.enabled" and not value:
+        warnings.append(
+            "turns that were still queued for MongoDB are discarded, and a restore now recovers only what "
+            "the backup has: keep backups with backup.keep"
+        )
     cluster.ask("SETTINGS", "SET", key, text, *more)
     return Changed(without_secret(key, msgspec.json.decode(text)), words, warnings)
 

@@ -464,6 +464,11 @@ messages between nodes 2:
     applied_index: int = 0
     certificate_expires: int = 0
     users_digest: str = ''
+    newest_rules: int = 0
+    database_state: str = 'ok'
+    backup_at: int = 0
+    problems: tuple[Problem, ...] = ()
+    problem_starts: tuple[tuple[tuple[str, str], int], ...] = ()
   Forward:
   - tag fw
   - request_id int
@@ -522,6 +527,13 @@ messages between nodes 2:
   - confirmed tuple[int, int] = (0, 0)
   - moved_to Server | None = None
   - standing Standing | None = None
+  Problem:
+    code: str
+    subject: str = ''
+    since: int = 0
+    text: str
+    detail: str = ''
+    fix: str
   Published:
   - tag pu
   - position int
@@ -3208,6 +3220,7 @@ state in a snapshot 13:
   ledger.outbox.rows: list[Claim | PayoutClaim | OwnClaim | PayoutRecord | PaidClaim | Adjustment | Owner | Window
     | CorrectionRow | Period | PageRow | PlanChange | Transaction | BanRow | DayRow | OutageRow | AuditEntry | FiguresRow]
   ledger.outbox.terms: dict[str, Terms]
+  ledger.outbox.pauses: tuple[Pause, ...]
   ledger.intervals.decided: Decided | None
   ledger.terms.latest: dict[str, Terms]
   ledger.terms.at_open: dict[str, Terms]
@@ -3215,6 +3228,7 @@ state in a snapshot 13:
   ledger.trails: dict[str, Trail]
   ledger.notices.watched: dict[str, Watch]
   ledger.notices.unmeasured: dict[str, Unmeasured]
+  ledger.notices.rank: int
   ledger.notices.probed: int
   ledger.timeline: Timeline
   ledger.owners: dict[str, Owner]
@@ -3238,6 +3252,12 @@ state in a snapshot 13:
   ledger.pushes.ingress: Ingress
   ledger.plans.changes: list[PlanChange]
   ledger.plans.files: dict[str, PlanFile]
+  ledger.plans.by_name_since: int
+  ledger.settings.values: dict[str, Setting]
+  ledger.settings.files: dict[str, SettingsFile]
+  ledger.settings.agreed: dict[str, str]
+  ledger.settings.configured: PlanFile
+  ledger.settings.revision: int
   ledger.books.journal: list[Transaction]
   ledger.books.queue: list[str]
   ledger.books.checked: dict[int, CheckedPage]
@@ -3400,6 +3420,17 @@ state in a snapshot 13:
   - unmeasured_ms int
   - points int
   - gained int
+  DailyTotals:
+  - complete_from int
+  - open_day int
+  - before tuple[int, int, int, int]
+  - closed list[Day]
+  Day:
+  - uncounted_ms int
+  - down_ms int
+  - maintenance_ms int
+  - unmeasured_ms int
+  - mean_ms int | None
   DayRow:
   - tag day
   - node str
@@ -3502,6 +3533,7 @@ state in a snapshot 13:
   - history bytes
   - account bytes
   - tally bytes
+  - daily bytes
   FormerOwner:
   - owner str
   - until int
@@ -3651,6 +3683,10 @@ state in a snapshot 13:
   - excused_ms int
   - group str | None
   - large_weight_ms str
+  Pause:
+  - from int
+  - until int | None
+  - applied_index int
   Payment:
     owner: str
     name: str
@@ -3762,6 +3798,14 @@ state in a snapshot 13:
   - last_ms int
   - size int
   - answers dict[int, bytes]
+  Setting:
+    value: str
+    source: str
+    user: str
+    at: int
+  SettingsFile:
+    identity: str
+    values: dict[str, str]
   Sums:
     currency: str
     budget: str

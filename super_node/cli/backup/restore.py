@@ -110,27 +110,35 @@ class Restored(msgspec.Struct, frozen=True):
 
 
 class _Recovered(NamedTuple):
-    """The new cluster's state. The other fields are those of Restored."""
+    """The new cluster's state."""
 
     loaded: LoadedFile
     log: ReplayedLog | None
     backup_at: datetime
     later: RecoveredChanges | None
-    settings: RestoredSettings
+    audited: int  # the serial number of the backup's last audit entry
 
 
 def restore(
-    file: Path, settings: Settings, stage: Stage, advance: Advance, paid: Sequence[str] | None = None
+    file: Path,
+    settings: Settings,
+    stage: Stage,
+    advance: Advance,
+    paid: Sequence[str] | None = None,
+    *,
+    is_drill: bool = False,
 ) -> Restored:
     """Makes the directories of all of the settings' nodes. Raises RestoreError; then nothing has changed.
 
-    paid: the lists of payouts since the backup. None: take over neither them nor what MongoDB knows."""
+    paid: the lists of payouts since the backup. None: take over neither them nor what MongoDB knows.
+    is_drill: the new cluster must notify nobody."""
     data_dir = Path(settings.storage.data_dir)
     targets = {member.id: settings.storage.node_dir(member.id) for member in settings.cluster.nodes}
     for directory in targets.values():
         _check_free(directory, file)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{TEMPORARY}*")))
-    loaded, log, backup_at, later, reviewed = _recover(file, settings, paid, stage, advance)
+    loaded, log, backup_at, later, audited = _recover(file, settings, paid, stage, advance)
+    reviewed = review_settings(loaded.machine, audited, is_drill=is_drill)
     header, machine = loaded.header, loaded.machine
     backup_of, machine.cluster_name = machine.cluster_name, settings.cluster.name
     configuration = new_configuration(settings, later.predecessor if later else "")
@@ -192,8 +200,7 @@ def _recover(
     except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
     after_restore(loaded.machine.directory(), audited)
-    reviewed = review_settings(loaded.machine, audited, is_drill=paid is None)
-    return _Recovered(loaded, log, backup_at, later, reviewed)
+    return _Recovered(loaded, log, backup_at, later, audited)
 
 
 def new_configuration(settings: Settings, predecessor: str = "") -> Configuration:
@@ -359,20 +366,22 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     later.add_argument(
         "--backup-only",
         action="store_true",
-        help="for a drill: recover no later changes from MongoDB, and turn off mail and heartbeats",
+        help="do not recover later changes from MongoDB",
+    )
+    later.add_argument(
+        "--drill", action="store_true", help="as --backup-only, and turn off the nodes' mail and heartbeat"
     )
 
 
 def run(options: argparse.Namespace) -> int:
     """Prints what was made and what to do next; 0, or 1 with one line on stderr. Raises ConfigError."""
     settings = load_settings(options.config)
-    logging.getLogger("super_node.raft.storage").setLevel(
-        logging.CRITICAL
-    )  # it logs repairs that are skipped
-    paid = None if options.backup_only else options.paid
+    # The storage logs repairs, which reading a survivor's directory does not make.
+    logging.getLogger("super_node.raft.storage").setLevel(logging.CRITICAL)
+    paid = None if options.backup_only or options.drill else options.paid
     try:
         with ended_by_sigterm(), progress_bar() as (stage, advance):
-            restored = restore(options.file, settings, stage, advance, paid)
+            restored = restore(options.file, settings, stage, advance, paid, is_drill=options.drill)
     except RestoreError as error:
         return failed("restore", error)
     if restored.later is not None and restored.later.warning is not None:

@@ -47,7 +47,7 @@ def describe_settings(settings: RestoredSettings) -> list[str]:
     if settings.sending:
         lines.append(
             f"In force from the first start: {', '.join(settings.sending)}. For a silent drill, "
-            "restore with --backup-only"
+            "restore with --drill"
         )
     if settings.silenced:
         lines.append(

@@ -213,7 +213,7 @@ def _ask_mongodb(
     try:
         later = read_later(settings.database, backup, advance, pause)
     except InUseError as problem:
-        raise RollForwardError(f"{problem}, or restore with --backup-only") from problem
+        raise RollForwardError(f"{problem}, or restore with --drill or --backup-only") from problem
     except (AwayError, OtherLedgerError) as problem:
         return None, "other", str(problem)
     except NothingLaterError as problem:

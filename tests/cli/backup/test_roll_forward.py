@@ -260,13 +260,19 @@ def test_a_backup_without_mongodb_does_not_read_it(lost: Lost) -> None:
     assert later.database == "disabled" and "database.enabled" in later.warning
 
 
+def test_a_backup_alone_keeps_the_mail_on(lost: Lost) -> None:
+    back_up_with(lost, {"notify.embedded": "true"})
+    assert run(lost.file, lost.settings).settings.sending == ("notify.embedded",)
+
+
 @pytest.mark.parametrize("is_drill", [True, False])
 def test_a_drill_is_silent_and_an_outdated_secret_is_named(lost: Lost, is_drill: bool) -> None:
     keys = "notify.embedded", "notify.heartbeat_url"
     back_up_with(lost, {keys[0]: "true", keys[1]: '"https://ping.example/old"'})
     lost.data("SETTINGS", "SET", keys[1], '"https://ping.example/new"')
     lost.project()
-    restored = run(lost.file, lost.settings) if is_drill else lost.restore()
+    paid = None if is_drill else []
+    restored = restore(lost.file, lost.settings, lambda *_: None, lambda _: None, paid, is_drill=is_drill)
     storage, machine = opened(lost.settings, 1)
     storage.close()
     assert [bool(machine.ledger.settings.get(key)) for key in keys] == [not is_drill] * 2

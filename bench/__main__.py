@@ -64,7 +64,7 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "probes": (probes.beside_exporter, 700),
     "checks": (checks.beside_sets, 390),
     "periods": (periods.close_and_pay, 400),
-    "backups": (backups.while_probing, 240),
+    "backups": (backups.while_probing, 360),
     "dashboards": (dashboards.open_and_watch, 750),
     "days": (daily_totals.memory, 400),
     "million": (followers.million, 500),

@@ -26,12 +26,18 @@ def memory(run: Run) -> dict[str, dict[str, float]]:
     return found
 
 
-def _score_days(services: int, rules: int) -> dict[str, float]:
-    fleet = Fleet(services, probed=True, rules=rules)
+def pass_days(fleet: Fleet) -> float:
+    """Score an interval on each of 90 days. Return the CPU time of the last interval."""
     for _ in range(DAYS):
         fleet.at_ms += DAY_MS - INTERVAL_MS
         seconds = fleet.interval()
         fleet.apply(["~PROJECTED", fleet.machine.applied_index])
+    return seconds
+
+
+def _score_days(services: int, rules: int) -> dict[str, float]:
+    fleet = Fleet(services, probed=True, rules=rules)
+    seconds = pass_days(fleet)
     resident_kib = Path("/proc/self/status").read_text().partition("VmRSS:")[2].split()[0]
     return {
         "memory_mb": int(resident_kib) * 1024 / 1e6,

@@ -23,6 +23,7 @@ from typing import Any
 import msgspec
 
 INTERVAL_MS = 60_000
+URL = "https://example.org/health"  # a state machine alone never requests it
 WARM_UP = 40  # intervals that fill each follower's history
 INTERVALS_A_ROUND = 5
 DOWN_SHARE = 0.01  # of the turns
@@ -36,13 +37,15 @@ _FINDING, _STATUS, _REFUSED = struct.Struct("<BHiH"), 10, 30
 class Fleet:
     """A state machine with followers that three nodes probe, or that report."""
 
-    def __init__(self, count: int, *, probed: bool, rules: int = 0) -> None:
+    def __init__(
+        self, count: int, *, probed: bool, rules: int = 0, url: str = URL, days_ago: int = 0
+    ) -> None:
         self.machine = import_module("super_node.machine.machine").Machine("bench")
         self.names, self._probed = [f"web-{n}" for n in range(count)], probed
         self._random = random.Random(1)
-        self.at_ms = int(time.time()) // 86_400 * 86_400_000
+        self.at_ms = (int(time.time()) // 86_400 - days_ago) * 86_400_000
         self.apply(["~RULES", rules or self.machine.newest_rules], ["~TERM", 1, _POLICY, "[]"])
-        verb, argument = ("CHECK", "https://example.org/health") if probed else ("JOIN", 1)
+        verb, argument = ("CHECK", url) if probed else ("JOIN", 1)
         self.join_s = self.apply(*(["FOLLOWER", verb, name, argument] for name in self.names))
 
     def apply(self, *commands: list[Any]) -> float:

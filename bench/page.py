@@ -320,8 +320,8 @@ def _backups(found: Found, amounts: Found) -> list[str]:
         ["elections", str(found["elections"]), "0", verdict(not found["elections"])],
     ]
     return [
-        f"Three nodes probe {amounts['services']:,} services with 90 days of totals, in intervals of a minute. "
-        "An account changes right after each round of "
+        f"Three nodes probe {amounts['services']:,} services with 90 days of totals, in intervals of a "
+        "minute. An account changes right after each round of "
         f"backups, so the time includes the pause between two backups. The nodes write "
         f"{found['backups']} backups.",
         table(["", "measured", "goal", ""], rows),

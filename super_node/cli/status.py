@@ -8,8 +8,6 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from msgspec.structs import replace
-
 from super_node.cli.deployment import database_is_local, install_line, start_line
 from super_node.cli.options import Between, add_config, add_json, command_line
 from super_node.cli.output import (
@@ -24,13 +22,12 @@ from super_node.cli.output import (
 from super_node.cli.status_timing import timing_table
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.field_types import LAST_MS
-from super_node.operations.diagnosis import expiring_certificates
 from super_node.operations.unmeasured import parse_unmeasured
 from super_node.remote.link import Failure, client_settings, whole_number
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
 from super_node.runtime.formatting import duration, utc_minute
 from super_node.settings import DatabaseSettings, Settings, is_loopback
-from super_node.status.problems import Code, distinct
+from super_node.status.problems import Code
 
 _URGENT = (
     *(Code.NO_LEADER, Code.NODE_UNREACHABLE, Code.NODE_REJECTED),
@@ -241,8 +238,6 @@ def run(options: argparse.Namespace) -> int:
 
     def ask() -> tuple[ClusterReport, list[str]]:
         cluster = ask_cluster(settings.cluster.nodes, settings.security, if_leader=_SOME_FOLLOWERS)
-        local = expiring_certificates(settings.security, time.time())
-        cluster = replace(cluster, problems=tuple(distinct([*cluster.problems, *local])))
         return cluster, missing(cluster, settings, options.config)
 
     cluster, steps = ask()

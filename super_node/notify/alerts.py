@@ -36,7 +36,7 @@ _HIDES: dict[str, tuple[Code, ...]] = {
     Code.NO_LEADER: (
         *(Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.DATABASE_BEHIND),
         *(Code.SITE_DOWN, Code.SITE_CERTIFICATE, Code.CLOCKS_DIFFER, Code.USERS_DIFFER),
-        *(Code.UNMEASURED, Code.INTERVALS_EXCUSED),
+        *(Code.UNMEASURED, Code.INTERVALS_EXCUSED, Code.HEARTBEAT_FAILING),
     ),
     Code.NODE_UNREACHABLE: (
         Code.DISK_LOW,
@@ -47,7 +47,10 @@ _HIDES: dict[str, tuple[Code, ...]] = {
     ),
     Code.SITE_DOWN: (Code.SITE_CERTIFICATE,),
 }
-_NOT_ALERTED = (Code.UPGRADE_PENDING, Code.NODE_REMOVED)  # steps of the operator's own work
+_NOT_ALERTED = (
+    *(Code.UPGRADE_PENDING, Code.NODE_REMOVED),  # steps of the operator's own work
+    Code.MESSAGES_FAILING,  # the notifier's own alerts name the recipients
+)
 
 
 class Alert(NamedTuple):

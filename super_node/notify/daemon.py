@@ -27,6 +27,7 @@ from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.threads import DaemonThreads
 from super_node.settings import Member, Settings
 from super_node.settings.shared import with_values
+from super_node.status.problems import Code
 
 POLL_S = 5.0  # how often the nodes, the settings and the address file are polled
 RETRY_S = 3.0  # longer than an election, but short: no alert is raised while a request is retried
@@ -160,6 +161,8 @@ def _update(service: Service, settings: FollowedSettings, file: AddressFile, clu
 
 def _own_alerts(notifier: Notifier, file: AddressFile, cluster: ClusterReport) -> Iterator[Alert]:
     if file.problem:
-        yield Alert("The file of notify is wrong", file.problem, "The address file is invalid")
+        yield Alert(
+            "The file of notify is wrong", file.problem, "The address file is invalid", Code.MESSAGES_FAILING
+        )
     if notifier.problem and cluster.healthy:
         yield Alert("No owner is told anything", notifier.problem, "Owners are not being notified")

@@ -60,7 +60,8 @@ def main() -> int:
         while not ending.is_set():
             if time.monotonic() >= poll_at:
                 view, poll_at = node.request(Poll(), NodeView), time.monotonic() + POLL_S
-                if not view.is_enabled or not (view.is_needed or notifier.has_work):
+                # A new child would not know of the failure, and would take the lease before an alert is due.
+                if not view.is_enabled or not (view.is_needed or notifier.has_work or notifier.is_failing):
                     break
                 service.configure(view.setup, no_file)
                 service.observe(view.problems)

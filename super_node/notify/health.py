@@ -12,9 +12,11 @@ import msgspec
 
 from super_node.ledger.notification.notices import LINKS_MARK
 from super_node.notify.addresses import Addresses
+from super_node.notify.alerts import AlertTracker
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer
 from super_node.notify.marks import Marks
 from super_node.operations.sender import CANNOT_SEND, EMBEDDED, SENDER_MARK, Failure, Sender
+from super_node.status.problems import Code
 
 FORGET_S = 2 * LAST_RETRY_S  # a standby does not retry a failed alert, so its failure must expire
 
@@ -22,8 +24,11 @@ FORGET_S = 2 * LAST_RETRY_S  # a standby does not retry a failed alert, so its f
 class Health:
     """`start_test(url, recipient)` tries a mail server without a mail. `clock` returns monotonic seconds."""
 
-    def __init__(self, marks: Marks, say: Callable[[str], None], clock: Callable[[], float]) -> None:
+    def __init__(
+        self, marks: Marks, alerts: AlertTracker, say: Callable[[str], None], clock: Callable[[], float]
+    ) -> None:
         self._marks, self._say, self._clock = marks, say, clock
+        self._alerts = alerts
         self.start_test: Callable[[str, str], Future[None]] | None = None
         self.is_embedded = False
         self.follows_settings = False
@@ -72,7 +77,10 @@ class Health:
         if not self.is_embedded:
             file_turn = marks.turn if addresses.has_file_recipients else 0
         works = server.works and bool(addresses.mail_server)
-        sender = Sender(marks.turn, works, mail, alerts, self.follows_settings, file_turn)
+        failing_since = 0
+        if any(each.code == Code.MESSAGES_FAILING for each in self._alerts.active.values()):
+            failing_since = last.failing_since or now_ms
+        sender = Sender(marks.turn, works, mail, alerts, self.follows_settings, file_turn, failing_since)
         marks.put(SENDER_MARK, msgspec.json.encode(sender).decode())
         marks.put(LINKS_MARK, str(marks.turn) if addresses.mail_server and not mail else "")
 

@@ -42,10 +42,12 @@ from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from super_node.notify.messages import Event, FollowerState, Sums
 from super_node.notify.network import Network
 from super_node.notify.sent_alerts import SentAlerts
+from super_node.operations.sender import CANNOT_SEND
 from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted, numbered
 from super_node.runtime.program import PROGRAM
 from super_node.settings import NotifySettings
+from super_node.status.problems import Code
 
 AT_ONCE = 16  # places for messages, apart from those to email addresses; failing addresses may use half
 SLOW_S = 1.0  # a slower message frees its place
@@ -128,7 +130,7 @@ class Notifier:
         self.title, self._marks, self._pool, self._send = cluster_name, marks, pool, send
         self._say, self._clock, self._wall = say, clock, wall
         self.addresses = Addresses()
-        self.health = Health(marks, say, clock)
+        self.health = Health(marks, alerts, say, clock)
         self._sent_alerts = SentAlerts(marks, alerts)
         self.site = ""
         self.network = Network()
@@ -155,6 +157,11 @@ class Notifier:
         owes_ending = any(each in self._sent_alerts.unsaved for each in self.addresses.operators)
         return bool(self._marks.turn or self._sending or owes_ending)
 
+    @property
+    def is_failing(self) -> bool:
+        """Whether it has a mail server, and has found that it cannot send."""
+        return self._marks.rank >= CANNOT_SEND and bool(self.addresses.mail_server)
+
     def use(self, addresses: Addresses) -> None:
         """These count from now on. What has failed may be mended: it is tried at once."""
         self.addresses, self._reread, self._day_at = addresses, True, 0
@@ -169,7 +176,7 @@ class Notifier:
             why = (
                 f"{MOST_NOTICES:,} newer notices arrived while delivery was failing. The log has the details"
             )
-            yield Alert("Messages to owners were lost within the last day", why)
+            yield Alert("Messages to owners were lost within the last day", why, code=Code.MESSAGES_FAILING)
         waiting = [each for each in self._failures if each in self._queues]
         server = self._shared_server()
         if server.is_down:
@@ -183,7 +190,12 @@ class Notifier:
         for address in islice(owners, MOST_FAILING):
             cure = f"Delivery is retried for a day. `{PROGRAM} notify [FILE] --test NAME` tests each address"
             whose, why = self._queues[address].whose, f"{self._failures[address].why}. {cure}"
-            yield Alert(f"Messages wait for {whose}", why, f"Messages to {whose} cannot be delivered")
+            yield Alert(
+                f"Messages wait for {whose}",
+                why,
+                f"Messages to {whose} cannot be delivered",
+                Code.MESSAGES_FAILING,
+            )
 
     def step(self) -> None:
         """Note what has arrived, read what is new, and begin to send what is due."""

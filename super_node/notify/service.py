@@ -15,7 +15,7 @@ from super_node.notify.marks import Marks
 from super_node.notify.notifier import Notifier
 from super_node.operations.notifications import NotifierSetup
 from super_node.runtime.threads import DaemonThreads
-from super_node.status.problems import Problem
+from super_node.status.problems import Code, Problem
 
 
 class Service:
@@ -63,4 +63,6 @@ def _invalid_urls(alerts: Sequence[str]) -> Iterator[Alert]:
             if not MAIL.fullmatch(address):
                 service_for(address, None)
         except AddressError as error:
-            yield Alert(f"Address {number} of notify.alerts is invalid", str(error))
+            yield Alert(
+                f"Address {number} of notify.alerts is invalid", str(error), code=Code.MESSAGES_FAILING
+            )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Sequence
 from typing import NamedTuple
+from urllib.parse import urlsplit
 
 import msgspec
 
@@ -116,6 +117,13 @@ def site_url(settings: Settings, node: Member) -> str:
     """Return the URL of the pages: web.url, or else this node's."""
     own = f"http{'s' * settings.security.client_tls}://{shown_address((node.host, node.http_port))}"
     return settings.web.url or own
+
+
+def site_needs_ca(settings: Settings) -> bool:
+    """Whether the pages have a certificate from the cluster's CA, because no proxy is in front of them."""
+    url = urlsplit(settings.web.url or "")
+    nodes = {(each.host.lower(), each.http_port) for each in settings.cluster.nodes}
+    return settings.security.client_tls and (not url.netloc or (url.hostname, url.port) in nodes)
 
 
 def open_pages_warning(settings: Settings) -> str:

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.ledger.measurement.pushes import EXCUSES, NO_TOKEN, ON_TIME, OVERDUE, WAITING, default_grace_s
-from super_node.operations.people import site_url
+from super_node.operations.people import site_needs_ca, site_url
 from super_node.runtime.asking import Asker, ClusterError, fields
 from super_node.runtime.formatting import utc_minute
 from super_node.security.users import hash_of
@@ -128,7 +128,7 @@ def issue(
 def instructions(settings: Settings, token: str, every_s: int, grace_s: int | None = None) -> Issued:
     """Return how to use a token. Without web.url the command tries each node, because any may be down."""
     sites = list(dict.fromkeys(site_url(settings, each) for each in settings.cluster.nodes))
-    ca_file = CA_FILE if settings.security.client_tls and not settings.web.url else None
+    ca_file = CA_FILE if site_needs_ca(settings) else None
     urls = [f"{each}/push/{token}" for each in sites]
     curl = "curl -fsS -m 10 -o /dev/null" + (f" --cacert ~/{ca_file}" if ca_file else "")
     command = f"{curl} --retry 4 --retry-connrefused {shlex.quote(urls[0])}"

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from super_node.ledger.notification.notices import PLACE_MARK
+from super_node.ledger.settings import FROM_SET
 from super_node.ledger.state import Ledger
 from super_node.runtime.program import PROGRAM
 from super_node.settings import Settings
@@ -39,6 +40,7 @@ class Sender(msgspec.Struct, frozen=True, omit_defaults=True):
     alert_failure: Failure | None = None  # none of the operator's addresses accepts an alert
     follows_settings: bool = False  # it can read the shared settings
     file_turn: int = 0  # the latest turn of a separate `notify` whose address file has recipients
+    failing_since: int = 0  # some recipients do not get their messages
 
     @classmethod
     def of(cls, marks: Mapping[str, str]) -> Sender:
@@ -66,27 +68,33 @@ def mail_problems(ledger: Ledger, settings: Settings, now_ms: int) -> list[Probl
 
     The ledger must be up to date: on a node that is behind, the lease appears to have ended."""
     is_embedded, lease = settings.notify.embedded, ledger.notices.lease
-    if not is_embedded and PLACE_MARK not in ledger.notices.marks:
+    has_recipients = bool(settings.notify.alerts or settings.notify.heartbeat_url)
+    if not (is_embedded or has_recipients or PLACE_MARK in ledger.notices.marks):
         return []
     if lease is None or now_ms >= lease.until + MISSING_AFTER_MS:
         fix = f"Start `{PROGRAM} notify`, or set notify.embedded. To do without: `{PROGRAM} notify --retire`"
+        if has_recipients:
+            fix += ", and remove notify.alerts and notify.heartbeat_url"
         if is_embedded:
             fix = "The nodes' logs show why their notifiers do not run"
         text = "No notifier is running, so no mail or alert is sent"
         return [Problem(code=Code.NO_SENDER, since=lease.until if lease else 0, text=text, fix=fix)]
     sender = current_sender(ledger)
     found = list(_delivery_problems(sender))
-    if is_embedded and sender.follows_settings:
-        found += _setup_problems(ledger, settings, sender)
-    elif is_embedded and now_ms < lease.until and not ledger.notices.rank & EMBEDDED:
-        text = "A separate notifier sends instead of the nodes, and cannot read the shared settings"
-        fix = f"Stop `{PROGRAM} notify`. To keep it, upgrade it and add +settings|secrets to its user's rules"
+    server = ledger.settings.values.get("notify.mail_server")
+    must_follow = is_embedded or settings.notify.alerts or (server is not None and server.source == FROM_SET)
+    if sender.follows_settings:
+        if is_embedded:
+            found += _setup_problems(ledger, settings, sender)
+    elif must_follow and now_ms < lease.until and not ledger.notices.rank & EMBEDDED:
+        text = "A separate notifier sends the messages, and cannot read the shared settings"
+        fix = f"Upgrade `{PROGRAM} notify` and add +settings|secrets to its user, or let the nodes send"
         found.append(Problem(code=Code.SENDER_IGNORES_SETTINGS, text=text, fix=fix))
     return found
 
 
 def _delivery_problems(sender: Sender) -> Iterator[Problem]:
-    """Yield the problem of a sender whose messages do not arrive."""
+    """Yield the problems of a sender whose messages do not arrive."""
     test = f"`{PROGRAM} notify --test operator` sends a test message"
     if failure := sender.mail_failure:
         text = "Email cannot be delivered"
@@ -96,6 +104,10 @@ def _delivery_problems(sender: Sender) -> Iterator[Problem]:
         text = "Alerts cannot be delivered to any address"
         fix = f"Correct the operator's addresses, or add one to notify.alerts. {test}"
         yield Problem(code=Code.ALERTS_FAILING, since=failure.since, text=text, detail=failure.why, fix=fix)
+    if sender.failing_since:
+        text = "Messages to some recipients are not delivered"
+        fix = "Correct the addresses, which the alerts and the notifier's log name"
+        yield Problem(code=Code.MESSAGES_FAILING, since=sender.failing_since, text=text, fix=fix)
 
 
 def _setup_problems(ledger: Ledger, settings: Settings, sender: Sender) -> Iterator[Problem]:

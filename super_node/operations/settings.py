@@ -254,6 +254,11 @@ def _payout_warnings(key: str, value: Any, shared: Shared, planned: PeriodPlan) 
             f"another plan begins with {planned.next_period}, and keeps its value: "
             f"`plan set FILE --from {planned.next_period}` changes it"
         )
+    if key == PERIOD and unit_of(planned.period) != value:
+        warnings.append(
+            f"period {planned.period} now ends when the next {value} begins, if that is earlier. Its pool is "
+            "not reduced: pay it with --pool"
+        )
     if key == PERIOD and planned.change and planned.plan and planned.change.unit != value:
         warnings.append(
             f"the plan's amounts are for a {planned.change.unit}, so a {value} cannot be paid until you set "

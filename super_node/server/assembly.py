@@ -143,6 +143,7 @@ class Assembly:
                 self._certificates,
                 self.problems,
                 self.ingress_watch,
+                self.heartbeat_url,
                 self.backups,
             )
             self._opened = opened.pop_all()

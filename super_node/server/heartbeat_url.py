@@ -18,6 +18,7 @@ from super_node.ledger.state import Ledger
 from super_node.operations.sender import can_send_mail
 from super_node.server.notifier import MailingNode
 from super_node.status import why_no_quorum
+from super_node.status.problems import Code, Problem
 
 log = logging.getLogger(__name__)
 
@@ -36,6 +37,8 @@ class HeartbeatUrl:
         self._url: str | None = None  # of the latest request
         self._due_at = 0.0
         self._outcome = ""  # as last logged
+        self._failures = 0  # consecutive requests
+        self._fault = ""
 
     def run(self, stopping: threading.Event) -> None:
         """Poll until the node stops."""
@@ -55,11 +58,23 @@ class HeartbeatUrl:
         elif self._lease == last_lease or not can_send_mail(machine.ledger, machine.at_ms):
             outcome = "is not requested, because no notifier is known to reach a mail server"
         else:
+            self._fault = _request(url)
+            self._failures = self._failures + 1 if self._fault else 0
             self._url, self._due_at = url, now + EVERY_S
-            outcome = _request(url)
+            outcome = self._fault or "is requested"
         if outcome != self._outcome:
             log.info("notify.heartbeat_url %s", outcome)
         self._outcome = outcome
+
+    def problems(self) -> list[Problem]:
+        """Return a problem if the requests fail: a service that never got one raises no alarm. Any thread."""
+        is_current = self._url == self._node.current_settings().notify.heartbeat_url
+        if self._failures < 2 or not is_current or self._node.status().role != "leader":
+            return []
+        text = "The heartbeat does not arrive"
+        detail = f"notify.heartbeat_url {self._fault}"
+        fix = "Check the URL, and that the nodes can reach it"
+        return [Problem(code=Code.HEARTBEAT_FAILING, text=text, detail=detail, fix=fix)]
 
 
 def _is_measuring(ledger: Ledger, now_ms: int) -> bool:
@@ -73,13 +88,13 @@ def _is_measuring(ledger: Ledger, now_ms: int) -> bool:
 
 
 def _request(url: str) -> str:
-    """Send a GET, and return the outcome for the log."""
+    """Send a GET, and return the fault, or "" if it succeeds."""
     try:
         request = urllib.request.Request(url, headers={"User-Agent": "super-node"})
         urllib.request.urlopen(request, timeout=TIMEOUT_S).close()
     except HTTPError as error:
         error.close()
-        return f"responds with status {error.code}: check the URL"
+        return f"responds with status {error.code}"
     except Exception as error:  # noqa: BLE001  # no response, such as a bad redirect, may stop the node
-        return f"cannot be reached ({type(getattr(error, 'reason', error)).__name__}): check the URL"
-    return "is requested"
+        return f"cannot be reached ({type(getattr(error, 'reason', error)).__name__})"
+    return ""

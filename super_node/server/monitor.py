@@ -15,6 +15,7 @@ from super_node.raft.worker.parts import Owner, Parts
 from super_node.security.tls import Certificates
 from super_node.server.advice import why_no_election
 from super_node.server.backups import AutomaticBackups
+from super_node.server.heartbeat_url import HeartbeatUrl
 from super_node.server.problems import ProblemList
 from super_node.status import Figures, NodeStatus, why_no_quorum
 from super_node.status.meter import BAN, LOOK_S, NO_QUORUM, Meter
@@ -39,6 +40,7 @@ class Monitor:
         certificates: Certificates | None,
         problems: ProblemList,
         ingress: IngressWatch,
+        heartbeat: HeartbeatUrl,
         backups: AutomaticBackups,
     ) -> None:
         self._node = node
@@ -47,7 +49,7 @@ class Monitor:
         self._confirmed = confirmed
         self._certificates = certificates
         self._problems = problems
-        self._ingress = ingress
+        self._watches = ingress, heartbeat, backups
         self._backups = backups
         self._expiring: list[Problem] = []
         self._list_files_at_s = 0.0
@@ -106,7 +108,8 @@ class Monitor:
             self._list_files_at_s = time.monotonic() + LIST_FILES_S
             self._expiring = expiring_certificates(self._node.settings.security, time.time())[:MOST_FILES]
         full = [disk_full(self._node.node_id)] if self._parts.core.state.log.low else []
-        return (*full, *self._ingress.problems(), *self._backups.problems(), *self._expiring)
+        watched = (problem for each in self._watches for problem in each.problems())
+        return (*full, *watched, *self._expiring)
 
 
 def alert_ban(meter: Meter, ban: BanEvent) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from operator import attrgetter
@@ -13,6 +14,7 @@ import yaml
 from msgspec import inspect
 from msgspec.structs import replace
 
+from super_node.settings.amounts import iso_currency
 from super_node.settings.keys import ConfigError, Settings
 from super_node.settings.loading import PREFIX, parse_value, settings_from
 from super_node.settings.values import all_keys, bare, meant_key
@@ -22,6 +24,8 @@ SHARED_KEYS = (
     "backup.keep",
     "database.enabled",
 )
+# An item of a list. A comma or semicolon belongs to a URL, unless a space or another URL follows.
+_ITEM = re.compile(r"\w+://(?:[^\s,;]|[,;](?=\S)(?!\w+://))*|[^\s,;]+")
 
 
 def to_json(value: Any) -> str:
@@ -69,10 +73,11 @@ def typed_value(key: str, text: str) -> Any:
     except (UnicodeEncodeError, yaml.YAMLError):
         given = text  # the error below then says what the key takes
     if isinstance(bare(all_keys()[key]), inspect.VarTupleType) and not isinstance(given, list):
-        # Unlike YAML, this accepts a ? in a URL without quotes. Only a URL can contain a comma.
-        items = text.strip("[] ").replace(", " if "://" in text else ",", " ")
-        given = [] if given is None else items.split()
-    return valid_value(key, given)
+        # Unlike YAML, this accepts a ? in a URL without quotes.
+        given = [] if given is None else _ITEM.findall(text.strip("[] "))
+    value = valid_value(key, given)
+    known = iso_currency(value) if key == "payouts.currency" and value else None
+    return known[0] if known else value
 
 
 def require_shared(key: str) -> None:

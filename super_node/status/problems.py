@@ -35,6 +35,8 @@ class Code(StrEnum):
     NO_SENDER = auto()
     MAIL_FAILING = auto()
     ALERTS_FAILING = auto()
+    MESSAGES_FAILING = auto()
+    HEARTBEAT_FAILING = auto()
     NO_MAIL_SERVER = auto()
     NO_ALERT_ADDRESS = auto()
     ADDRESS_FILE_UNUSED = auto()

@@ -14,12 +14,15 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from functools import cached_property
 from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from pathlib import Path
 from urllib.parse import urlsplit
 
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.pushes import Pushes
+from super_node.operations.people import site_needs_ca
 from super_node.runtime.formatting import utc_minute
 from super_node.runtime.rules import Rules
+from super_node.security.pem import for_openssl
 from super_node.status import ENDS_SOON_DAYS
 from super_node.status.problems import Code, Problem
 from super_node.web.site import Site
@@ -109,8 +112,16 @@ class IngressWatch:
             self._site.reader.ask("~INGRESS", self._url)
 
     @cached_property
-    def _tls(self) -> ssl.SSLContext:
+    def _public_tls(self) -> ssl.SSLContext:
         return ssl.create_default_context()
+
+    def _tls(self) -> ssl.SSLContext:
+        settings = self._site.settings
+        if not site_needs_ca(settings):
+            return self._public_tls
+        return ssl.create_default_context(
+            cafile=for_openssl(Path(settings.security.tls.ca or ""), "certificate")
+        )
 
     def _fault(self) -> str | None:
         """Return why a push would fail. Like the cron line, verify the certificate and follow no redirect."""
@@ -118,7 +129,7 @@ class IngressWatch:
         expected = self._site.status().cluster_id.encode()
         try:
             with closing(
-                HTTPSConnection(url.netloc, timeout=TIMEOUT_S, context=self._tls)
+                HTTPSConnection(url.netloc, timeout=TIMEOUT_S, context=self._tls())
                 if url.scheme == "https"
                 else HTTPConnection(url.netloc, timeout=TIMEOUT_S)
             ) as connection:

@@ -226,6 +226,12 @@ def test_secrets_are_only_in_the_reply_that_asks_for_them(members: Members) -> N
     assert shared.in_force(members, Settings()).notify.mail_server is None
 
 
+@pytest.mark.parametrize("separator", [",", ", ", ";", " ", "\r\n"])
+def test_a_list_takes_any_separator(separator: str) -> None:
+    items = ("a@example.org", "b@example.org", "json://localhost/?a=b,c", "http://localhost/d")
+    assert typed_value("notify.alerts", separator.join(items)) == items
+
+
 def test_a_command_keeps_its_own_payer_until_settings_set_replaces_it(members: Members) -> None:
     members.start("123", payouts=WEEKLY | {"payer_iban": IBAN, "payer_bic": "COBADEFF"})
     own = settings_from({"payouts": {"payer_iban": OTHER_IBAN}})

@@ -105,12 +105,14 @@ def test_a_changed_password_and_its_repair_are_noticed_without_any_mail(post: Po
     assert (post.codes(), post.works(), post.request_link()) == ([], True, 1)
 
 
-def test_a_bad_address_is_a_problem_only_if_no_operator_can_be_alerted(post: Post) -> None:
+def test_a_bad_address_stops_the_heartbeat_only_if_no_operator_can_be_alerted(post: Post) -> None:
     post.run()
     post.failing = {ANN}
     post.request_link()
     post.wait(200)
-    assert ANN in post.tried and post.codes() == [] and post.works()
+    assert ANN in post.tried and post.codes() == ["messages_failing"] and post.works()
+    post.failing = set()
+    post.wait(400)
     post.failing, post.troubles = {HOOK}, ["Disk: full"]
     post.wait(100)
     assert post.codes() == ["alerts_failing"] and not post.works()
@@ -173,6 +175,14 @@ def test_a_separate_notifier_precedes_the_nodes_and_its_file_is_missed(post: Pos
     Marks(post.ask, post.now).retire(keep_progress=True)
     post.wait(15)
     assert post.codes() == [] and [*post.take()] == [ANN]
+
+
+def test_alert_addresses_need_a_notifier_that_reads_them(post: Post) -> None:
+    post.settings = NotifySettings(alerts=(HOOK,))
+    assert post.codes() == ["no_sender"]
+    post.run().health.follows_settings = False
+    post.wait()
+    assert post.codes() == ["sender_ignores_settings"]
 
 
 def test_embedded_mail_needs_a_server_and_somebody_to_alert(post: Post) -> None:
@@ -271,7 +281,11 @@ def test_the_heartbeat_stops_at_a_fault(post: Post, fault: str, caplog: pytest.L
 
         assert requests_in(60) == 0
         post.run()
-        assert requests_in(180) == 3
+        working = settings.notify
+        settings.notify = NotifySettings(heartbeat_url=f"https://{hook.at}/token")
+        assert requests_in(120) == 0 and [each.code for each in heartbeat.problems()] == ["heartbeat_failing"]
+        settings.notify = working
+        assert requests_in(180) == 3 and not heartbeat.problems()
         status.has_quorum = fault != "quorum"
         if fault == "password":
             post.down = {SERVER}

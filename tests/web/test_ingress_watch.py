@@ -7,11 +7,12 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 from unittest.mock import Mock
+from urllib.parse import urlsplit
 
 import pytest
 
 from super_node.ledger.measurement.pushes import Pushes
-from super_node.settings import Settings, WebSettings
+from super_node.settings import ClusterSettings, Member, SecuritySettings, Settings, TlsSettings, WebSettings
 from super_node.web.ingress_watch import IDLE_PAUSES, IngressWatch, certificate_problems
 from tests.support.certificates import Authority
 from tests.support.services import page, service
@@ -24,8 +25,8 @@ class World:
         self.pushes = Pushes()
         self._watch = IngressWatch(self.site, lambda: self.pushes)
 
-    def codes(self, url: str | None) -> list[str]:
-        self.site.settings = Settings(web=WebSettings(url=url))
+    def codes(self, url: str | None, **sections: Any) -> list[str]:
+        self.site.settings = Settings(web=WebSettings(url=url), **sections)
         self._watch.step(threading.Event())
         return [each.code for each in self._watch.problems()]
 
@@ -56,6 +57,16 @@ def test_the_served_certificate_is_checked(
     monkeypatch.setenv("SSL_CERT_FILE", str(files.ca))
     with service(page(b"ours"), files) as proxy:
         assert World().codes(proxy.url("https")) == codes
+
+
+def test_the_clusters_ca_is_trusted_only_on_a_nodes_own_port(tmp_path: Path) -> None:
+    files = Authority(tmp_path).files("site", "urn:site")
+    security = SecuritySettings(tls=TlsSettings(ca=str(files.ca)), client_tls=True)
+    with service(page(b"ours"), files) as node:
+        url = node.url("https")
+        member = Member(1, urlsplit(url).hostname, 1, 2, urlsplit(url).port)
+        assert World().codes(url, security=security, cluster=ClusterSettings(nodes=(member,))) == []
+        assert World().codes(url, security=security) == ["site_down"]
 
 
 @pytest.mark.parametrize("hours", [12, 160, 45 * 24, 90 * 24])

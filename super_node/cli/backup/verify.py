@@ -163,6 +163,9 @@ def data_files(directory: Path) -> list[str]:
     snapshots = sorted(name for name in names if snapshot_format.index_of(name) is not None)
     small = (identity.NAME, hard_state.NAME)
     found = [name for name in small if name in names] + snapshots + logs
+    backups = [name for name in names if name.endswith(".backup")]
+    if not found and backups:
+        raise StorageError(f"{directory}: contains backups; choose one, such as {directory / max(backups)}")
     if not found:
         raise StorageError(f"{directory}: this directory contains no node data")
     return found

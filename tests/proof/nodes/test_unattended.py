@@ -195,6 +195,12 @@ def the_mail_password_changes(scene: Scene) -> None:
         scene.mails.password = "second-password"
         scene.change_account()
     assert scene.problems() == {"mail_failing"}
+    # Notifiers that kept replacing each other would never reach the real delay of an alert.
+    children = eventually(
+        lambda: len(found := notifiers(scene.cluster)) == 3 and found, "all nodes to try", 60
+    )
+    time.sleep(2 * LEASE_S)
+    assert notifiers(scene.cluster) == children
     assert not json.loads(scene.ask("LOGIN", "LIST", 0))["mailing"]
     scene.assert_no_heartbeat()
     with scene.notifies({OWNER, *OPERATORS}, "account|Resolved: Email cannot", SOON_S):
@@ -280,9 +286,10 @@ def two_machines_are_lost_for_good(scene: Scene) -> None:
 
 
 def only_a_backup_is_left(scene: Scene) -> None:
-    before, backup = scene.settings(), scene.cluster.directory / "last.backup"
+    scene.run("settings", "set", "backup.keep", "2")
+    before = scene.settings()
     with scene.stays_quiet():
-        scene.run("backup", backup)
+        (backup,) = eventually(lambda: [*scene.cluster.directory.rglob("*.backup")], "an automatic backup")
         scene.cluster.kill(3)
         restore(scene, backup)
     assert scene.account in scene.ask("OWNER", "LIST", 0) and scene.settings() == before

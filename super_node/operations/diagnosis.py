@@ -18,7 +18,6 @@ from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW
 from super_node.operations.unmeasured import explain_unmeasured, parse_unmeasured
 from super_node.runtime.formatting import duration, numbered, utc_minute
 from super_node.runtime.program import PROGRAM
-from super_node.security.expiry import expiring_files
 from super_node.settings import Member, SecuritySettings
 from super_node.status import ENDS_SOON_DAYS, LOW_DISK_BYTES
 from super_node.status.problems import Code, Problem
@@ -111,6 +110,8 @@ def disk_full(node: int) -> Problem:
 
 def expiring_certificates(security: SecuritySettings, now_s: float) -> list[Problem]:
     """Return the problems of the CA and the client certificates on this machine."""
+    from super_node.security.expiry import expiring_files  # here, because cryptography loads slowly
+
     if not security.tls.ca:
         return []
     return [

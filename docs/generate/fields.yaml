@@ -935,7 +935,7 @@ commands:
       The command is idempotent. A key of `payouts` also requires the permission for `PLAN SET`, and any other key that for
       `ACL SETUSER`. `super-node settings set` prepares the arguments.
     arguments:
-      key: A [shared key](../operating/configure.md#shared-settings), such as `web.public`.
+      setting: A [shared key](../operating/configure.md#shared-settings), such as `web.public`.
       json: The value as JSON. An amount is a string.
       file changes: Only for a key of the pay plan. The resulting plan, and the condition, as in `PLAN SET`.
     reply: OK

@@ -64,7 +64,8 @@ def _dated_files(directory: Path, kind: str = DAILY) -> list[Path]:
 def of_other_clusters(new: Path) -> tuple[str, ...]:
     """Return the dated backups beside `new` that belong to other clusters, newest first. Raises OSError."""
     own = origin_of(new)
-    complete = (file for file in _dated_files(new.parent) if file.suffix != ".partial")
+    dated = sorted([*_dated_files(new.parent), *_dated_files(new.parent, EXTRA)], reverse=True)
+    complete = (file for file in dated if file.suffix != ".partial")
     return tuple(str(file) for file in complete if origin_of(file) not in (own, None))
 
 

@@ -42,11 +42,12 @@ def present(values: Values) -> Values:
 
 def calendar_of(ledger: Ledger, changes: Values) -> PayoutSettings:
     """Return the period and the time zone after these changes."""
-    values = _values_of(ledger) | changes
+    values = values_of(ledger) | changes
     return with_values(Settings(), {key: values[key] for key in (PERIOD, TIMEZONE) if key in values}).payouts
 
 
-def _values_of(ledger: Ledger) -> Values:
+def values_of(ledger: Ledger) -> Values:
+    """Return the values that have been set."""
     return _planned_calendar(ledger) | {key: each.value for key, each in ledger.settings.values.items()}
 
 
@@ -134,7 +135,7 @@ def _changed_plan(ledger: Ledger, changes: Values, at_ms: int, *, follows_period
     """Return the running plan with the changed keys; None if it stays. Raises ConfigError.
 
     follows_period: the files have amounts, which are therefore meant for the files' period."""
-    values, unit = _values_of(ledger), calendar_of(ledger, changes).period
+    values, unit = values_of(ledger), calendar_of(ledger, changes).period
     has_new_period = follows_period and unit != calendar_of(ledger, {}).period
     if not has_new_period and changes.keys().isdisjoint(PLAN_KEYS):
         return None

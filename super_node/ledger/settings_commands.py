@@ -76,7 +76,7 @@ def _migrate(ledger: Ledger, context: Context) -> None:
 
 
 @_settings(
-    "SETTINGS SET key json [file changes]",
+    "SETTINGS SET setting json [file changes]",
     WRITE,
     words=(4, 6),
     admin=True,

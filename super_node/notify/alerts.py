@@ -44,6 +44,7 @@ _HIDES: dict[str, tuple[Code, ...]] = {
         Code.NODE_CERTIFICATE,
         Code.BACKUP_FAILED,
         Code.BACKUP_OLD,
+        Code.BACKUP_FOREIGN,
     ),
     Code.SITE_DOWN: (Code.SITE_CERTIFICATE,),
 }

@@ -65,6 +65,7 @@ class AutomaticBackups:
         self._daily: Dated | None = None  # the newest one
         self._enabled_s: float | None = None  # since when this process makes backups
         self._failure: Problem | None = None
+        self._foreign = ""  # the newest backup of another cluster in the directory
         self._gap_s = GAP_S
 
     def run(self, stopping: threading.Event) -> None:
@@ -108,6 +109,10 @@ class AutomaticBackups:
             found.append(
                 Problem(code=Code.BACKUP_OLD, subject=str(self._node), text=text, detail=last, fix=fix)
             )
+        if foreign := self._foreign:
+            text = f"Node {self._node} has the backups of another cluster"
+            fix = f"If this cluster has lost its data, restore {foreign}. Otherwise move those backups away"
+            found.append(Problem(code=Code.BACKUP_FOREIGN, subject=str(self._node), text=text, fix=fix))
         return found
 
     def _fail(self, error: Exception) -> None:
@@ -130,6 +135,9 @@ class AutomaticBackups:
             self._daily = retention.newest_intact(self.directory, own, DAILY, self._wall())
             extra = retention.newest_intact(self.directory, own, EXTRA, self._wall())
             self.newest = max(filter(None, (self._daily, extra)), default=None)
+            self._find_foreign()
+        elif self._foreign and not Path(self._foreign).exists():
+            self._find_foreign()
         if why_not_ready(status):
             return None
         if self.newest is None or self._daily is None or self._daily.at_s // DAY_S != self._wall() // DAY_S:
@@ -153,9 +161,14 @@ class AutomaticBackups:
         self.newest = Dated(int(now_s), snapshot.index, file)
         if kind == DAILY:
             self._daily = self.newest
-            if others := retention.of_other_clusters(file):
-                log.warning("kept the backups of another cluster, up to %s: restore or move them", others[0])
+            self._find_foreign()
         self._rotate(keep, EXTRAS)
+
+    def _find_foreign(self) -> None:
+        """A node that has lost its data founds a new cluster, which would otherwise look healthy."""
+        is_restored = self._parts.storage.identity.cluster_id
+        if self._daily is not None and not is_restored:
+            self._foreign = next(iter(retention.of_other_clusters(self._daily.file)), "")
 
     def _make_room(self, kind: str, keep: int) -> None:
         """Raise DiskFullError unless a backup leaves enough space for the log and its snapshots.

@@ -32,6 +32,7 @@ class Code(StrEnum):
     SITE_CERTIFICATE = auto()
     BACKUP_FAILED = auto()
     BACKUP_OLD = auto()
+    BACKUP_FOREIGN = auto()
     NO_SENDER = auto()
     MAIL_FAILING = auto()
     ALERTS_FAILING = auto()

@@ -118,6 +118,12 @@ def test_a_new_cluster_keeps_the_backups_of_the_old_one(world: World) -> None:
     shutil.rmtree(world.node.settings.storage.node_dir(1))
     world.start()
     assert world.step() == world.step(DAY_S) == "DeD" and world.files()[:2] == old
+    world.forget()
+    world.step()
+    assert world.codes() == ["backup_foreign"] and str(old[-1]) in world.backups.problems()[0].fix
+    for file in old:
+        file.unlink()
+    assert world.step() == "D" and not world.codes()
 
 
 def test_a_nearly_full_disk_costs_extra_backups_first(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

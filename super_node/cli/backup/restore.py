@@ -26,7 +26,12 @@ from typing import NamedTuple
 import msgspec
 from rich.markup import escape
 
-from super_node.cli.backup.restored_settings import RestoredSettings, describe_settings, review_settings
+from super_node.cli.backup.restored_settings import (
+    RestoredSettings,
+    describe_settings,
+    replacement_warning,
+    review_settings,
+)
 from super_node.cli.backup.roll_forward import (
     RecoveredChanges,
     RollForwardError,
@@ -66,6 +71,11 @@ from super_node.runtime.rules import OtherReleaseError
 from super_node.settings import Settings, load_settings
 
 TEMPORARY = ".restore-"
+_STOP_OLD = (
+    "Stop all nodes of the old cluster. The new nodes reject them, but they would keep serving their own "
+    "clients."
+)
+_BESIDE_OLD = "Leave the real cluster running, and make sure that the drill's nodes have other addresses."
 
 
 class RestoreError(Exception):
@@ -132,13 +142,18 @@ def restore(
 
     paid: the lists of payouts since the backup. None: take over neither them nor what MongoDB knows.
     is_drill: the new cluster must notify nobody."""
+    if is_drill and (settings.notify.embedded or settings.notify.heartbeat_url):
+        raise RestoreError(
+            "a drill must notify nobody: remove notify.embedded and notify.heartbeat_url from its "
+            "config.yaml and environment"
+        )
     data_dir = Path(settings.storage.data_dir)
     targets = {member.id: settings.storage.node_dir(member.id) for member in settings.cluster.nodes}
     for directory in targets.values():
         _check_free(directory, file)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{TEMPORARY}*")))
     loaded, log, backup_at, later, audited = _recover(file, settings, paid, stage, advance)
-    reviewed = review_settings(loaded.machine, audited, is_drill=is_drill)
+    reviewed = review_settings(loaded.machine, settings, audited, is_drill=is_drill)
     header, machine = loaded.header, loaded.machine
     backup_of, machine.cluster_name = machine.cluster_name, settings.cluster.name
     configuration = new_configuration(settings, later.predecessor if later else "")
@@ -386,14 +401,16 @@ def run(options: argparse.Namespace) -> int:
         return failed("restore", error)
     if restored.later is not None and restored.later.warning is not None:
         failed("restore", f"warning: {to_warning(restored.later)}")
+    if restored.settings.replaced:
+        failed("restore", f"warning: {replacement_warning(restored.settings)}")
     if options.json:
         print_json(restored)
     else:
-        console().print("\n".join(to_lines(restored, settings, options.config)))
+        console().print("\n".join(to_lines(restored, settings, options.config, is_drill=options.drill)))
     return 0
 
 
-def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
+def to_lines(restored: Restored, settings: Settings, config: Path, *, is_drill: bool = False) -> list[str]:
     """For people: what was made, and what to do next."""
     renamed = ""
     if restored.backup_of != restored.cluster:
@@ -414,8 +431,7 @@ def to_lines(restored: Restored, settings: Settings, config: Path) -> list[str]:
         *(escape(line) for line in describe_settings(restored.settings)),
         "",
         "Next:",
-        "1. Stop all nodes of the old cluster. The new nodes reject them, but they would keep serving their "
-        "own clients.",
+        f"1. {_BESIDE_OLD if is_drill else _STOP_OLD}",
         "2. Move each directory to its node's host, under storage.data_dir. Never use a directory on two "
         "hosts.",
         f"3. {escape(_database_advice(restored, settings.database.name))}",

@@ -1,44 +1,79 @@
-"""The shared settings that need attention after a restore: those with which a cluster contacts people."""
+"""The shared settings that need attention after a restore."""
 
 from __future__ import annotations
 
+import time
+from typing import Any
+
 import msgspec
 
-from super_node.ledger.settings import AUDITED, FROM_SET, is_hidden
+from super_node.fleet.shared_settings import due_update, settings_file, values_of
+from super_node.ledger.settings import AUDITED, FROM_SET, PLAN_KEYS, is_hidden, without_secret
 from super_node.machine.machine import Machine
+from super_node.pay.plan_keys import plan_values
+from super_node.settings import Settings
+from super_node.settings.shared import DEFAULTS, to_json
 
 _SILENT = {"notify.embedded": "false", "notify.heartbeat_url": "null"}
 
 
 class RestoredSettings(msgspec.Struct, frozen=True):
     """sending: the keys with which the new cluster sends mail or heartbeats. silenced: such keys that were
-    turned off for a drill. outdated: secrets that were changed after the backup, and have their old value."""
+    turned off for a drill. outdated: secrets that were changed after the backup, and have their old value.
+    replaced: the restored values that the new config.yaml will change, without secrets."""
 
     sending: tuple[str, ...] = ()
     silenced: tuple[str, ...] = ()
     outdated: tuple[str, ...] = ()
     web_url: str | None = None
+    replaced: dict[str, Any] = {}
 
 
-def review_settings(machine: Machine, audited: int, *, is_drill: bool) -> RestoredSettings:
+def review_settings(machine: Machine, own: Settings, audited: int, *, is_drill: bool) -> RestoredSettings:
     """Keep a drill from mailing real owners, and from hiding a failure of the real cluster with heartbeats.
 
     audited: the serial number of the backup's last audit entry."""
     ledger = machine.ledger
     sending = tuple(key for key in _SILENT if ledger.settings.get(key))
     web_url = ledger.settings.get("web.url")
+    replaced = _replaced_values(machine, own)
     if is_drill and sending:
         machine.applied_index += 1
         ledger.change_settings(
             machine.context().by("(restore)"), {key: _SILENT[key] for key in sending}, FROM_SET
         )
-        return RestoredSettings(silenced=sending, web_url=web_url)
+        return RestoredSettings(silenced=sending, web_url=web_url, replaced=replaced)
     changed = {}
     for entry in ledger.audit_trail.entries:
         if entry.serial > audited and entry.action == AUDITED:
             changed.update(msgspec.json.decode(entry.new))
     outdated = tuple(key for key, value in changed.items() if is_hidden(key, value))
-    return RestoredSettings(sending=sending, outdated=outdated, web_url=web_url)
+    return RestoredSettings(sending=sending, outdated=outdated, web_url=web_url, replaced=replaced)
+
+
+def _replaced_values(machine: Machine, own: Settings) -> dict[str, Any]:
+    """An outdated config.yaml would otherwise bring back a former pool or payer unnoticed."""
+    ledger, now_ms = machine.ledger, max(machine.at_ms, time.time_ns() // 1_000_000)
+    update = due_update(ledger, {"new": settings_file(own, "")}, {"new": ""}, now_ms, is_restored=True)
+    change = ledger.plans.at(now_ms)
+    before = values_of(ledger)
+    if change and change.plan:
+        before |= {key: DEFAULTS[key] for key in PLAN_KEYS} | plan_values(change.plan)
+    changes = update.values if update else {}
+    return {
+        key: without_secret(key, msgspec.json.decode(before[key]))
+        for key, value in changes.items()
+        if before.get(key, value) != value
+    }
+
+
+def replacement_warning(settings: RestoredSettings) -> str:
+    """Return the warning about the values that config.yaml will change."""
+    values = ", ".join(f"{key} {to_json(value)}" for key, value in settings.replaced.items())
+    return (
+        f"config.yaml will replace these restored settings: {values}. To keep them, remove these keys from "
+        "the nodes' config.yaml before the first start"
+    )
 
 
 def describe_settings(settings: RestoredSettings) -> list[str]:

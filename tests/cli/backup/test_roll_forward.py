@@ -18,6 +18,7 @@ from super_node.demo.mongodb import EmbeddedServer
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.runtime.rules import NEWEST
 from super_node.settings import Settings
+from super_node.settings.shared import with_values
 from tests.cli.backup.backup_support import FilledMachine, write_snapshot
 from tests.cli.backup.test_restore import config_of, opened, run, settings_of
 from tests.support.ports import absent_mongodb
@@ -258,6 +259,21 @@ def test_a_backup_without_mongodb_does_not_read_it(lost: Lost) -> None:
     back_up_with(lost, {"database.enabled": "false"})
     later = lost.restore().later
     assert later.database == "disabled" and "database.enabled" in later.warning
+
+
+def test_a_drill_whose_own_settings_send_mail_is_refused(
+    lost: Lost, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    command = ["restore", str(lost.file), "--config", str(config_of(tmp_path, lost.settings)), "--drill"]
+    for embedded, code in (("true", 1), ("false", 0)):
+        monkeypatch.setenv("SUPER_NODE_NOTIFY__EMBEDDED", embedded)
+        assert super_node.main(command) == code
+
+
+def test_the_values_that_an_outdated_file_would_replace_are_named(lost: Lost) -> None:
+    back_up_with(lost, {"payouts.payer_name": '"New"', "web.title": '"Mesh"', "web.public": "true"})
+    own = with_values(lost.settings, {"payouts.payer_name": '"Old"', "web.title": '"Mesh"'})
+    assert run(lost.file, own).settings.replaced == {"payouts.payer_name": "New"}
 
 
 def test_a_backup_alone_keeps_the_mail_on(lost: Lost) -> None:

@@ -61,8 +61,7 @@ def _show(cluster: Asker, options: argparse.Namespace) -> None:
     keys = [key for key in SHARED_KEYS if options.key in (None, key, key.partition(".")[0])]
     if not keys:
         require_shared(options.key)
-    rows, warnings = shared.show(cluster)
-    rows = [each for each in rows if each.key in keys]
+    rows, warnings = shared.show(cluster, keys)
     for warning in warnings:
         warn(warning)
     if options.json:

@@ -171,7 +171,7 @@ class Notifier:
             server.again_at, server.tried_at = 0, None
 
     def failing(self) -> Iterator[Alert]:
-        """Yield alerts for the owners' addresses to which delivery fails."""
+        """Yield alerts for the addresses to which delivery fails."""
         if self._clock() < self._lost_at + DAY_MS / 1000:
             why = (
                 f"{MOST_NOTICES:,} newer notices arrived while delivery was failing. The log has the details"
@@ -182,10 +182,16 @@ class Notifier:
         if server.is_down:
             why = f"{server.problem}. Check the server and notify.mail_server. Delivery is retried for a day"
             yield Alert("Messages wait for the mail server", why, "Email cannot be delivered")
+        operators = self.addresses.operators
+        for number, address in enumerate(operators, 1):
+            failure = self._failures.get(address)
+            if failure and not failure.is_server_fault and len(operators) > 1:
+                why = f"{failure.why}. `{PROGRAM} notify [FILE] --test operator` tests each address"
+                yield Alert(
+                    f"Address {number} of the operator gets no alerts", why, code=Code.MESSAGES_FAILING
+                )
         owners = (
-            each
-            for each in waiting
-            if each not in self.addresses.operators and not self._failures[each].is_server_fault
+            each for each in waiting if each not in operators and not self._failures[each].is_server_fault
         )
         for address in islice(owners, MOST_FAILING):
             cure = f"Delivery is retried for a day. `{PROGRAM} notify [FILE] --test NAME` tests each address"

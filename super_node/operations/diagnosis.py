@@ -114,8 +114,6 @@ def expiring_certificates(security: SecuritySettings, now_s: float) -> list[Prob
 
     if not security.tls.ca:
         return []
-    from super_node.security.expiry import expiring_files  # here, because `status` must start quickly
-
     return [
         Problem(
             code=Code.CERTIFICATE_FILE,

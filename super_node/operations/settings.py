@@ -34,7 +34,7 @@ from super_node.pay.plan_keys import AMOUNT_KEYS, changed_plan, plan_values
 from super_node.pay.sepa import compact
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError, ask_json
 from super_node.settings import ConfigError, Settings
-from super_node.settings.shared import DEFAULTS, shared_values, to_json, with_values
+from super_node.settings.shared import DEFAULTS, SHARED_KEYS, shared_values, to_json, with_values
 
 DEFAULT = "default"  # the source of a value that was never set
 _CURRENCY, _TOKEN = "payouts.currency", "payouts.token"
@@ -170,18 +170,18 @@ def differing_file(member: str, keys: Sequence[str]) -> str:
     )
 
 
-def show(cluster: Asker) -> tuple[list[Row], list[str]]:
-    """Return all shared settings, and warnings."""
+def show(cluster: Asker, keys: Sequence[str] = SHARED_KEYS) -> tuple[list[Row], list[str]]:
+    """Return these shared settings, and warnings."""
     shared = read_shared(cluster)
-    planned = _edited_plan(cluster, shared)
+    planned = _edited_plan(cluster, shared) if {*PLAN_KEYS, APPROVAL}.intersection(keys) else None
     rows = {key: Row(key, msgspec.json.decode(value), DEFAULT) for key, value in DEFAULTS.items()}
     rows |= {each.key: each for each in shared.settings}
-    if (change := planned.change) and change.plan:
+    if planned and (change := planned.change) and change.plan:
         values = DEFAULTS | plan_values(change.plan) | {APPROVAL: to_json(planned.approval)}
         for key in (*PLAN_KEYS, APPROVAL):
             if values[key] != to_json(rows[key].value):
                 rows[key] = Row(key, msgspec.json.decode(values[key]), change.source, change.user, change.at)
-    return [*rows.values()], [differing_file(each.member, each.keys) for each in shared.differing]
+    return [rows[key] for key in keys], [differing_file(each.member, each.keys) for each in shared.differing]
 
 
 def _edited_plan(cluster: Asker, shared: Shared) -> PeriodPlan:
@@ -249,10 +249,10 @@ def _set_currency_of_plan(cluster: Asker, shared: Shared, planned: PeriodPlan) -
 
 def _payout_warnings(key: str, value: Any, shared: Shared, planned: PeriodPlan) -> list[str]:
     warnings = []
-    if key in PLAN_KEYS and planned.next_period:
+    if key in (*PLAN_KEYS, PERIOD) and planned.next_period:
         warnings.append(
             f"another plan begins with {planned.next_period}, and keeps its value: "
-            f"`plan set FILE --from {planned.next_period}` changes it"
+            "`plan set FILE --from PERIOD` changes it"
         )
     if key == PERIOD and unit_of(planned.period) != value:
         warnings.append(

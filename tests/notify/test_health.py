@@ -177,6 +177,16 @@ def test_a_separate_notifier_precedes_the_nodes_and_its_file_is_missed(post: Pos
     assert post.codes() == [] and [*post.take()] == [ANN]
 
 
+def test_a_failing_alert_address_is_reported_to_the_others(post: Post) -> None:
+    post.run(SERVER, Row(2, OPERATOR, "ops@example.org", False))
+    post.failing, post.troubles = {HOOK}, ["Disk: full"]
+    post.wait(200)
+    assert post.codes() == ["messages_failing"] and len(post.take()["ops@example.org"]) == 2
+    post.failing = set()
+    post.wait(400)
+    assert post.codes() == []
+
+
 def test_alert_addresses_need_a_notifier_that_reads_them(post: Post) -> None:
     post.settings = NotifySettings(alerts=(HOOK,))
     assert post.codes() == ["no_sender"]

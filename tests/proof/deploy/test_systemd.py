@@ -117,6 +117,25 @@ def test_nodes_do_all_their_work_under_the_restrictions(machine: Machine) -> Non
     all_vote(machine)
 
 
+def test_mail_and_backups_work_under_the_restrictions_and_after_a_lost_majority(machine: Machine) -> None:
+    install_all(machine)
+    for setting in ("database.enabled false", "backup.keep 2", "notify.embedded true"):
+        machine.type(f"{OPERATOR} settings set {setting}")
+    eventually(lambda: "no_mail_server" in machine.type(f"{OPERATOR} status --json"), "a notifier's report")
+    eventually(lambda: machine.type("ls /var/lib/super-node/backups/node-3/*.backup"), "a backup")
+    ask(machine, 3, "SET kept yes")
+    assert ask(machine, 3, "GET kept") == "yes"
+
+    machine.type("systemctl stop super-node@1 super-node@2; rm -r /var/lib/super-node/node-[12]")
+    guide = (ROOT / "docs/operating/backup.md").read_text().partition("### Recover from a lost majority")[2]
+    for line in re.findall(r"(?m)^sudo (.*)", guide):
+        machine.type(line)
+    machine.type("systemctl start super-node@1 super-node@2 super-node@3")
+    all_vote(machine)
+    assert ask(machine, 1, "GET kept") == "yes"
+    assert "true" in machine.type(f"{OPERATOR} settings show notify.embedded")
+
+
 def test_a_lost_node_is_installed_and_replaced_by_root(machine: Machine) -> None:
     install_all(machine)
     eventually(lambda: ask(machine, 1, "SET kept yes"))

@@ -21,7 +21,7 @@ from tests.support.usage import usage_of
 BOOKS = {"books.journal", "claims", "pay_pages", "payouts", "payout_records", "plans.changes"}
 HISTORY = {
     *("shares", "outages", "evidence", "periods.in_order", "intervals.closed", "audit_trail.entries"),
-    *("notices.kept", "requests.by_id", "corrections"),
+    *("notices.kept", "requests.by_id", "corrections", "daily totals"),
 }
 PAGES = {
     "fleet": "/api/v1/fleet",
@@ -145,6 +145,7 @@ def _limits(month: Month, first: Month) -> Iterator[tuple[str, float, float]]:
             month.parts[part],
             scale * first.parts[part] + 1000 + 20 * month.followers,
         )
+    yield "the size of the daily totals", month.parts["daily totals"], 1500 * month.followers
     yield "the backup", month.backup, kept + scale * (first.backup - kept_first) + 10_000
     yield "the disk", month.disk, 4 * month.backup + 3 * StorageSettings().segment_bytes
     yield "the log cache", month.log_cache, 2 * StorageSettings().segment_bytes

@@ -114,6 +114,7 @@ def _sizes(node: RaftNode) -> dict[str, Any]:
         parts[path.removeprefix("ledger.")] = sum(len(msgspec.msgpack.encode(row)) for row in rows)
     ledger, followers = node.machine.ledger, node.machine.ledger.followers.in_order
     for name, part, packed in (
+        ("daily totals", "followers.in_order", (each.daily for each in followers)),
         ("shares", "followers.in_order", (each.tally for each in followers)),
         ("outages", "followers.in_order", (ledger.timesheet_of(each).outages for each in followers)),
         ("evidence", "trails", (it for each in ledger.trails.values() for it in each.first_failures)),

@@ -122,11 +122,16 @@ class Operator:
                 self._model.edited[key, value].add(node.node_id)
 
     def files_count(self, healthy: Collection[int]) -> bool:
-        """Whether the ledger has agreed on each value with which a majority of the nodes runs."""
+        """Whether the ledger has agreed on each value with which a majority of the members runs."""
         nodes = self._simulation.nodes
-        running = [process for each in healthy if (process := nodes[each].process)]
+        configuration = self._simulation.members.committed()
+        members = [each.id for each in configuration.servers]
+        heard = [
+            it for it in members if it in healthy and not self._simulation.members.is_lost(it, configuration)
+        ]
+        running = [process for each in heard if (process := nodes[each].process)]
         votes = Counter(item for each in running for item in shared_values(each.settings).items())
-        wanted = {item for item, number in votes.items() if 2 * number > len(nodes)}
+        wanted = {item for item, number in votes.items() if 2 * number > len(members)}
         return self._model.rules < Rules.SHARED_SETTINGS or any(
             wanted <= each.machine.ledger.settings.agreed.items() for each in running
         )

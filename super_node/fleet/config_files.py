@@ -48,7 +48,7 @@ class ConfigFiles:
         self._due_ms = 0.0
         self._differing: dict[str, list[str]] = {}
         self._logged: dict[str, list[str]] = {}
-        # Of a leader:
+        # Used only while this node is the leader.
         self._files: dict[str, SettingsFile] = {}
         self._plans: dict[str, PlanFile] = {}
         self._checked: object = None  # the state in which nothing was due

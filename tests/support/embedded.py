@@ -23,7 +23,7 @@ raise SystemExit(super_node.main())
 
 
 def notifiers(cluster: Cluster) -> dict[int, int]:
-    """Return the process ids of the notifiers that these nodes have started, also if a node has exited."""
+    """Return the process ids of the notifiers that these nodes have started, even if a node has exited."""
     nodes = {str(process.pid).encode(): node for node, process in cluster.processes.items()}
     found = {}
     for process in Path("/proc").glob("[0-9]*"):

@@ -693,13 +693,28 @@ commands:
   LOGIN RESTORE:
     reply: OK
     errors: *invalid
+  LOGIN PROPOSALS:
+    reply: proposals
+    fields:
+      proposals: >-
+        (string) JSON with `proposals`: the invitations that [wait for a second user](../guides/approval.md). Each has `serial`,
+        `by`, `until`, `user`, `role`, `email` and `rules`
+  LOGIN DECIDE:
+    notes: A confirmation restores or creates the user, sets the address, and mails the invitation.
+    arguments:
+      serial: From `LOGIN PROPOSALS`.
+    reply: decided
+    fields:
+      decided: (integer) 1; 0 if the proposal is no longer open
+    errors:
+      ERR: An argument is invalid, this user has made the proposal, or it now conflicts with another user.
   LOGIN LIST:
     arguments:
       cursor: *json_cursor
     reply: page
     fields:
       page: >-
-        (string) JSON with `cursor`, `mailing` (whether a notifier can send email) and `logins`. Each login has `user`,
+        (string) JSON with `cursor`, `mailing` (whether a notifier can send email), `approval` (whether payouts require it) and `logins`. Each login has `user`,
         `name`, `role`, `email`, `state` (`active`, `revoked`, or `none` for an owner without a user), `invited` and `logged_in_at`
     errors: *invalid
 
@@ -993,7 +1008,8 @@ commands:
       payout: >-
         (string) JSON with `states` (the number of payments in each), `fingerprint`, `lacks_approval`, and the
         [transactions](mongodb.md#journal) `opened`, `approved` and `exports`. The JSON is `null` if the books do not have
-        the payout. Since rules version 11, a payout that 0.9.0 made has `has_unrecorded_files`
+        the payout. Since rules version 11, a payout that 0.9.0 made has `has_unrecorded_files`, and `approval` has
+        `is_required`, `is_complete`, the `users` who have approved, the user who is `excluded` from the next approval, and `tokens`
     errors: *invalid
   MONEY PAGE:
     reply: page
@@ -1072,12 +1088,21 @@ commands:
     errors:
       ERR: An argument is invalid, or another payout of money is not complete.
   MONEY APPROVE:
-    notes: The command is idempotent. The approval lapses if the account of a due payment changes.
+    notes: >-
+      The command is idempotent. The approval lapses if the account or the holder of a due payment changes. It does not cover
+      what this user has changed since another user made or approved the payout; `lacks_approval` then stays true.
     arguments:
       fingerprint: From `MONEY PAYOUT`. It covers each payment's owner, amount and account.
     reply: OK
     errors:
-      ERR: The payout is unknown or undone, this user has made it, or the fingerprint has changed.
+      ERR: The payout is unknown or undone, this user has made it and no change waits for them, or the fingerprint has changed.
+  MONEY TOKEN:
+    notes: The command is idempotent. Another user can then export a Safe file with this token.
+    arguments:
+      token: As in `payouts.token`.
+    reply: OK
+    errors:
+      ERR: The payout is unknown or undone.
   MONEY PREPARE:
     notes: The command is idempotent, and changes no payment. `MONEY EXPORT` completes the export.
     arguments:
@@ -2125,7 +2150,7 @@ collections:
       date: (date) The moment for which it counts in a year's totals. A period's credits count at the period's end
       user: (string) Who made it; `(ledger)` if the ledger has completed the books by itself
       action: >-
-        (`open`, `import`, `book`, `approve`, `prepare`, `export`, `mark`, `settle`, `undo`, `cancel`, `confirm`, `take back`,
+        (`open`, `import`, `book`, `approve`, `approve part`, `approve token`, `prepare`, `export`, `mark`, `settle`, `undo`, `cancel`, `confirm`, `take back`,
         `revive`, `debit`, `reject`, `return`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release
         0.9.0 or from a list; `book` has its entries. `mark` is `payout --paid`, with its entries in `settle`. `undo` has its
         entries in `cancel`. `prepare` has the recipients of an `export`. `take back` is `money return`, and `revive` is
@@ -2134,7 +2159,7 @@ collections:
       decimals: (int32) The currency's decimals
       payout: (string) The payout's name; may be empty
       page: (int32) The page's number for `book` and `prepare`; otherwise 0
-      key: (string) The id of `adjust` and `move`, the run of `prepare` and `export`, or the fingerprint of `approve`
+      key: (string) The id of `adjust` and `move`, the run of `prepare` and `export`, the fingerprint of `approve` and `approve part`, or the token of `approve token`
       reason: (string) Why it was made; may be empty
       file: (object or null) The payment file of an `export`
       file.format: (string) `sepa`, `safe` or `paypal`
@@ -2311,4 +2336,5 @@ since:
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]
-  0.11.0: [SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE]
+  0.11.0: [SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
+    LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN]

@@ -22,7 +22,7 @@ from super_node.ledger.enrollment.followers import (
     Follower,
     Followers,
 )
-from super_node.ledger.enrollment.logins import Login, Logins
+from super_node.ledger.enrollment.logins import Login, Logins, Proposal
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.requests import Request, Requests
 from super_node.ledger.enrollment.terms import AllTerms, AwayRules, Terms, Window, audited
@@ -61,7 +61,7 @@ from super_node.ledger.money.periods import Period, Periods
 from super_node.ledger.money.plans import PlanChange, PlanFile, Plans
 from super_node.ledger.money.tally import FiguresRow, Tally, counted_until
 from super_node.ledger.notification.announcements import Announcement, Announcements
-from super_node.ledger.notification.notices import Lease, Notice, Notices
+from super_node.ledger.notification.notices import STAFF, Lease, Notice, Notices, StaffNews
 from super_node.ledger.notification.watch import Watch
 from super_node.ledger.outbox import (
     DEFAULT_BYTES,
@@ -89,6 +89,7 @@ from super_node.ledger.points.policy import Policy
 from super_node.ledger.settings import (
     APPROVAL,
     AUDITED,
+    REPORTED_KEYS,
     Setting,
     SettingsFile,
     SharedSettings,
@@ -156,6 +157,7 @@ REPLICATED: dict[str, Any] = {
     "announcements.by_id": dict[str, Announcement],
     "logins.by_user": dict[str, Login],
     "logins.in_use": Annotated[bool, Rules.LOGINS],
+    "logins.proposals": dict[str, Proposal],
     "pushes.jobs": dict[str, Job],
     "pushes.received_at": Annotated[int, Rules.PUSHES],
     "pushes.interrupted_at": Annotated[int, Rules.PUSHES],
@@ -593,6 +595,7 @@ class Ledger:
     def change_settings(self, context: Context, values: Values, source: str) -> None:
         """Set these values, and record those that change in the audit trail."""
         settings, old, new = self.settings, {}, {}
+        self._report_settings(context, values)
         for key, value in values.items():
             before = settings.values.get(key)
             if before is None or (before.value, before.source) != (value, source):
@@ -603,6 +606,22 @@ class Ledger:
             settings.revision += 1
             self.audit(context, AUDITED, old, new | {"source": source})
             self.follow_database_setting(context)
+
+    def _report_settings(self, context: Context, values: Values) -> None:
+        for key in REPORTED_KEYS:
+            if key in values and msgspec.json.decode(values[key]) != self.settings.get(key):
+                self.notify_staff(context, StaffNews.SETTING, key)
+        # If a plan of rules 10 has turned approval on, PLAN SET has already replaced that plan.
+        was_on = self.settings.get(APPROVAL, any(each.approval for each in self.plans.changes))
+        if was_on and values.get(APPROVAL) == "false":
+            self.notify_staff(context, StaffNews.APPROVAL_OFF)
+
+    def notify_staff(self, context: Context, news: StaffNews, subject: str = "") -> None:
+        """Add a notice for each address of the staff, if payouts require approval."""
+        is_relevant = news is StaffNews.APPROVAL_OFF or self.requires_approval(context.at_ms)
+        if is_relevant and context.rules >= Rules.TWO_PEOPLE:
+            for email in sorted({each.email for each in self.logins.staff().values() if each.email}):
+                self.notices.add(context, STAFF, context.actor.user, text=f"{news} {subject}", to=email)
 
     def follow_database_setting(self, context: Context) -> None:
         """Pause or resume the outbox if database.enabled has changed."""

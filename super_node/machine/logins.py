@@ -6,20 +6,23 @@ hashes of the secrets. All commands are idempotent. The internal ones are sent b
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
 import msgspec
 
-from super_node.commands import ANY, OK, READ, WRITE, Error, RefusedError, Reply, Words, command
+from super_node.commands import ANY, OK, READ, WRITE, Error, RefusedError, Reply, Simple, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.logins import OWNER, OWNER_PREFIX, ROLES, Login, Ticket
+from super_node.ledger.enrollment.logins import OWNER, OWNER_PREFIX, ROLES, Login, Proposal, Ticket
 from super_node.ledger.enrollment.owner_commands import parse_email
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.request_commands import void_proposals
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification import notices
+from super_node.ledger.notification.notices import StaffNews
+from super_node.ledger.settings import APPROVAL
 from super_node.ledger.state import Context, Ledger
 from super_node.machine.users import MAX_USERS, UserTable, audited_change, set_user
 from super_node.runtime.rules import Rules
@@ -29,7 +32,10 @@ LINK_S, LONGEST_LINK_S, SESSION_S = 600, 86_400, 12 * 3600
 MOST_LINKS, MOST_SESSIONS, MOST_FORMS = 5, 10, 100  # of each user; a new one displaces the oldest
 MOST_MAILS = 3  # to each user within LINK_S, so a user who gets no further mail has a valid link
 MOST_USERS_OF_ADDRESS = 20
+MOST_PROPOSALS, PROPOSAL_MS = 20, 7 * DAY_MS
 USERS_A_PAGE = 1000
+PROPOSED = Simple("PROPOSED")  # the reply to a page's LOGIN ADD that waits for machine/staff.py
+_ONE_SUBJECT = re.compile(r"(owner|follower):[^*?\[]+")  # a key pattern
 # The internal writes that nodes forward.
 FROM_PAGES = (b"~LOGIN", b"~LOGOUT", b"~MAILLINKS", b"~FORMDONE", b"~PUSH", b"~PUSHDOWN", b"~INGRESS")
 
@@ -59,6 +65,18 @@ class Directory(NamedTuple):
     def email(self, user: str) -> str:
         """Return the address that gets the user's links; "" if there is none, or the user is revoked."""
         return "" if self.is_revoked(user) else (self.owner(user) or self.login(user)).email
+
+    def is_staff(self, user: str, rules: str = "") -> bool:
+        """Whether a user reaches more than one owner or follower. rules: if not the current ones."""
+        keys = rights_of(rules or self.users.lines.get(user, "")).keys
+        return len(keys) != 1 or not _ONE_SUBJECT.fullmatch(keys[0])
+
+    @property
+    def takes_two(self) -> bool:
+        """Whether the command comes from a page while payouts require approval."""
+        context = self.context
+        is_page = context.actor.in_browser and context.rules >= Rules.TWO_PEOPLE
+        return is_page and self.ledger.requires_approval(context.at_ms)
 
     def admitted(self, user: str) -> Login:
         """Return the stored login of a user who may log in. Raises RefusedError."""
@@ -103,6 +121,10 @@ class Directory(NamedTuple):
         self.ledger.audit(self.context, "user", *audited_change(user, before, after))
         if self.context.rules < Rules.LOGINS:
             return
+        logins.drop_proposals(user)
+        if self.is_staff(user, after or before or ""):
+            is_on = after is not None and not after.startswith("off")
+            self.ledger.notify_staff(self.context, StaffNews.USER if is_on else StaffNews.REVOKED, user)
         if before is None or after is None:  # the next user of this name may be another person
             logins.by_user.pop(user, None)
         if after is None and user.startswith(OWNER_PREFIX):
@@ -154,19 +176,89 @@ def add(directory: Directory, words: Words) -> Reply:
         raise RefusedError(f"ERR invalid role: give one of {', '.join(ROLES)}")
     if (role == OWNER) != user.startswith(OWNER_PREFIX):
         raise RefusedError(f"ERR the names of owners' users, and no others, begin with '{OWNER_PREFIX}'")
+    if role != OWNER and directory.takes_two:
+        check_login(directory, user, role, email, rules)
+        if _needs_second_user(directory, user, email, rules):
+            _propose(directory, user, role, email, rules)
+            return PROPOSED
+    set_login(directory, user, role, email, rules)
+    return OK
+
+
+def _needs_second_user(directory: Directory, user: str, email: str, rules: Words) -> bool:
+    """Whether the change could let the acting user log in as another user."""
+    if user == directory.context.actor.user or _is_first_colleague(directory):
+        return False
+    is_new = user not in (directory.users.lines if rules else directory.ledger.logins.by_user)
+    return is_new or directory.is_revoked(user) or email != directory.login(user).email
+
+
+def _is_first_colleague(directory: Directory) -> bool:
+    """Whether the acting user has turned approval on, and there has never been anybody to ask."""
+    ledger = directory.ledger
+    switch = ledger.settings.values.get(APPROVAL)
+    users = {*ledger.logins.staff(), switch.user if switch else ""}
+    for book in ledger.books.payouts.values():
+        users.update(each.user for each in (book.opened, *book.approvals))
+    if users != {directory.context.actor.user}:
+        return False
+    return not any(each.action == "user.logout" for each in ledger.audit_trail.entries)
+
+
+def _propose(directory: Directory, user: str, role: str, email: str, rules: Words) -> None:
+    ledger, context = directory.ledger, directory.context
+    waiting = {each.user: each for each in ledger.logins.open_proposals(context.at_ms)}
+    earlier = waiting.pop(user, None)
+    if earlier and (earlier.role, earlier.email) == (role, email):
+        return
+    if len(waiting) >= MOST_PROPOSALS:
+        raise RefusedError(f"ERR {MOST_PROPOSALS} logins already wait for a second user: reject some first")
+    ledger.audit(context, "user.propose", None, {"name": user, "email": email})
+    waiting[user] = Proposal(
+        serial=ledger.audit_trail.newest,
+        by=context.actor.user,
+        until=context.at_ms + PROPOSAL_MS,
+        user=user,
+        role=role,
+        email=email,
+        rules=tuple(each.decode() for each in rules),
+    )
+    ledger.logins.proposals = waiting
+    ledger.notify_staff(context, StaffNews.PROPOSED, f"{user} {email}")
+
+
+def check_login(directory: Directory, user: str, role: str, email: str, rules: Words) -> None:
+    """Raise RefusedError if a staff login conflicts with an existing one."""
+    if rules:
+        _check_role(directory, user, role)
+    if email and email != directory.login(user).email:
+        for other, login in directory.ledger.logins.staff().items():
+            if other != user and login.email.lower() == email.lower():
+                raise RefusedError(f"ERR {other} has this address: approval requires one for each person")
+
+
+def _check_role(directory: Directory, user: str, role: str) -> None:
+    has_role = directory.owner(user) if role == OWNER else directory.login(user).role == role
+    if user in directory.users.lines and not has_role:
+        raise RefusedError(f"ERR the user {user} already exists with other permissions")
+
+
+def set_login(directory: Directory, user: str, role: str, email: str, rules: Words) -> None:
+    """Carry out LOGIN ADD. Raises RefusedError."""
     if rules and not directory.is_revoked(user):
+        _check_role(directory, user, role)
         if user not in directory.users.lines:
             directory.change_user(user, rules)
-        elif not (directory.owner(user) if role == OWNER else directory.login(user).role == role):
-            raise RefusedError(f"ERR the user {user} already exists with other permissions")
     login = directory.admitted(user)
     if email != login.email:
         old, new = ({"name": user, "email": each} for each in (login.email, email))
         directory.ledger.audit(directory.context, "user.email", old, new)
+        directory.ledger.logins.proposals.pop(user, None)
+        # Before the change, so that the former address is notified.
+        directory.ledger.notify_staff(directory.context, StaffNews.EMAIL, f"{user} {email}")
         if login.email:
             login.log_out()
     login.role, login.email = role, email
-    return OK
 
 
 @_admin("LOGIN INVITE user", WRITE, words=3, help="Mails an invitation with a login link to a user")
@@ -178,10 +270,17 @@ def invite(directory: Directory, words: Words) -> Reply:
 def link(directory: Directory, words: Words) -> Reply:
     user, key = _user(words[2]), arguments.secret_hash(words[3])
     seconds = arguments.integer(words[4], "seconds", 1, LONGEST_LINK_S)
+    is_of_colleague = user != directory.context.actor.user and not directory.owner(user)
+    if is_of_colleague and directory.takes_two:
+        raise RefusedError(
+            f"ERR payouts require two people, so {user} gets a link only by mail or from the command line"
+        )
     login = directory.admitted(user)
     if directory.find(login.links, key) is None:
         directory.issue_link(login, key, seconds, mailed=False)
         directory.ledger.audit(directory.context, "user.link", None, {"name": user})
+        if is_of_colleague:
+            directory.ledger.notify_staff(directory.context, StaffNews.LINK, user)
     return OK
 
 
@@ -192,6 +291,8 @@ def revoke(directory: Directory, words: Words) -> Reply:
     if user in directory.users.lines:
         directory.change_user(user, [b"off", b"resetpass"])
     elif not directory.is_revoked(user) and user in directory.ledger.logins.by_user:
+        directory.ledger.notify_staff(directory.context, StaffNews.REVOKED, user)
+        directory.ledger.logins.drop_proposals(user)
         del directory.ledger.logins.by_user[user]
         directory.ledger.audit(directory.context, "user.logout", None, {"name": user})
     void_proposals(directory.ledger, directory.context, user)
@@ -201,10 +302,17 @@ def revoke(directory: Directory, words: Words) -> Reply:
 @_admin("LOGIN RESTORE user", WRITE, words=3, help="Lets a revoked user be invited again")
 def restore(directory: Directory, words: Words) -> Reply:
     user = _user(words[2])
+    if directory.takes_two and directory.is_revoked(user) and not user.startswith(OWNER_PREFIX):
+        raise RefusedError(f"ERR payouts require two people: invite {user} again, and have that confirmed")
+    restore_user(directory, user)
+    return OK
+
+
+def restore_user(directory: Directory, user: str) -> None:
+    """Carry out LOGIN RESTORE."""
     directory.login(user).deleted = False
     if user in directory.users.lines:
         directory.change_user(user, [b"on"])
-    return OK
 
 
 @_admin(
@@ -237,7 +345,10 @@ def list_logins(directory: Directory, words: Words) -> Reply:
                 }
             )
     cursor = end if end < len(names) else None
-    return msgspec.json.encode({"cursor": cursor, "mailing": directory.is_mailing, "logins": found})
+    page = {"cursor": cursor, "mailing": directory.is_mailing, "logins": found}
+    if directory.context.rules >= Rules.TWO_PEOPLE:
+        page["approval"] = ledger.requires_approval(directory.context.at_ms)
+    return msgspec.json.encode(page)
 
 
 @_admin(

@@ -72,6 +72,7 @@ def after_restore(directory: Directory, serial: int) -> None:
     """Log everybody out. Repeat the changes to the backup's users that the audit trail has after this serial
     number, and drop the addresses that have changed since."""
     logins = directory.ledger.logins
+    logins.proposals.clear()
     for login in logins.by_user.values():
         login.log_out()
     for change in _changes(directory, "user", "user.email", "user.logout"):

@@ -18,6 +18,7 @@ from super_node.ledger.measurement.uptime import REPORTED_DOWN, split_reason
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.notification import notices, watch
+from super_node.notify import staff
 from super_node.notify.delivery import Message
 from super_node.notify.network import Network
 from super_node.notify.sent_alerts import AlertNews
@@ -31,7 +32,8 @@ Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
 # In these, `about` is an owner's name, and `address` the recipient.
 OF_OWNER = (notices.ACCOUNT, notices.EMAIL, notices.RETURNED, notices.SENT)
 _SENT = "The money has been sent. If it does not arrive, contact the fleet's operator."
-_FOR_TITLE = (*OF_OWNER, watch.DOWN, watch.FLAPPING, notices.BAN)  # the most urgent first
+_FOR_TITLE = (notices.STAFF, *OF_OWNER, watch.DOWN, watch.FLAPPING, notices.BAN)  # the most urgent first
+_LISTED_FIRST = (notices.STAFF, notices.ACCOUNT, notices.EMAIL)  # no number of other events can hide these
 _ALARMING = (
     *_FOR_TITLE,
     watch.CERTIFICATE,
@@ -133,15 +135,16 @@ class FollowerState(NamedTuple):
 
 def of_events(cluster: str, site: str, events: Sequence[Event], network: Network) -> Message:
     """Return one message for all events. site: the URL of the pages, without a trailing slash."""
-    # A changed account comes first, so that no number of other events can hide it.
-    events = sorted(events, key=lambda each: (each.kind != notices.ACCOUNT, each.kind != notices.EMAIL))
+    events = sorted(events, key=lambda each: [each.kind != kind for kind in _LISTED_FIRST])
     listed = events[:LISTED]
     latest = {(each.about, each.kind, each.payment): each for each in listed}.values()
     lines = []
     for event in listed:
         what, more = _told(event, network)
         lines.append(f"{network.minute(event.at)}: {what}.")
-        if event.kind in (*OF_OWNER, notices.REQUEST) or (len(latest) <= IN_FULL and event in latest):
+        if event.kind in (*OF_OWNER, notices.REQUEST, notices.STAFF) or (
+            len(latest) <= IN_FULL and event in latest
+        ):
             lines += [*filter(None, (*more, _link(site, event))), ""]
         elif event in latest:
             lines[-1] = f"{lines[-1]} {_link(site, event)}".rstrip()
@@ -179,6 +182,8 @@ def _headline(events: Sequence[Event], network: Network) -> tuple[str, int]:
 def _link(site: str, event: Event) -> str:
     if event.kind == notices.REQUEST:
         return f"{site}/requests/{event.request.id}"
+    if event.kind == notices.STAFF and event.text.startswith(notices.StaffNews.PROPOSED):
+        return f"{site}/people/proposals"
     if event.payment is None:
         return f"{site}/f/{event.about}" if event.kind in (*notices.OF_FOLLOWER, *notices.OF_PAYOUT) else ""
     payee = event.payment.payee
@@ -217,8 +222,15 @@ def _told(event: Event, network: Network) -> tuple[str, list[str]]:
         return _told_about_payment(event, event.payment, network)
     if event.kind == notices.REQUEST:
         return _told_about_request(event, network)
+    if event.kind == notices.STAFF:
+        news, *subjects = event.text.split()
+        return staff.describe(news, as_text(event.about), ": ".join(map(as_text, subjects)))
     if event.kind in notices.OF_HEALTH:
         return _told_about_health(event, network)
+    return _told_about_owner(event) if event.kind in OF_OWNER else _told_about_points(event, network)
+
+
+def _told_about_points(event: Event, network: Network) -> tuple[str, list[str]]:
     name, text = as_text(network.name(event.about)), as_text(event.text)
     points = counted(event.number, "point")
     why = f"What the nodes saw: {as_text(event.why)}." if event.why else ""
@@ -263,7 +275,7 @@ def _told(event: Event, network: Network) -> tuple[str, list[str]]:
         case notices.UNDONE:
             what = f"payout {text} was undone, which returns {points} to {name}"
             return what, ["A later payout will pay them."]
-    return _told_about_owner(event) if event.kind in OF_OWNER else _told_to_operator(event, network)
+    return _told_to_operator(event, network)
 
 
 def _reason(event: Event) -> str:

@@ -29,6 +29,7 @@ from super_node.ledger.notification.notices import (
     OF_PAYOUT,
     PLACE_MARK,
     REQUEST,
+    STAFF,
 )
 from super_node.ledger.notification.watch import DOWN_AFTER
 from super_node.notify import logins, messages, payments, shared_outages
@@ -376,7 +377,7 @@ class Notifier:
             yield from self._payees(notice)
         elif notice.kind == REQUEST:
             yield from self._both_sides(notice)
-        elif notice.kind in (*messages.OF_OWNER, *OF_LOGIN):
+        elif notice.kind in (*messages.OF_OWNER, *OF_LOGIN, STAFF):
             yield notice.address, notice
         else:
             yield from ((address, notice) for address in self.addresses.operators)
@@ -585,6 +586,8 @@ def _whose(event: Event) -> str:
         return f"the owner {messages.as_text(event.about)}"
     if event.kind in OF_LOGIN:
         return f"the user {event.about}"
+    if event.kind == STAFF:
+        return "a staff user"
     if event.payment is not None:
         return f"the owner {event.payment.payee}"
     return f"the owner of {event.about}" if event.kind in (*OF_FOLLOWER, *OF_PAYOUT) else "the operator"

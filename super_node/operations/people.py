@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import secrets
+from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
 import msgspec
 
-from super_node.ledger.enrollment.logins import OPERATOR, OTHER, OWNER, OWNER_PREFIX, TREASURER
-from super_node.machine.logins import LINK_S
+from super_node.ledger.enrollment.logins import OPERATOR, OTHER, OWNER, OWNER_PREFIX, TREASURER, Proposal
+from super_node.machine.logins import LINK_S, PROPOSED
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, Paged, ask_pages, fields
 from super_node.runtime.formatting import shown_address
 from super_node.runtime.progress import Progress, begin_step, quiet
@@ -48,19 +49,36 @@ class Person(msgspec.Struct, frozen=True, gc=False):
 class _Page(Paged):
     mailing: bool
     logins: list[Person]
+    approval: bool = False
+
+
+class _Proposals(msgspec.Struct):
+    proposals: list[Proposal]
 
 
 class People(NamedTuple):
-    """mailing: whether a `notify` daemon is running, which sends the links."""
+    """mailing: whether a `notify` daemon is running, which sends the links. approval: whether payouts
+    require two people, so that the pages restrict changes to the staff."""
 
     persons: list[Person]
     mailing: bool
+    approval: bool = False
+
+    def sharing_an_address(self) -> list[str]:
+        """Return the users whose login links go to the same mailbox as another user's."""
+        counts = Counter(each.email.lower() for each in self.persons if each.email)
+        return [each.user for each in self.persons if counts[each.email.lower()] > 1]
 
 
 def read_people(cluster: Asker, *, owners: bool = False) -> People:
     """Return the staff who have a login, or else all owners."""
     pages = list(ask_pages(cluster, _Page, "LOGIN", "LIST", options=["OWNERS"] * owners))
-    return People([each for page in pages for each in page.logins], pages[0].mailing)
+    return People([each for page in pages for each in page.logins], pages[0].mailing, pages[0].approval)
+
+
+def read_proposals(cluster: Asker) -> list[Proposal]:
+    """Return the staff logins that wait for a second user."""
+    return msgspec.json.decode(cluster.ask("LOGIN", "PROPOSALS"), type=_Proposals).proposals
 
 
 def owner_rules(owner: str) -> list[str]:
@@ -86,10 +104,10 @@ def has_user(cluster: Asker, user: str) -> bool:
     return bool(described) or any(each.user == user for each in read_people(cluster).persons)
 
 
-def add_staff(cluster: Asker, user: str, role: str | None, email: str | None = None) -> None:
+def add_staff(cluster: Asker, user: str, role: str | None, email: str | None = None) -> bool:
     """Create a user with a role of STAFF_RULES. Without a role, an existing user keeps its permissions.
 
-    email: None keeps the address."""
+    email: None keeps the address. Return False if the change waits for a second user."""
     known = next((each for each in read_people(cluster).persons if each.user == user), None)
     rules = STAFF_RULES[role].split() if role else []
     if not role and not has_user(cluster, user):
@@ -98,7 +116,8 @@ def add_staff(cluster: Asker, user: str, role: str | None, email: str | None = N
         role = known.role
     elif not role:
         role = OPERATOR if cluster.ask("ACL", "DRYRUN", user, "OWNER", "SET", "any") == "OK" else OTHER
-    cluster.ask("LOGIN", "ADD", user, role, email or (known.email if known else ""), *rules)
+    reply = cluster.ask("LOGIN", "ADD", user, role, email or (known.email if known else ""), *rules)
+    return bool(reply != PROPOSED)
 
 
 def invite(cluster: BatchAsker, users: Sequence[str], progress: Progress = quiet) -> list[ClusterError]:

@@ -115,6 +115,23 @@ class Transaction(msgspec.Struct, frozen=True):
     pages: list[int] = []
 
 
+class ApprovedToken(msgspec.Struct, frozen=True):
+    """A token for a Safe file, and a user who has approved it."""
+
+    token: str
+    user: str
+
+
+class Approval(msgspec.Struct, frozen=True):
+    """users: all who have approved. excluded: the user whose approval would add nothing, if any."""
+
+    is_required: bool
+    is_complete: bool
+    users: list[str]
+    excluded: str
+    tokens: list[ApprovedToken]
+
+
 class PayoutState(msgspec.Struct, frozen=True):
     """A reply to MONEY PAYOUT. states: how many payments have each state."""
 
@@ -125,6 +142,18 @@ class PayoutState(msgspec.Struct, frozen=True):
     lacks_approval: bool
     exports: list[Transaction]
     has_unrecorded_files: bool = False
+    approval: Approval | None = None  # None under rules 10
+
+    @property
+    def excluded_approver(self) -> str:
+        """The user who cannot give the next approval; "" if anybody can."""
+        return self.approval.excluded if self.approval else self.opened.user
+
+    @property
+    def next_approver(self) -> str:
+        """Who must approve, as the subject of a sentence."""
+        excluded = self.excluded_approver
+        return f"a user other than {excluded}" if excluded else "a user who has not made that change"
 
     @property
     def marks_due(self) -> bool:

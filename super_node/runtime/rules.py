@@ -92,6 +92,8 @@ class Rules(IntEnum):
 
     SHARED_SETTINGS = 11  # the log holds the shared settings; a plan belongs to a period by name
 
+    TWO_PEOPLE = 11  # nobody approves their own change, and no page lets one user weaken the approval
+
     SENDER_RANKS = 11  # a notifier takes the lease from a notifier that is less able to send
 
     DAILY_TOTALS = 11  # 90 days of uptime and response time for each service

@@ -42,7 +42,9 @@ ADMITTED = {
     "own_money.payments own_money.year": {*STAFF, "ann"},
     "own_money.account own_service.*": {"operator", "ann"},
     "payouts.* exports.* books.* plan.edit sheet.export sheet.example": STAFF,
-    "sheet.upload services.* requests.decide plan.change announcements.* people.*": OPERATOR,
+    "sheet.upload services.* requests.decide plan.change announcements.*": OPERATOR,
+    "people.index people.invite* people.link people.revoke people.restore": OPERATOR,
+    "people.proposals people.decide": STAFF,
     "push.test": ALL,
     "push.edit push.revoke": OPERATOR,
 }

@@ -36,12 +36,25 @@ class Login(msgspec.Struct, array_like=True, gc=False):
         self.links, self.sessions, self.mailed_at = [], [], []
 
 
+class Proposal(msgspec.Struct, frozen=True, gc=False):
+    """A LOGIN ADD that waits for a second user. serial: of its entry in the audit trail."""
+
+    serial: int
+    by: str
+    until: int
+    user: str
+    role: str
+    email: str
+    rules: tuple[str, ...]
+
+
 class Logins:
     """The logins by the name of their user. in_use: whether anybody has ever had a link or a session."""
 
     def __init__(self) -> None:
         self.by_user: dict[str, Login] = {}
         self.in_use = False
+        self.proposals: dict[str, Proposal] = {}  # by the proposed user
 
     def of(self, user: str) -> Login:
         """Return a user's login, which is created if necessary."""
@@ -51,6 +64,18 @@ class Logins:
         """End a user's sessions and links, if there are any."""
         if user in self.by_user:
             self.by_user[user].log_out()
+
+    def staff(self) -> dict[str, Login]:
+        """Return the logins that are not an owner's."""
+        return {user: each for user, each in self.by_user.items() if each.role != OWNER}
+
+    def open_proposals(self, at_ms: int) -> list[Proposal]:
+        """Return the proposals that have not expired."""
+        return [each for each in self.proposals.values() if at_ms < each.until]
+
+    def drop_proposals(self, user: str) -> None:
+        """Remove the proposals by a user and for that user."""
+        self.proposals = {name: it for name, it in self.proposals.items() if user not in (name, it.by)}
 
     def has_owners(self) -> bool:
         """Whether any owner has a login, even a revoked one. The copy lets any thread call this."""

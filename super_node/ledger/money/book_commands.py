@@ -1,4 +1,4 @@
-"""The commands that change the books by hand or from a bank's reply, and those that approve and export.
+"""The commands that change the books by hand or from a bank's reply, and those that export.
 
 An export takes several commands, because a file may have more payments than one log entry should. MONEY
 PREPARE records a page of recipients, and changes no payment. MONEY EXPORT then exports all pages at once.
@@ -19,7 +19,8 @@ from super_node.commands import ANY, OK, WRITE, RefusedError, Reply, Words, comm
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.owner_commands import known_owner
 from super_node.ledger.enrollment.owners import Address
-from super_node.ledger.money import booking, journal
+from super_node.ledger.money import approval, booking, journal
+from super_node.ledger.money.approval_commands import before_export, live_book
 from super_node.ledger.money.books import BookedPayment, PayoutBook
 from super_node.ledger.money.journal import (
     CANCELLED,
@@ -189,10 +190,12 @@ def confirm(ledger: Ledger, context: Context, words: Words) -> Reply:
                 f"ERR payment {payment.id} is {payment.state}: give a reason if it was paid anyway"
             )
         booking.require_no_unfinished_payout(ledger)
+        if context.rules >= Rules.TWO_PEOPLE and not payment.exports:
+            approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
         _settle(ledger, context, journal.REVIVE, [payment], reason)
     elif payment.state != PAID:
         if payment.state == DUE:
-            booking.require_approval(ledger, context, ledger.books.payouts[payment.payout])
+            approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
         _settle(ledger, context, journal.CONFIRM, [payment], reason or "confirmed by hand")
     return OK
 
@@ -268,21 +271,7 @@ def _payment(ledger: Ledger, raw: bytes) -> BookedPayment:
     return payment
 
 
-# --- Approval and export
-
-
-@_cashier("MONEY APPROVE name fingerprint", words=4, help="Approves the amounts and accounts of a payout")
-def approve(ledger: Ledger, context: Context, words: Words) -> Reply:
-    book = _live_book(ledger, words[2])
-    name, fingerprint = book.opened.payout, booking.fingerprint(ledger, book)
-    if context.actor.user == book.opened.user and not book.is_imported:
-        raise RefusedError(f"ERR {book.opened.user} has made payout '{name}': another user must approve it")
-    if words[3] != fingerprint.encode():
-        raise RefusedError(f"ERR an account in payout '{name}' has just changed: review it again")
-    if book.approved is None or book.approved.key != fingerprint:
-        booking.post(ledger, context, journal.APPROVE, payout=name, key=fingerprint)
-        ledger.audit(context, "payout.approve", None, {"name": name})
-    return OK
+# --- Export
 
 
 @_cashier(
@@ -293,7 +282,7 @@ def approve(ledger: Ledger, context: Context, words: Words) -> Reply:
     help="Records up to 500 recipients for a payment file",
 )
 def prepare(ledger: Ledger, context: Context, words: Words) -> Reply:
-    book, run = _live_book(ledger, words[2]), arguments.claim_id(words[3], "run")
+    book, run = live_book(ledger, words[2]), arguments.claim_id(words[3], "run")
     page = arguments.integer(words[4], "page", low=0, high=len(book.payments))
     recipients = arguments.json(words[5], list[Recipient], "recipients")
     if len(recipients) > ENTRIES_A_PAGE:
@@ -337,7 +326,7 @@ def _may_export(payment: BookedPayment, account: str) -> bool:
 )
 def export(ledger: Ledger, context: Context, words: Words) -> Reply:
     """earlier: how many exports of the payout the client knows."""
-    book, run = _live_book(ledger, words[2]), arguments.claim_id(words[3], "run")
+    book, run = live_book(ledger, words[2]), arguments.claim_id(words[3], "run")
     pages = arguments.integer(words[4], "pages", low=1, high=len(book.payments))
     earlier = arguments.integer(words[5], "earlier", low=0)
     file = arguments.json(words[6], PaymentFile, "file")
@@ -348,13 +337,14 @@ def export(ledger: Ledger, context: Context, words: Words) -> Reply:
     prepared = book.prepared.get(run, {})
     if sorted(prepared) != [*range(pages)]:
         raise RefusedError("ERR the run has not prepared these pages")
-    booking.require_approval(ledger, context, book)
+    approval.require_approval(ledger, context, book)
     rows, owners = [row for page in range(pages) for row in prepared[page].accounts], ledger.owners
     if any(first.owner >= second.owner for (first, _), (second, _) in pairwise(rows)):
         raise RefusedError("ERR the recipients must be sorted by owner, and name each owner once")
     for payment, account in () if book.is_imported else rows:
         if account != owners[payment.owner].account or not _may_export(payment, account):
             raise _changed(book)
+    before_export(ledger, context, book, file)
     name = book.opened.payout
     booking.post(ledger, context, journal.EXPORT, payout=name, key=run, file=file)
     ledger.events.worked_on += len(rows)
@@ -383,18 +373,3 @@ def _changed(book: PayoutBook) -> RefusedError:
     return RefusedError(
         f"ERR a payment or an owner of payout '{book.opened.payout}' has changed: export it again"
     )
-
-
-def book_of(ledger: Ledger, raw_name: bytes) -> PayoutBook:
-    """Return what the books have of a payout. Raises RefusedError."""
-    booking.require_current(ledger)
-    name = arguments.claim_id(raw_name, "payout")
-    if name not in ledger.books.payouts:
-        raise RefusedError(f"ERR '{name}' is not a complete payout of money: `payouts` lists them")
-    return ledger.books.payouts[name]
-
-
-def _live_book(ledger: Ledger, raw_name: bytes) -> PayoutBook:
-    book = book_of(ledger, raw_name)
-    payouts.check_not_undone(ledger.payout_records[book.opened.payout])
-    return book

@@ -11,8 +11,9 @@ import msgspec
 
 from super_node.commands import ANY, READ, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.money import booking, journal
-from super_node.ledger.money.book_commands import book_of, recipient_of
+from super_node.ledger.money import approval, booking, journal
+from super_node.ledger.money.approval_commands import book_of
+from super_node.ledger.money.book_commands import recipient_of
 from super_node.ledger.money.books import Balance, BookedPayment
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, OPEN_STATES, as_decimal
 from super_node.ledger.state import Context, Ledger
@@ -103,7 +104,7 @@ def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[st
                 "id": each.id,
                 "payout": each.payout,
                 "owner": each.owner,
-                "account": booking.account_of(ledger, each),
+                "account": approval.account_of(ledger, each),
                 "amount": each.amount,
                 "currency": book.opened.currency,
                 "state": each.state,
@@ -144,9 +145,7 @@ def show_payout(ledger: Ledger, context: Context, words: Words) -> Reply:
         and {
             "opened": book.opened.head(),
             "states": {state: book.states[state] for state in journal.ACCOUNT_OF_STATE},
-            "fingerprint": booking.fingerprint(ledger, book),
-            "approved": book.approved and book.approved.head(),
-            "lacks_approval": booking.lacks_approval(ledger, context, book),
+            **approval.described(ledger, context, book),
             "exports": [each.head() | {"pages": pages} for each, pages in book.exports],
             **({"has_unrecorded_files": True} if is_of_0_9 else {}),
         }

@@ -8,13 +8,13 @@ completes the books after a restore.
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterable, Sequence
 from itertools import islice
 from typing import Any
 
 from super_node.commands import RefusedError
 from super_node.ledger.money import journal
+from super_node.ledger.money.approval import account_of, require_approval
 from super_node.ledger.money.books import BookedPayment, PayoutBook
 from super_node.ledger.money.journal import (
     BUDGET,
@@ -289,38 +289,6 @@ def moved(source: str, target: str, units: int, decimals: int) -> list[Entry]:
         credit(journal.MOVED, source, CLEARING, -units, decimals),
         credit(journal.MOVED, target, CLEARING, units, decimals),
     ]
-
-
-def account_of(ledger: Ledger, payment: BookedPayment) -> str:
-    """Return where a payment goes. Until it is exported, that is the owner's current account."""
-    if payment.state != DUE or ledger.books.payouts[payment.payout].is_imported:
-        return payment.account
-    owner = ledger.owners.get(payment.owner)
-    return owner.account if owner else ""
-
-
-def fingerprint(ledger: Ledger, book: PayoutBook) -> str:
-    """Return the hash of all that an approval covers: each payment's owner, amount and account."""
-    rows = (f"{each.owner} {each.amount} {account_of(ledger, each)}\n" for each in book.payments.values())
-    return hashlib.sha256("".join(rows).encode()).hexdigest()
-
-
-def lacks_approval(ledger: Ledger, context: Context, book: PayoutBook) -> bool:
-    """Whether the payout needs an approval that it does not have."""
-    if book.is_imported or not book.payments or not ledger.requires_approval(context.at_ms):
-        return False
-    return book.approved is None or book.approved.key != fingerprint(ledger, book)
-
-
-def require_approval(ledger: Ledger, context: Context, book: PayoutBook) -> None:
-    """Raise RefusedError if the payout needs an approval that it does not have."""
-    if lacks_approval(ledger, context, book):
-        name = book.opened.payout
-        why = "an account has changed since its approval" if book.approved else "the plan requires approval"
-        raise RefusedError(
-            f"ERR payout '{name}' is not approved, and {why}: a user other than {book.opened.user} must run "
-            "`payout NAME --approve`"
-        )
 
 
 def before_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:

@@ -90,7 +90,9 @@ class PayoutBook:
         self.marked: Transaction | None = None
         self.marking: dict[str, BookedPayment] = {}
         self.undone: Transaction | None = None
-        self.approved: Transaction | None = None
+        self.approved: Transaction | None = None  # the latest complete approval
+        self.approvals: list[Transaction] = []  # complete or in part
+        self.tokens: list[Transaction] = []  # APPROVE_TOKEN
         self.prepared: dict[str, dict[int, PreparedPage]] = {}
         self.exports: list[tuple[Transaction, list[int]]] = []
 
@@ -259,6 +261,11 @@ def _note(book: PayoutBook, transaction: Transaction, entries: Sequence[Entry]) 
             book.cancelled += 1
         case journal.APPROVE:
             book.approved = transaction
+            book.approvals.append(transaction)
+        case journal.APPROVE_PART:
+            book.approvals.append(transaction)
+        case journal.APPROVE_TOKEN:
+            book.tokens.append(transaction)
         case journal.PREPARE:
             accounts = [(book.payments[each.owner], each.account) for each in entries]
             book.prepared.setdefault(transaction.key, {})[transaction.page] = PreparedPage(

@@ -41,6 +41,7 @@ MOVED, CARRIED, PREPARED = "moved", "carried", "prepared"
 OPEN, IMPORT, MARK, UNDO = "open", "import", "mark", "undo"
 BOOK, SETTLE, CANCEL = "book", "settle", "cancel"
 APPROVE, PREPARE, EXPORT = "approve", "prepare", "export"
+APPROVE_PART, APPROVE_TOKEN = "approve part", "approve token"  # see ledger/money/approval.py
 ADJUST, MOVE = "adjust", "move"
 CONFIRM, TAKE_BACK, REVIVE = "confirm", "take back", "revive"  # by hand: paid, returned, and paid after all
 DEBIT, REJECT, RETURN = "debit", "reject", "return"  # from a bank's reply

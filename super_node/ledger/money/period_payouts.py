@@ -15,8 +15,8 @@ import msgspec
 from super_node.commands import MOST, OK, READ, WRITE, RefusedError, Reply, Words, command
 from super_node.ledger import arguments, versioned
 from super_node.ledger.arguments import integer
-from super_node.ledger.money import booking, budget
-from super_node.ledger.money.book_commands import book_of
+from super_node.ledger.money import approval, booking, budget
+from super_node.ledger.money.approval_commands import book_of
 from super_node.ledger.money.payments import Page, PageRow, Sums
 from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
@@ -225,10 +225,10 @@ def read_older_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     """A client of 0.9.0 writes its payment files from these pages, and knows nothing of an approval."""
     record, page = _recorded_page(ledger, words)
     if ledger.requires_approval(context.at_ms) and record.paid_at is None and record.undone is None:
-        booking.require_approval(ledger, context, book_of(ledger, words[2]))
+        approval.require_approval(ledger, context, book_of(ledger, words[2]))
     if book := ledger.books.payouts.get(record.name):  # its file must not have a replaced account
         accounts = {
-            it.owner: booking.account_of(ledger, book.payments[it.owner])
+            it.owner: approval.account_of(ledger, book.payments[it.owner])
             for it in page.payments
             if it.owner in book.payments
         }

@@ -27,6 +27,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     account    an owner's name                                    from and to which account, abbreviated
     email      an owner's name                                    to which address, abbreviated
     sent       an owner's name                                    amount, currency, payout; also `returned`
+    staff      the acting user                                    a StaffNews, a space, and its subject
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ from __future__ import annotations
 from bisect import bisect_left, insort
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
+from enum import StrEnum
 from itertools import islice
 from typing import Annotated, Protocol
 
@@ -75,10 +77,25 @@ EXPIRING, EXPIRED = "expiring", "expired"
 LOGIN, INVITED = OF_LOGIN = "login", "invited"
 ACCOUNT, EMAIL = "account", "email"
 REQUEST = "request"
+STAFF = "staff"
 UNMEASURED, MEASURED = "unmeasured", "measured"
 BY_PROBE, BY_RETIREMENT = "probe", "retirement"  # what has ended a ban
 OF_HEALTH = (DOWN, FLAPPING, UP, STABLE, CERTIFICATE)
 OF_FOLLOWER, OF_PAYOUT = (*OF_HEALTH, WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
+
+
+class StaffNews(StrEnum):
+    """What all staff are told while payouts require approval. notify/staff.py has the texts."""
+
+    APPROVAL_OFF = "off"
+    SETTING = "setting"
+    LINK = "link"
+    EMAIL = "email"
+    USER = "user"
+    REVOKED = "revoked"
+    PROPOSED = "proposed"
+    REISSUED = "reissued"
+    OWN_TOKEN = "token"
 
 
 class When(Protocol):

@@ -51,9 +51,13 @@ def index() -> Response:
         with refusals(form, form.email):
             user, email = (form.user.data or "").strip(), parse_email((form.email.data or "").encode())
             with refusals(form, form.user):
-                people.add_staff(visit.cluster, user, form.role.data, email)
+                if not people.add_staff(visit.cluster, user, form.role.data, email):
+                    return done("Another user must confirm this invitation.", url_for("people.proposals"))
                 if not (email and staff.mailing):
-                    return _done(f"{user} has access, but no mail was sent. Create a link and pass it on.")
+                    where = " on the command line" if staff.approval else ""
+                    return _done(
+                        f"{user} has access, but no mail was sent. Create a link{where} and pass it on."
+                    )
                 visit.cluster.ask("LOGIN", "INVITE", user)
                 if warning := email_warning(email):
                     return _done(f"{user} has access, but {warning}.")
@@ -66,6 +70,23 @@ def index() -> Response:
     found.sort(key=lambda each: searchable(each.name))
     waiting = sum(each.awaits_invitation for each in owners)
     return show("people.html", form=form, staff=staff, owners=Paged(found), waiting=waiting)
+
+
+@pages.get("/people/proposals", Needs("LOGIN PROPOSALS"), slow=True)
+def proposals() -> Response:
+    return show("proposals.html", proposals=people.read_proposals(visit.cluster))
+
+
+@pages.post("/people/proposals", Needs("LOGIN PROPOSALS", "LOGIN DECIDE"), slow=True)
+def decide() -> Response:
+    decision = request.form.get("decision", "")
+    if not visit.cluster.ask("LOGIN", "DECIDE", request.form.get("serial", ""), decision):
+        message = "This invitation no longer waits for a decision."
+    else:
+        message = (
+            "You have confirmed the invitation." if decision == "CONFIRM" else "The invitation is rejected."
+        )
+    return done(message, url_for("people.proposals"))
 
 
 @pages.post("/people/invite-owners", _NEEDS, slow=True)

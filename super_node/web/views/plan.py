@@ -116,7 +116,10 @@ class PlanForm(Form, Amounts):
     min_measured_percent = _text(
         "Minimum time measured, in percent", "A service earns nothing if less of its time was measured."
     )
-    approval = BooleanField("A second user must approve each payout")
+    approval = BooleanField(
+        "A second user must approve each payout",
+        description="Only the command line or config.yaml can turn this off again.",
+    )
     budgets = FieldList(FormField(BudgetForm))
 
     def section(self) -> tuple[dict[str, Any], dict[str, Field]]:
@@ -160,6 +163,8 @@ def change() -> Response:
     if not form.validate():
         return _show(form, planned)
     section, fields = form.section()
+    if planned.shows_approval and not form.approval.data:
+        refuse(form, form.approval, "Approval is on, and one person cannot turn it off here.")
     if form.errors:
         return _show(form, planned)
     given = visit.cluster, {"payouts": section}, "", planned.period

@@ -252,9 +252,9 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "ledger/money/booking.py",
-        "book.approved is None or book.approved.key != fingerprint(ledger, book)\n",
-        "book.approved is None\n",
+        "ledger/money/approval.py",
+        "approval is None or approval.key != fingerprint(ledger, book):\n",
+        "approval is None:\n",
         "an approval covers a replaced account",
     ),
     Mutant(

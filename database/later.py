@@ -229,7 +229,8 @@ def _read(
     rows: Iterable[Any] = chain(
         followers, adjustments, payouts, claims, bans, outages, terms, days.values(), *records.values()
     )
-    known = [backup.last_index, projected_index, int(newest.get("applied_index", 0))]
+    rewrite_index = int(checkpoint.get("rewrite_index", 0))
+    known = [backup.last_index, projected_index, rewrite_index, int(newest.get("applied_index", 0))]
     return Later(
         since=backup.last_index,
         projected_index=projected_index,
@@ -250,6 +251,7 @@ def _read(
         },
         departed=frozenset(each["_id"] for each in found["rewards"] if each.get("departed")),
         outages=outages,
+        is_half_rewritten=rewrite_index > max(projected_index, backup.last_index),
         **records,
     )
 

@@ -316,6 +316,8 @@ class Projector:
             writer.write_rows(batch.rows)
             writer.write_rewards(batch.rewards)
         else:
+            if self._rewriting == 0:
+                writer.announce_rewrite(upto)
             if self._lacks_pause(self._checkpoint):
                 writer.write_pauses(self._known_pauses, batch.rewards)
             # What is newer still waits in the outbox, and comes by itself.

@@ -25,6 +25,7 @@ from operator import itemgetter
 from typing import Any, TypeVar
 
 import msgspec
+from bson import Int64
 from bson.errors import BSONError
 from pymongo import MongoClient, ReadPreference, UpdateMany, UpdateOne
 from pymongo.collection import Collection
@@ -272,6 +273,11 @@ class LedgerWriter:
             except DuplicateKeyError:
                 return False
         return bool(result.matched_count) or result.upserted_id is not None
+
+    def announce_rewrite(self, applied_index: int) -> None:
+        """Let a restore know that documents are missing until the checkpoint reaches this index."""
+        behind = {"_id": self._cluster_name, "applied_index": {"$lt": applied_index}}
+        self._journaled_projection().update_one(behind, {"$set": {"rewrite_index": Int64(applied_index)}})
 
     def _journaled_projection(self) -> Collection[Document]:
         """A mongod that stands alone answers w=majority before the write is in its journal, w=1 afterwards.

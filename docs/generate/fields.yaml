@@ -643,7 +643,8 @@ commands:
       NAME text: The name, in any script, of up to 256 bytes of UTF-8.
       EMAIL address: Where the owner is notified about followers that have no address from `FOLLOWER NOTIFY`.
       ACCOUNT account: >-
-        An IBAN, an Ethereum address or the email address of a PayPal account. The node verifies the checksum of an IBAN,
+        An IBAN, an Ethereum address, the email address of a PayPal account, or `other:TEXT` for an account that is paid by hand.
+        The node verifies the checksum of an IBAN,
         and the EIP-55 checksum of an Ethereum address in mixed case.
       HOLDER text: >-
         The name of the account's holder, if it differs from the owner's name; up to 256 bytes of UTF-8. This option and
@@ -986,6 +987,16 @@ commands:
         [`money payments`](cli.md#money-payments), the `action` that has set its state, the number of its `exports`, and
         `recipient`. That is the array
         for `MONEY PREPARE`, or null if no new file may have the payment
+    errors: *invalid
+  MONEY DOUBTS:
+    arguments:
+      cursor: *json_cursor
+      payout: A complete payout of money. By default, the reply is for the next payout.
+    reply: page
+    fields:
+      page: >-
+        (string) JSON as from `MONEY JOURNAL`, with at most one transaction. Each entry has an owner, and the
+        [kind of doubt](../operating/backup.md#owners-to-check). An owner is left out after their first payment since the restore
     errors: *invalid
   MONEY ENTRIES:
     arguments:
@@ -2279,6 +2290,8 @@ collections:
       written_by: (int32) The id of the node that wrote the checkpoint
       at: (date) When the checkpoint was written
       format: (int32) The format version of all documents. If the field is absent, the version is 1
+      rewrite_index: >-
+        (int64) Only after MongoDB was restored to an older state or disabled: documents are missing until `applied_index` reaches this index
       look_again: >-
         (boolean) True for about a minute after the leader has found MongoDB restored to an older state. The leader
         then compares all balances again
@@ -2337,4 +2350,4 @@ since:
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]
   0.11.0: [SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
-    LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN]
+    LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.ledger.enrollment.owner_commands import ETHEREUM, IBAN
+from super_node.ledger.enrollment.owner_commands import ETHEREUM, IBAN, OTHER
 
 _CHECK = "compare it with the owner's own record"
 
@@ -13,13 +13,28 @@ def verify(account: str) -> None:
         _verify_iban(account)
     elif ETHEREUM.fullmatch(account):
         _verify_ethereum(account[2:])
+    elif account.startswith(OTHER):
+        _verify_other(account.removeprefix(OTHER))
 
 
 def email_warning(address: str) -> str:
     """Return a warning for a dot that RFC 5321 forbids, or "". A few providers have issued such addresses."""
+    if address.startswith(OTHER):
+        return ""
     if address.startswith(".") or ".." in address or ".@" in address:
         return f"the address {address} has a misplaced dot, so most mail servers reject it: {_CHECK}"
     return ""
+
+
+def _verify_other(text: str) -> None:
+    """The prefix must not turn off the checksum of a text that has the exact format of a country's IBAN."""
+    from stdnum import iban
+
+    compact = iban.compact(text).removeprefix("IBAN").removeprefix(":")
+    if IBAN.fullmatch(compact):
+        corrected = compact[:2] + iban.calc_check_digits(compact) + compact[4:]
+        if iban.is_valid(corrected, check_country=False):
+            _verify_iban(compact)
 
 
 def _verify_iban(account: str) -> None:

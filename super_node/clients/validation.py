@@ -110,11 +110,18 @@ def _owner_set(connection: Connection, words: Words) -> Error | None:
     has_details = not fields.keys().isdisjoint(owner_commands.PAYEE_FIELDS)
     if has_details and connection.server.backend.known_rules() < Rules.PAYEE_DETAILS:
         return _NO_PAYEE_DETAILS
-    return _checksum(fields.get("account", ""))
+    return _account(connection, fields.get("account", ""))
 
 
-def _request_account(_connection: Connection, words: Words) -> Error | None:
-    return _checksum(owner_commands.parse_account(words[4]))
+def _request_account(connection: Connection, words: Words) -> Error | None:
+    return _account(connection, owner_commands.parse_account(words[4]))
+
+
+def _account(connection: Connection, account: str) -> Error | None:
+    is_other = account.startswith(owner_commands.OTHER)
+    if is_other and connection.server.backend.known_rules() < Rules.OTHER_ACCOUNTS:
+        return Error("ERR an account with other: requires release 0.11.0 on every node: upgrade the nodes")
+    return _checksum(account)
 
 
 def _checksum(account: str) -> Error | None:

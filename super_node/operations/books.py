@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from datetime import datetime
+from datetime import datetime, tzinfo
 
 import msgspec
 
@@ -105,9 +105,14 @@ def amount_columns(year: int | None) -> tuple[str, ...]:
     return ("opening", "credited", "paid", "closing") if year else ("credited", "owed", "pending", "paid")
 
 
+def zone_of_books(cluster: Asker) -> tzinfo:
+    """Return the time zone in which the books' days and years begin: that of the periods."""
+    return zone_named(next((each.zone for each in list_periods(cluster)), "UTC"))
+
+
 def _of_year(cluster: Asker, year: int, progress: Progress) -> Iterator[tuple[int, Balance]]:
     """Yield each balance at the beginning of the year, and its changes in the year."""
-    zone = zone_named(next((each.zone for each in list_periods(cluster)), "UTC"))
+    zone = zone_of_books(cluster)
     begin, end = (1000 * int(datetime(each, 1, 1, tzinfo=zone).timestamp()) for each in (year, year + 1))
     balances: dict[tuple[str, str], tuple[Balance, Balance]] = {}
     for transaction in books.read_journal(cluster, progress=progress):

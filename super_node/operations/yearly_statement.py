@@ -65,7 +65,7 @@ def _text(transaction: Transaction, entry: Entry) -> str:
     return {
         journal.EARNED: f"Earned, payout {payout}",
         journal.BACK_PAY: f"Back pay, payout {payout}",
-        journal.CARRIED: f"Balance taken over with payout {payout}",
+        journal.CARRIED: f"Balance taken over with payout {payout}" if payout else f"Corrected: {reason}",
         journal.ADJUSTMENT: f"{'Bonus' if is_credit else 'Deduction'}: {reason}",
         journal.MOVED: f"Moved {'to' if is_credit else 'from'} you: {reason}",
         journal.PAID: f"Paid to {entry.account}, payout {payout}",

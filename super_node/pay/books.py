@@ -8,7 +8,7 @@ from typing import cast
 import msgspec
 
 from super_node.commands import MOST
-from super_node.ledger.money import journal
+from super_node.ledger.money import doubts, journal
 from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry, PaymentFile
 from super_node.ledger.money.periods import Unit
@@ -239,6 +239,15 @@ def read_entries(cluster: Asker, owner: str) -> Iterator[tuple[Transaction, Entr
     """Yield an owner's entries with their transactions, oldest first."""
     for page in ask_pages(cluster, _Journal, "MONEY", "ENTRIES", options=[owner]):
         yield from ((each, each.entries[0]) for each in page.transactions)
+
+
+def read_doubts(cluster: Asker, *payout: str) -> list[doubts.Doubt]:
+    """Return what a restore could not establish, as of this complete payout or else of the next payout."""
+    try:
+        pages = list(ask_pages(cluster, _Journal, "MONEY", "DOUBTS", options=payout))
+    except OldRulesError:
+        return []
+    return doubts.by_kind(entry for page in pages for each in page.transactions for entry in each.entries)
 
 
 def read_exported(cluster: Asker, export: Transaction) -> list[Entry]:

@@ -53,6 +53,9 @@ def _explained(transaction: Transaction, *, of_period: bool) -> Iterator[tuple[E
                     journal.ADJUSTMENT: f"{'Bonus' if entry.credit == OWED else 'Deduction'}: {reason}",
                     journal.MOVED: f"Moved {'to' if entry.credit == OWED else 'from'} you: {reason}",
                     journal.RETURNED: f"Returned from payout {payout}: {reason}",
+                    journal.CARRIED: "Balance taken over in a restore",
+                    journal.BACK_PAY: f"Back pay with payout {payout}",
+                    journal.REVERSED: f"Back pay of payout {payout} was cancelled",
                     journal.CANCELLED: f"Payout {payout} was cancelled",
                 }.get(entry.kind, f"Paid with payout {payout}"),
             )

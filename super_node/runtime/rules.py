@@ -85,6 +85,9 @@ class Rules(IntEnum):
     PUSH_SETUP = 11  # a single push does not end the time for installing a token
     PUSHED_FAILURES = 11  # a push can report that the service is down
     TYPED_CHECKS = 11  # FOLLOWER CHECK rewrites spellings such as !== 'error'
+    RESTORE_DOUBTS = 11  # MONEY DOUBTS names the owners whose books a restore could not establish
+    OWED_BACK_PAY = 11  # a payout of what is owed may have back pay
+    OTHER_ACCOUNTS = 11  # other:TEXT is an account that is paid by hand
     LABELED_IBANS = 11  # an account may begin with IBAN:
 
     LASTING_REVOCATIONS = 11  # a revocation voids the login's open proposals, and survives a restore

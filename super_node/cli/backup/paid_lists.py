@@ -24,7 +24,7 @@ from super_node.clients import accounts
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.owner_commands import parse_account
-from super_node.ledger.money.journal import DUE, RETURNED
+from super_node.ledger.money.journal import DUE, RETURNED, exact
 from super_node.ledger.money.payments import UNOWNED, Money, Payment, Sums
 from super_node.ledger.restore.listed_payouts import PeriodList
 from super_node.operations.payouts import money_list
@@ -92,9 +92,15 @@ def read_paid_list(given: str, known: Collection[str], more: Known | None = None
 def _read(path: Path, name: str, known: Collection[str], more: Known) -> PaidList | PeriodList:
     content = read_file(path, WHOLE_LEDGER)
     is_json = decode_text(content[:4096]).lstrip().startswith("{")
-    told, table = _json(decode_text(content)) if is_json else _table(path, content)
+    openings = None
+    if is_json:
+        told, table, openings = _json(decode_text(content))
+    else:
+        told, table = _table(path, content)
     if "period" in table.columns:
-        return _period_list(table, name, more)
+        carried_in = _PLAIN.fullmatch(table.notes.get("carried_in", ""))
+        listed = _period_list(table, name, more)
+        return listed._replace(openings=openings, carried_in=carried_in[0] if carried_in else None)
     if not (name or told):
         raise PaidListError(f"does not contain the payout's name: use --paid NAME={path}")
     payout = _payout(name, told)
@@ -109,8 +115,8 @@ def _payout(name: str, told: str) -> str:
     return arguments.claim_id((name or told).encode("utf-8", "replace"), "payout")
 
 
-def _json(text: str) -> tuple[str, Table]:
-    """Returns the payout's name, and its claims or its owners as a table."""
+def _json(text: str) -> tuple[str, Table, dict[str, int]]:
+    """Return the payout's name, its claims or its owners as a table, and the balances before it."""
     try:
         told = msgspec.json.decode(text, type=_Printed)
     except (msgspec.MsgspecError, RecursionError) as problem:
@@ -118,7 +124,7 @@ def _json(text: str) -> tuple[str, Table]:
     _check_state(told.state)
     if not told.currency:
         claims = ({"follower": each.follower, "points": str(each.points)} for each in told.claims)
-        return told.payout, Table({}, [], [Row(line, each) for line, each in enumerate(claims, 2)])
+        return told.payout, Table({}, [], [Row(line, each) for line, each in enumerate(claims, 2)]), {}
     shared = {"payout": told.payout, "period": told.period or "", "currency": told.currency}
     shared["serial"] = str(told.serial)
     states = {each.owner: each.state for each in told.payments}
@@ -130,7 +136,8 @@ def _json(text: str) -> tuple[str, Table]:
             "debt": money_list.debt_after(each.debt, each.earned, each.back_pay),
         }
         rows.append(Row(line, shared | cells, protected=money_list.HEAD))
-    return told.payout, Table({"period": "period"}, [], rows)
+    openings = {each.owner: exact(each.carried_in) - exact(each.debt) for each in told.owners}
+    return told.payout, Table({"period": "period"}, [], rows), openings
 
 
 class _PrintedClaim(msgspec.Struct):
@@ -146,6 +153,7 @@ class _PrintedOwner(msgspec.Struct):
     carried: str
     earned: Money = "0"
     back_pay: Money = "0"
+    carried_in: Money = "0"
     debt: Money = "0"
 
 

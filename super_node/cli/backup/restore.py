@@ -36,6 +36,7 @@ from super_node.cli.backup.roll_forward import (
     RecoveredChanges,
     RollForwardError,
     describe_changes,
+    doubt_warnings,
     roll_forward,
     to_warning,
 )
@@ -142,15 +143,8 @@ def restore(
 
     paid: the lists of payouts since the backup. None: take over neither them nor what MongoDB knows.
     is_drill: the new cluster must notify nobody."""
-    if is_drill and (settings.notify.embedded or settings.notify.heartbeat_url):
-        raise RestoreError(
-            "a drill must notify nobody: remove notify.embedded and notify.heartbeat_url from its "
-            "config.yaml and environment"
-        )
     data_dir = Path(settings.storage.data_dir)
-    targets = {member.id: settings.storage.node_dir(member.id) for member in settings.cluster.nodes}
-    for directory in targets.values():
-        _check_free(directory, file)
+    targets = _targets(file, settings, is_drill=is_drill)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{TEMPORARY}*")))
     loaded, log, backup_at, later, audited = _recover(file, settings, paid, stage, advance)
     reviewed = review_settings(loaded.machine, settings, audited, is_drill=is_drill)
@@ -171,9 +165,7 @@ def restore(
         raise RestoreError(f"{error}; nothing was restored") from error
     except (StorageError, OSError) as error:
         raise RestoreError(f"{error}") from error
-    nodes = (
-        RestoredNode(server.id, str(targets[server.id]), server.identity) for server in configuration.servers
-    )
+    nodes = (RestoredNode(each.id, str(targets[each.id]), each.identity) for each in configuration.servers)
     return Restored(
         file=str(file),
         cluster=settings.cluster.name,
@@ -193,6 +185,19 @@ def restore(
         log=log,
         settings=reviewed,
     )
+
+
+def _targets(file: Path, settings: Settings, *, is_drill: bool) -> dict[int, Path]:
+    """Return the nodes' directories. Raises RestoreError if the settings do not allow this restore."""
+    if is_drill and (settings.notify.embedded or settings.notify.heartbeat_url):
+        raise RestoreError(
+            "a drill must notify nobody: remove notify.embedded and notify.heartbeat_url from its "
+            "config.yaml and environment"
+        )
+    targets = {member.id: settings.storage.node_dir(member.id) for member in settings.cluster.nodes}
+    for directory in targets.values():
+        _check_free(directory, file)
+    return targets
 
 
 def _recover(
@@ -404,6 +409,8 @@ def run(options: argparse.Namespace) -> int:
     if restored.settings.replaced:
         failed("restore", f"warning: {replacement_warning(restored.settings)}")
     if options.json:
+        for warning in doubt_warnings(restored.later) if restored.later else ():
+            failed("restore", f"warning: {warning}")
         print_json(restored)
     else:
         console().print("\n".join(to_lines(restored, settings, options.config, is_drill=options.drill)))

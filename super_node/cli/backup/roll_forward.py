@@ -23,6 +23,7 @@ from super_node.database.later import (
 )
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.measurement import pushes
+from super_node.ledger.money import doubts, journal
 from super_node.ledger.points.claims import Claim, OwnClaim, Payout, PayoutClaim
 from super_node.ledger.points.payouts import add_from_list
 from super_node.ledger.restore.later_books import complete_books
@@ -75,6 +76,9 @@ class RecoveredChanges(msgspec.Struct, frozen=True):
     accounts: tuple[str, ...] = ()  # owners whose account was taken from a payout's list
     undone: tuple[str, ...] = ()  # payouts of the backup that a listed payout has replaced
     tokens_lost: tuple[str, ...] = ()  # followers that are unmeasured until they get a new push token
+    money_adjustments: int = 0  # bonuses and deductions; `adjustments` are of points
+    open_payouts: tuple[str, ...] = ()  # those with a payment that is due or exported
+    doubts: dict[str, list[str]] = {}  # the owners whose books are not established, by the kind of doubt
 
 
 def roll_forward(
@@ -84,46 +88,19 @@ def roll_forward(
 
     Raises RollForwardError, and SupersededError before it has changed anything."""
     machine, ledger = loaded.machine, loaded.machine.ledger
-    before = _totals(ledger)
+    before, transactions = _totals(ledger), len(ledger.books.journal)
     later, database, warning = _ask_mongodb(loaded, settings, stage, advance)
     index = max(machine.applied_index, later.last_index if later else 0) + 1
     now_ms = max(machine.at_ms, time.time_ns() // 1_000_000)
-    terms = later.terms if later else ()
-    # The oldest version whose state can hold everything that is taken over.
-    rules = max(machine.rules, Rules.HEALTH_CHECKS if terms else Rules.PAYOUT_RECORDS, rules_needed(later))
-    if later is not None and (later.timesheets or later.outages):
-        rules = max(rules, Rules.UPTIME)
-    if later is not None and (later.owners or later.windows or later.audit):
-        rules = max(rules, Rules.OWNERS)
-    if later is not None and (later.periods or any(isinstance(each, OwnClaim) for each in later.claims)):
-        rules = max(rules, Rules.PERIODS)
-    if later is not None and _has_books(later):
-        rules = max(rules, Rules.BOOKS)
-    if later is not None and any(each.action == pushes.AUDITED for each in later.audit):
-        rules = max(rules, Rules.PUSHES)
-    if later is not None and any(each.action == AUDITED for each in later.audit):
-        rules = max(rules, Rules.SHARED_SETTINGS)
-    if later is not None:  # a payout that lacks its document is rebuilt from the audit trail
-        rules = max(rules, rules_needed(audited_payouts(later)))
-    context = Context(index, machine.applied_term, now_ms, rules, Actor("(restore)"))
-    claims = list(later.claims) if later else []
-    try:
-        if later is not None:
-            apply_history(ledger, later, context)
-        context, listed = _add_lists(ledger, context, settings, paid)
-        claims += listed.claims
-        ledger.check()
-    except PaidListError as problem:
-        raise RollForwardError(str(problem)) from problem
-    except RefusedError as problem:
-        raise RollForwardError(
-            f"{str(problem.error).removeprefix('ERR ')}: is it the right list?"
-        ) from problem
-    except InvariantError as problem:
-        cure = "set a new database.name, and restore with --paid for each payout since"
-        raise RollForwardError(f"MongoDB's documents are inconsistent: {problem}; {cure}") from problem
-    if later is not None or paid:
+    context = Context(index, machine.applied_term, now_ms, _rules(machine.rules, later), Actor("(restore)"))
+    context, listed = _apply(ledger, context, later, settings, paid)
+    if warning is not None:
+        _doubt_due_payments(ledger, context)
+    added = ledger.books.journal[transactions:]
+    if later is not None or paid or added:
         machine.applied_index, machine.rules = index, context.rules
+    doubted = (entry for each in added if each.action == journal.DOUBT for entry in each.entries())
+    claims = [*(later.claims if later else ()), *listed.claims]
     accepted = [each for each in claims if each.accepted]
     own = [each.amount for each in accepted if not isinstance(each, PayoutClaim)]
     adjustments = [each.amount for each in later.adjustments] if later else []
@@ -140,17 +117,73 @@ def roll_forward(
         adjusted=sum(adjustments),
         earned=after[0] - before[0],
         joined=after[1] - before[1],
-        terms=len(terms),
+        terms=len(later.terms) if later else 0,
         secrets_lost=_without_secrets(ledger),
         accounts=tuple(sorted(set(listed.accounts))),
         undone=tuple(listed.undone),
         tokens_lost=tuple(sorted(name for name, job in ledger.pushes.jobs.items() if not job.key)),
+        money_adjustments=sum(each.action == journal.ADJUST for each in added),
+        open_payouts=_open_payouts(ledger),
+        doubts=dict(doubts.by_kind(doubted)),
     )
 
 
-def _has_books(later: Later) -> bool:
-    """Whether something needs Rules.BOOKS that no versioned field shows."""
-    return bool(later.plans or later.journal) or any(each.weight > MAX_WEIGHT_9 for each in later.terms)
+def _rules(in_backup: int, later: Later | None) -> int:
+    """Return the oldest rules version whose state can hold everything that is taken over."""
+    if later is None:
+        return max(in_backup, Rules.PAYOUT_RECORDS)
+    # A payout that lacks its document is rebuilt from the audit trail.
+    needed = [in_backup, Rules.PAYOUT_RECORDS, rules_needed(later), rules_needed(audited_payouts(later))]
+    if later.terms:
+        needed.append(Rules.HEALTH_CHECKS)
+    if later.timesheets or later.outages:
+        needed.append(Rules.UPTIME)
+    if later.owners or later.windows or later.audit:
+        needed.append(Rules.OWNERS)
+    if later.periods or any(isinstance(each, OwnClaim) for each in later.claims):
+        needed.append(Rules.PERIODS)
+    if later.plans or later.journal or any(each.weight > MAX_WEIGHT_9 for each in later.terms):
+        needed.append(Rules.BOOKS)
+    if any(each.action == pushes.AUDITED for each in later.audit):
+        needed.append(Rules.PUSHES)
+    if any(each.action == AUDITED for each in later.audit):
+        needed.append(Rules.SHARED_SETTINGS)
+    return max(needed)
+
+
+def _apply(
+    ledger: Ledger, context: Context, later: Later | None, settings: Settings, paid: Sequence[str]
+) -> tuple[Context, Taken]:
+    """Apply MongoDB's changes and then the lists. Return what _add_lists does. Raises RollForwardError."""
+    try:
+        if later is not None:
+            apply_history(ledger, later, context)
+        context, listed = _add_lists(ledger, context, settings, paid)
+        ledger.check()
+    except PaidListError as problem:
+        raise RollForwardError(str(problem)) from problem
+    except RefusedError as problem:
+        raise RollForwardError(
+            f"{str(problem.error).removeprefix('ERR ')}: is it the right list?"
+        ) from problem
+    except InvariantError as problem:
+        fix = "set a new database.name, and restore with --paid for each payout since"
+        raise RollForwardError(f"MongoDB's documents are inconsistent: {problem}; {fix}") from problem
+    return context, listed
+
+
+def _doubt_due_payments(ledger: Ledger, context: Context) -> None:
+    """Without MongoDB's journal, nothing shows whether a payment was exported after the backup."""
+    if ledger.books.queue:
+        complete_books(ledger, context)
+    for name, book in ledger.books.payouts.items():
+        due = (each.owner for each in book.in_order if each.state == journal.DUE)
+        doubts.record(ledger, context, journal.MAYBE_SENT, due, payout=name)
+
+
+def _open_payouts(ledger: Ledger) -> tuple[str, ...]:
+    books = ledger.books.payouts.items()
+    return tuple(name for name, book in books if any(book.states[each] for each in journal.OPEN_STATES))
 
 
 def _add_lists(
@@ -219,6 +252,8 @@ def _ask_mongodb(
     except NothingLaterError as problem:
         return None, "empty", str(problem)
     database = "continued" if machine.cluster_name == settings.cluster.name else "other"
+    if later.is_half_rewritten:
+        return later, database, "MongoDB had lost data, and the cluster had not finished writing it again"
     nothing = later.last_index == machine.applied_index
     return later, database, "MongoDB has nothing from after the backup" if nothing else None
 
@@ -250,8 +285,16 @@ def to_warning(later: RecoveredChanges) -> str:
         f"{with_mongodb}with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
         "changes of accounts, checks, push tokens, weights, maintenance and the plan, and mark own claims "
         "that were paid since as paid again. A list has the balances as of its payout: repeat only the "
-        "adjustments and returns that came after the last list, and reconcile no earlier reply of the bank"
+        "adjustments and returns that came after the last list"
     )
+
+
+def doubt_warnings(later: RecoveredChanges) -> list[str]:
+    """Return a warning for each kind of doubt, with all of its owners."""
+    return [
+        f"{doubts.EXPLANATIONS[kind]}. This concerns: {', '.join(owners)}"
+        for kind, owners in later.doubts.items()
+    ]
 
 
 def describe_changes(later: RecoveredChanges | None) -> list[str]:
@@ -266,8 +309,10 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
         lines.append(
             f"Recovered from MongoDB, which is complete until {later.known_until:%Y-%m-%d %H:%M:%S} UTC: "
             f"{later.earned:,} points earned, {later.joined:,} new followers, {later.claims:,} claims of "
-            f"{later.claimed:,} points, {later.adjustments:,} adjustments of {later.adjusted:,}"
+            f"{later.claimed:,} points, {later.adjustments:,} adjustments of {later.adjusted:,} points"
         )
+    if later.money_adjustments:
+        lines.append(f"Recovered from MongoDB: {counted(later.money_adjustments, 'adjustment')} of money")
     if later.terms:
         lines.append(
             f"Recovered from MongoDB: checks, weights or maintenance of {counted(later.terms, 'follower')}"
@@ -293,6 +338,12 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
         lines.append(
             f"The lists have newer accounts for these owners, which now apply: {', '.join(later.accounts)}"
         )
+    if later.open_payouts:
+        lines.append(
+            "These payouts have open payments. Ask the bank what it has received before you export them: "
+            + ", ".join(later.open_payouts)
+        )
+    lines += [f"Warning: {each}" for each in doubt_warnings(later)]
     if later.known_until is not None and later.warning is None:
         lines.append(
             "If anybody was paid after that time, remove the new directories and restore again "

@@ -88,11 +88,6 @@ def _add_reports(add: Callable[[str, _Handler, str], argparse.ArgumentParser]) -
     balances = add(
         "balances", money_reports.balances, "show what each owner was credited, is owed and was paid"
     )
-    balances.add_argument(
-        "--year", type=Between(1970, 9000), metavar="YEAR", help="show the totals of a calendar year"
-    )
-    add_csv(balances)
-    add_xlsx(balances)
     payments = add("payments", money_reports.payments, "list the payments with their ids and states")
     payments.add_argument("--payout", metavar="NAME", help="only the payments of this payout")
     payments.add_argument("--open", action="store_true", help="only the payments that are due or exported")
@@ -101,6 +96,9 @@ def _add_reports(add: Callable[[str, _Handler, str], argparse.ArgumentParser]) -
     )
     for each in (balances, payments, entries):
         each.add_argument("owner", nargs="?", metavar="OWNER", help=f"{_OWNER} (default: all owners)")
+        each.add_argument("--year", type=Between(1970, 9000), metavar="YEAR", help="only this calendar year")
+        add_csv(each)
+        add_xlsx(each)
 
 
 def run(options: argparse.Namespace) -> int:

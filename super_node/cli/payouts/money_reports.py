@@ -1,4 +1,4 @@
-"""`super-node money balances`, `payments` and `entries`. Each function raises ClusterError."""
+"""`super-node money balances`, `payments` and `entries`. Each raises ClusterError and SpreadsheetError."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from super_node.cli.streams import print_csv
 from super_node.database.documents import to_date
 from super_node.database.report import to_csv
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
-from super_node.operations import books
+from super_node.operations import book_tables, books
 from super_node.operations.payouts.money_list import as_csv_text
 from super_node.pay.money import display
 from super_node.runtime.asking import Asker
@@ -21,7 +21,7 @@ from super_node.settings import Settings
 
 
 def balances(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
-    """Print each owner's totals. Also raises SpreadsheetError."""
+    """Print each owner's totals."""
     title = f"balances of {options.year}" if options.year else "balances"
     if options.xlsx is not None:
         check_target(options.xlsx, title)
@@ -54,9 +54,24 @@ def _sums(rows: list[list[str]]) -> list[str]:
     ]
 
 
+def _export(table: book_tables.Table, options: argparse.Namespace) -> bool:
+    """Serve --xlsx and --csv. Return whether the table was printed."""
+    if options.xlsx is not None:
+        write_xlsx(options.xlsx, *table, private=True)
+    if options.json or not options.csv:
+        return False
+    print_csv(table.csv_lines())
+    return True
+
+
 def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
     """Print the payments, oldest first."""
     found = books.list_payments(cluster, options.payout, options.owner, only_open=options.open)
+    if options.year or options.csv or options.xlsx:
+        year = book_tables.read_year(cluster, options.year)
+        found = [each for each in found if year.has(each.at)]
+        if _export(book_tables.payments_table(found, year), options):
+            return
     if options.json:
         print_json({"payments": [*map(payment_as_json, found)]})
         return
@@ -82,6 +97,11 @@ def entries(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
     """Print the entries that move money, oldest first."""
     with step_bar() as progress:
         found = books.read_entries(cluster, options.owner, progress)
+    if options.year or options.csv or options.xlsx:
+        year = book_tables.read_year(cluster, options.year)
+        if _export(book_tables.entries_table(found, year), options):
+            return
+        found = [(it, entry) for it, entry in found if year.has(it.date)]
     if options.json:
         shown = [
             {

@@ -32,6 +32,10 @@ PAYEE_FIELDS = ("holder", *ADDRESS_LENGTHS)  # since Rules.PAYEE_DETAILS
 MAIL = re.compile(r"[A-Za-z0-9._%+'=-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
 IBAN = re.compile(r"[A-Z]{2}[0-9]{2}[A-Z0-9]{11,30}")
 ETHEREUM = re.compile(r"0x[0-9A-Fa-f]{40}")
+OTHER = "other:"  # with any text, an account that is paid by hand
+# Characters that are invisible or reorder a text, so that an approver would not see what is stored.
+_INVISIBLE = re.compile(r"[\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]")
+_FORMULA = re.compile(r';"*[=+@-]')  # in many countries, spreadsheets split a CSV file at semicolons
 # Spaces that documents put into an IBAN: no-break, typographic, zero-width, narrow no-break and ideographic.
 _SPACES = re.compile(rb"\xc2\xa0|\xe2\x80[\x80-\x8b\xaf]|\xe3\x80\x80")
 # An address after its chain's short name (EIP-3770), as Safe copies it.
@@ -51,7 +55,10 @@ def parse_email(raw: bytes) -> str:
 def parse_account(raw: bytes, rules: int = NEWEST) -> str:
     """Return an account as it is stored, or "" for an empty argument. Raises RefusedError."""
     if rules >= Rules.PASTED_ACCOUNTS:
-        raw = _without_chain(_SPACES.sub(b" ", raw).strip())
+        raw = _SPACES.sub(b" ", raw).strip()
+        if rules >= Rules.OTHER_ACCOUNTS and raw.lower().startswith(OTHER.encode()):
+            return _other_account(raw)
+        raw = _without_chain(raw)
     text = raw.strip().decode("latin-1")
     if not text or ETHEREUM.fullmatch(text) or (len(text) <= MAX_EMAIL_BYTES and MAIL.fullmatch(text)):
         return text
@@ -59,11 +66,23 @@ def parse_account(raw: bytes, rules: int = NEWEST) -> str:
     if rules >= Rules.LABELED_IBANS:
         compact = re.sub("^IBAN:?", "", compact)
     if IBAN.fullmatch(compact) is None:
+        by_hand = "; for an account that is paid by hand, write other: before its details"
         raise RefusedError(
             "ERR invalid account: give an IBAN, an Ethereum address (0x and 40 hexadecimal digits), "
-            "or the e-mail address of a PayPal account"
+            "or the e-mail address of a PayPal account" + (by_hand if rules >= Rules.OTHER_ACCOUNTS else "")
         )
     return compact
+
+
+def _other_account(raw: bytes) -> str:
+    text = arguments.label(raw, "the account")[len(OTHER) :].lstrip(" ")
+    if not text:
+        raise RefusedError("ERR invalid account: give the details after other:, such as other:UPI ann@bank")
+    if _INVISIBLE.search(text):
+        raise RefusedError("ERR invalid account: it has invisible characters: type it instead of pasting it")
+    if _FORMULA.search(text):
+        raise RefusedError("ERR invalid account: a spreadsheet may see a formula: replace the semicolon")
+    return OTHER + text
 
 
 def _without_chain(raw: bytes) -> bytes:
@@ -165,6 +184,9 @@ def _notify(ledger: Ledger, context: Context, before: Owner, after: Owner) -> No
 
 def abbreviated(value: str) -> str:
     """Return enough of an account or address for its owner to recognize it."""
+    if value.startswith(OTHER):
+        is_short = len(value.removeprefix(OTHER)) < 8
+        return f"{OTHER}...{'' if is_short else value[-4:]}"
     if "@" in value:
         local, _, domain = value.partition("@")
         return f"{local[:2]}... at {domain}"

@@ -11,7 +11,7 @@ import msgspec
 
 from super_node.commands import ANY, READ, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.money import approval, booking, journal
+from super_node.ledger.money import approval, booking, doubts, journal
 from super_node.ledger.money.approval_commands import book_of
 from super_node.ledger.money.book_commands import recipient_of
 from super_node.ledger.money.books import Balance, BookedPayment
@@ -183,6 +183,24 @@ def list_entries(ledger: Ledger, context: Context, words: Words) -> Reply:
     page = [transaction.head() | {"entries": [entry]} for transaction, entry in found]
     cursor = begin + len(page) if len(page) == OWN_ENTRIES_A_PAGE else None
     return msgspec.json.encode({"cursor": cursor, "transactions": page})
+
+
+@_read(
+    "MONEY DOUBTS cursor [payout]",
+    words=(3, 4),
+    rules=Rules.RESTORE_DOUBTS,
+    help="Returns up to 500 owners whose books a restore could not establish, as JSON",
+)
+def list_doubts(ledger: Ledger, context: Context, words: Words) -> Reply:
+    _require_readable(ledger, context)
+    books, cursor = ledger.books, arguments.integer(words[2], "cursor", low=0)
+    payout = book_of(ledger, words[3]) if words[3:] else None
+    page = [
+        each.head() | {"entries": doubts.remaining(books, each, payout)}
+        for each in books.doubts[cursor : cursor + 1]
+    ]
+    following = cursor + 1 if cursor + 1 < len(books.doubts) else None
+    return msgspec.json.encode({"cursor": following, "transactions": page})
 
 
 def _require_readable(ledger: Ledger, context: Context) -> None:

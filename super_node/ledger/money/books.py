@@ -164,6 +164,8 @@ class Books:
         self.payments: list[BookedPayment] = []
         self._by_hash: dict[str, BookedPayment] = {}
         self.by_key: dict[str, Transaction] = {}  # ADJUST and MOVE
+        self.doubts: list[Transaction] = []
+        self._listed_at: dict[tuple[str, str], int] = {}  # by owner and currency: a doubt about the balance
         # By owner: each entry's transaction and its place there, as pairs of numbers.
         self._places: defaultdict[str, array[int]] = defaultdict(partial(array, "I"))
         for transaction in self.journal:
@@ -177,6 +179,11 @@ class Books:
     def payment(self, payment_id: str) -> BookedPayment | None:
         """Return the payment with this id."""
         return self._by_hash.get(journal.hash_in(payment_id))
+
+    def may_be_repaid(self, payment: BookedPayment) -> bool:
+        """Whether a balance that a restore took from a list may already contain this payment's return."""
+        opened = self.payouts[payment.payout].opened
+        return opened.serial < self._listed_at.get((payment.owner, opened.currency), 0)
 
     def entries_of(self, owner: str, begin: int, end: int) -> list[tuple[Transaction, Entry]]:
         """Return a slice of an owner's entries, oldest first."""
@@ -192,6 +199,11 @@ class Books:
             self.payouts[transaction.payout] = PayoutBook(transaction)
             del self.decimals[transaction.currency]
             self.decimals[transaction.currency] = transaction.decimals
+        elif action == journal.DOUBT:
+            self.doubts.append(transaction)
+            for entry in entries:
+                if entry.kind in (journal.OTHER_BALANCE, journal.UNKNOWN_BALANCE):
+                    self._listed_at[entry.owner, transaction.currency] = transaction.serial
         elif transaction.payout:
             _note(self.payouts[transaction.payout], transaction, entries)
         elif transaction.key:

@@ -47,6 +47,11 @@ CONFIRM, TAKE_BACK, REVIVE = "confirm", "take back", "revive"  # by hand: paid, 
 DEBIT, REJECT, RETURN = "debit", "reject", "return"  # from a bank's reply
 WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
 
+# The transaction of ledger/money/doubts.py, and the kinds of its entries.
+DOUBT = "doubt"
+OTHER_BALANCE, UNKNOWN_BALANCE, OTHER_ACCOUNT = "other balance", "unknown balance", "other account"
+MAYBE_SENT, MISSING_ENTRIES = "maybe sent", "missing entries"
+
 ENTRIES_A_PAGE = 500
 MOST_DECIMALS = 36
 ID_LENGTH = 35  # of ISO 20022

@@ -8,10 +8,10 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.commands import RefusedError
-from super_node.ledger.enrollment.owner_commands import set_owner
-from super_node.ledger.money import booking, journal
+from super_node.ledger.enrollment.owner_commands import OTHER, set_owner
+from super_node.ledger.money import booking, doubts, journal
 from super_node.ledger.money.books import BookedPayment
-from super_node.ledger.money.journal import DUE, ENTRIES_A_PAGE, RETURNED
+from super_node.ledger.money.journal import DUE, ENTRIES_A_PAGE, RETURNED, exact, rounded_down
 from super_node.ledger.money.payments import ROWS_A_PAGE, UNOWNED, Page, PageRow, Payment, Sums
 from super_node.ledger.money.period_payouts import put_page
 from super_node.ledger.money.shares import payouts_by_period
@@ -20,6 +20,7 @@ from super_node.ledger.points.balances import claim_of
 from super_node.ledger.points.claims import Claim, OfPeriod, PayoutRecord
 from super_node.ledger.restore.later_books import complete_books
 from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
 
 
 class PeriodList(NamedTuple):
@@ -33,6 +34,8 @@ class PeriodList(NamedTuple):
     totals: Sums
     serial: int = 0  # larger for a later payout
     unpaid: Mapping[str, str] = {}  # the state of each payment that is due or returned, by owner
+    openings: Mapping[str, int] | None = None  # only JSON: each balance before the payout, as journal.exact
+    carried_in: str | None = None  # only xlsx: the sum of those balances that are above zero
 
     @property
     def needs_books(self) -> bool:
@@ -62,8 +65,9 @@ def add_period_from_list(ledger: Ledger, context: Context, listed: PeriodList) -
         payouts.begin_payout(ledger, context, name, 1, members=False, run="", of_period=of_period)
     payout, record = ledger.payouts[name], ledger.payout_records[name]
     if record.complete_at is not None:
+        accounts = _take_accounts(ledger, context, _with_newer_accounts(ledger, context, listed))
         _mark_paid(ledger, context, listed)
-        return Taken([], [], undone)
+        return Taken([], accounts, undone)
     unclaimed = [each for each in ledger.followers.in_order if claim_of(ledger, each, name) is None]
     payouts.claim_until(ledger, context, name, payout, payout.total)
     begins = range(0, len(listed.payments), ROWS_A_PAGE)
@@ -74,14 +78,12 @@ def add_period_from_list(ledger: Ledger, context: Context, listed: PeriodList) -
     assert record.of_period is not None
     of_period = msgspec.structs.replace(record.of_period, sha256="", pages=len(begins), totals=listed.totals)
     payouts.keep(ledger, context, record, of_period=of_period, complete_at=context.at_ms)
-    if listed.period:
-        _clear_unlisted(ledger, context, listed)
-    else:
-        _return_repaid(ledger, context, listed)
+    if context.rules >= Rules.BOOKS:
+        _take_openings(ledger, context, listed)
     complete_books(ledger, context)
     _mark_paid(ledger, context, listed)
     claims = [claim for each in unclaimed if (claim := claim_of(ledger, each, name))]
-    return Taken(claims, _take_accounts(ledger, context, listed), undone)
+    return Taken(claims, _take_accounts(ledger, context, listed.payments), undone)
 
 
 def _mark_paid(ledger: Ledger, context: Context, listed: PeriodList) -> None:
@@ -113,22 +115,6 @@ def _export_list(ledger: Ledger, context: Context, name: str, sent: Sequence[Boo
         booking.post(ledger, context, journal.PREPARE, some, payout=name, key="list", page=page)
     file = journal.PaymentFile("list", "(restored from its list)", "0000-00-00", "")
     booking.post(ledger, context, journal.EXPORT, payout=name, key="list", file=file)
-
-
-def _return_repaid(ledger: Ledger, context: Context, listed: PeriodList) -> None:
-    """A payout of what is owed may pay exactly an earlier payment more than the books owe. That payment has
-    then come back, and the bank's reply must not make it owed a second time."""
-    currency, books = listed.totals.currency, ledger.books
-    lacking = {
-        each.owner: journal.exact(each.amount) - books.owed(each.owner, currency) for each in listed.payments
-    }
-    latest = {
-        each.owner: each
-        for each in books.payments
-        if each.state not in (RETURNED, journal.CANCELLED)
-        and (each.changed.currency, journal.exact(each.amount)) == (currency, lacking.get(each.owner))
-    }
-    _take_back(ledger, context, [*latest.values()], f"payout {listed.payout} has paid it again")
 
 
 def _take_back(ledger: Ledger, context: Context, payments: Sequence[BookedPayment], reason: str) -> None:
@@ -172,30 +158,79 @@ def _check(ledger: Ledger, listed: PeriodList) -> None:
     payouts.check_not_undone(record)
 
 
-def _clear_unlisted(ledger: Ledger, context: Context, listed: PeriodList) -> None:
-    """A period's list has every owner that is owed something, so the others were paid or moved before it."""
-    currency, named = listed.totals.currency, {each.owner for each in listed.payments}
-    balances = ledger.books.balances.get(currency, {}).values()
+def _take_openings(ledger: Ledger, context: Context, listed: PeriodList) -> None:
+    """Give the owners the balances that they had before the payout. No list explains a difference."""
+    books, currency = ledger.books, listed.totals.currency
     decimals = journal.decimals_of(listed.totals.total)
-    entries = [
-        journal.credit(journal.CARRIED, each.owner, journal.CLEARING, -each.owed, decimals)
-        for each in balances
-        if each.owed > 0 and each.owner not in named
-    ]
-    reason = f"the list of payout {listed.payout} has no such balance"
+    uncertain = _without_opening(ledger, listed, decimals)
+    entries = []
+    for owner, opening in _openings(ledger, listed).items():
+        owed = books.owed(owner, currency)
+        if rounded_down(opening, decimals) != rounded_down(owed, decimals):
+            entries.append(journal.credit(journal.CARRIED, owner, journal.CLEARING, opening - owed, decimals))
+    unit = {"currency": currency, "decimals": decimals}
+    reason = f"the list of payout {listed.payout} has another balance than the backup"
     for begin in range(0, len(entries), ENTRIES_A_PAGE):
         some = entries[begin : begin + ENTRIES_A_PAGE]
-        booking.post(ledger, context, journal.MOVE, some, currency=currency, decimals=decimals, reason=reason)
+        booking.post(ledger, context, journal.MOVE, some, reason=reason, **unit)
+    doubts.record(ledger, context, journal.OTHER_BALANCE, (each.owner for each in entries), **unit)
+    doubts.record(ledger, context, journal.UNKNOWN_BALANCE, uncertain, **unit)
 
 
-def _take_accounts(ledger: Ledger, context: Context, listed: PeriodList) -> list[str]:
-    """The ledger did not know the payout, so its list has the newer accounts."""
+def _openings(ledger: Ledger, listed: PeriodList) -> Mapping[str, int]:
+    """Return the balances before the payout, as far as they follow from its list."""
+    totals = {each.owner: exact(each.amount) + exact(each.carried) for each in listed.payments}
+    if not listed.period:
+        return listed.openings or totals
+    # A period's list has every owner that is owed something.
+    balances = ledger.books.balances.get(listed.totals.currency, {}).values()
+    unlisted = {each.owner: 0 for each in balances if each.owed > 0 and each.owner not in totals}
+    return {**unlisted, **(listed.openings or {})}
+
+
+def _without_opening(ledger: Ledger, listed: PeriodList, decimals: int) -> set[str]:
+    """Return the owners whose listed amount may contain a return that the books lack."""
+    if not listed.period or listed.openings is not None:
+        return set()
+    books, currency = ledger.books, listed.totals.currency
+    named = {each.owner for each in listed.payments}
+    owed = sum(rounded_down(max(0, books.owed(owner, currency)), decimals) for owner in named)
+    if listed.carried_in is not None and rounded_down(exact(listed.carried_in), decimals) == owed:
+        return set()
+    sent = (each for each in books.payments if each.state not in (RETURNED, journal.CANCELLED))
+    return named & {each.owner for each in sent if each.changed.currency == currency}
+
+
+def _with_newer_accounts(ledger: Ledger, context: Context, listed: PeriodList) -> list[Payment]:
+    """Return the rows whose account was set after the backup, which already has the list's payout.
+
+    A due payment follows its owner's account. If the backup has a change since the payout too, the list may
+    be from before or after that change."""
+    book = ledger.books.payouts.get(listed.payout)
+    if book is None or book.is_imported:
+        return []
+    newer, unclear = [], []
+    for row in listed.payments:
+        owner, payment = ledger.owners.get(row.owner), book.payments.get(row.owner)
+        if owner and payment and payment.state == DUE and row.account not in ("", owner.account):
+            if owner.account == payment.account and (owner.account_changed_at or 0) <= book.opened.at:
+                newer.append(row)
+            else:
+                unclear.append(row.owner)
+    unit = {"currency": book.opened.currency, "decimals": book.opened.decimals}
+    doubts.record(ledger, context, journal.OTHER_ACCOUNT, unclear, **unit)
+    return newer
+
+
+def _take_accounts(ledger: Ledger, context: Context, rows: Sequence[Payment]) -> list[str]:
+    """Give the owners the accounts of these rows, and return the owners whose account has changed."""
     changed = []
-    for each in listed.payments:
+    for each in rows:
         owner = ledger.owners.get(each.owner)
         if each.owner.startswith(UNOWNED) or (owner and each.account in ("", owner.account)):
             continue
         words = ["OWNER", "SET", each.owner, "ACCOUNT", each.account]
-        set_owner(ledger, context, [word.encode() for word in words])
+        rules = max(context.rules, Rules.OTHER_ACCOUNTS) if each.account.startswith(OTHER) else context.rules
+        set_owner(ledger, msgspec.structs.replace(context, rules=rules), [word.encode() for word in words])
         changed.append(each.owner)
     return changed

@@ -36,11 +36,12 @@ from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
 from super_node.ledger.measurement.uptime import UNKNOWN, Measured, Outage, Timesheet, overlap_ms
-from super_node.ledger.money.journal import Transaction
+from super_node.ledger.money import doubts
+from super_node.ledger.money.journal import MISSING_ENTRIES, Transaction
 from super_node.ledger.money.payments import PageRow
 from super_node.ledger.money.period_payouts import has_pages
 from super_node.ledger.money.periods import Period
-from super_node.ledger.money.plans import PlanChange
+from super_node.ledger.money.plans import PlanChange, read_plan
 from super_node.ledger.money.tally import Cut, FiguresRow, Tally
 from super_node.ledger.outbox import BanRow, DayRow, OutageRow
 from super_node.ledger.points.claims import (
@@ -88,6 +89,7 @@ class Later(NamedTuple):
     pay_pages: Sequence[PageRow] = ()
     plans: Sequence[PlanChange] = ()
     journal: Sequence[Transaction] = ()
+    is_half_rewritten: bool = False  # it was restored to an older state, and the leader was writing it again
 
 
 class _Change(NamedTuple):
@@ -121,6 +123,7 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     ledger.adjustments.update({key(each.node, each.id): each for each in adjustments})
     _take_payouts(ledger, later, context)
     take_books(ledger, later.plans, later.journal, context)
+    _doubt_missing_entries(ledger, later, context)
     _take_notices(ledger, later, context)
     _put_in_order(ledger)
     ledger.follow_database_setting(context)
@@ -505,6 +508,24 @@ def _record(ledger: Ledger, later: Later, name: str, claims: Sequence[PayoutClai
         least=1,
         applied_index=0,
     )
+
+
+def _doubt_missing_entries(ledger: Ledger, later: Later, context: Context) -> None:
+    """Record the owners for whom the database's other documents are ahead of its journal."""
+    books = ledger.books
+    owners = set(ledger.owners) if later.is_half_rewritten else set()
+    behind_gap = [each for each in later.journal if books.journal[each.serial - 1 : each.serial] != [each]]
+    rebuilt = [each for each in books.journal if each.applied_index == context.index and each.payout]
+    for transaction in behind_gap + [each for each in rebuilt if not books.payouts[each.payout].is_imported]:
+        owners.update(entry.owner for entry in transaction.entries())
+    for entry in later.audit:
+        is_by_hand = entry.action in ("money.adjust", "money.move")
+        if is_by_hand and entry.owner and msgspec.json.decode(entry.new)["id"] not in books.by_key:
+            owners.add(entry.owner)
+    plans = filter(None, (read_plan(each.plan) for each in ledger.plans.changes))
+    if units := [*((each.currency, each.decimals) for each in plans), *books.decimals.items()]:
+        currency, decimals = units[-1]
+        doubts.record(ledger, context, MISSING_ENTRIES, owners, currency=currency, decimals=decimals)
 
 
 def _take_notices(ledger: Ledger, later: Later, context: Context) -> None:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.clients import accounts
+from super_node.ledger.enrollment.owner_commands import OTHER
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.plan import Plan
 from super_node.pay.transfers import Format, Order, PayerError, Transfer, parts, total_of
@@ -178,7 +179,9 @@ def _assign(
     left_out = []
     for each in (each for each in payments if Decimal(each.amount)):
         name = next((name for name, form in FORMATS.items() if form.ACCOUNT.fullmatch(each.account)), None)
-        if name is None:  # the payout was restored from a list without accounts
+        if each.account.startswith(OTHER):
+            left_out.append(LeftOut(each.owner, each.amount, "its account is paid by hand, from the list"))
+        elif name is None:  # the payout was restored from a list without accounts
             left_out.append(LeftOut(each.owner, each.amount, "the payout has no valid account for it"))
         elif reason := unfit[name] or FORMATS[name].why_not(each):
             left_out.append(LeftOut(each.owner, each.amount, reason))

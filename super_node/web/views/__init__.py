@@ -19,6 +19,7 @@ MODULES = (
     "payouts",
     "exports",
     "books",
+    "book_files",
     "plan",
     "announcements",
     "people",

@@ -33,7 +33,8 @@ class AccountForm(Form):
 
     account = wtforms.StringField(
         "New account",
-        description="An IBAN, an Ethereum address, or the email address of a PayPal account.",
+        description="An IBAN, an Ethereum address, or the email address of a PayPal account. "
+        "For any other account, write other: and its details.",
         **one_line(MAX_NAME_BYTES, required=True),
     )
     holder = wtforms.StringField(

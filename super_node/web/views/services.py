@@ -168,7 +168,11 @@ class OwnerForm(CellsForm):
         description="The owner keeps all pay. For a sale, change the service's owner instead.",
     )
     email = StringField("Email", description="Login links and notifications go to this address.")
-    account = StringField("Account", description="An IBAN, an Ethereum address, or a PayPal email address.")
+    account = StringField(
+        "Account",
+        description="An IBAN, an Ethereum address, or a PayPal email address. "
+        "For any other account, write other: and its details.",
+    )
     account_holder = StringField("Account holder", description="Only if it differs from the name.")
     owner_street = StringField("Street")
     owner_building = StringField("House number")

@@ -1,0 +1,109 @@
+"""The journal and the payments as tables for an accountant."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import date, datetime, tzinfo
+from decimal import Decimal
+from typing import NamedTuple
+
+from super_node.database.report import to_csv
+from super_node.database.xlsx import Cell
+from super_node.ledger.money.journal import OWED, PENDING, Entry, as_decimal, exact
+from super_node.operations.books import zone_of_books
+from super_node.operations.payouts.money_list import as_csv_text
+from super_node.pay.books import PaymentState, Transaction
+from super_node.pay.reading import read_owners
+from super_node.runtime.asking import Asker
+
+OPENING = "opening"  # the kind of a row that brings a balance forward, and its debit account
+_SHARED = ("date", "owner", "name", "amount", "currency")
+_OF_ENTRIES = (*_SHARED, "debit", "credit", "kind", "payout", "payment", "user", "reason", "serial")
+_OF_PAYMENTS = (*_SHARED, "state", "account", "payout", "payment", "file", "user", "reason")
+
+
+class Table(NamedTuple):
+    """The content of a CSV or xlsx file."""
+
+    title: str
+    head: Sequence[str]
+    rows: Sequence[Sequence[Cell]]
+
+    def csv_lines(self) -> Iterator[str]:
+        """Return the table as CSV, in which no text is a formula."""
+        return to_csv(self.head, ([*map(_csv_cell, row)] for row in self.rows))
+
+
+def _csv_cell(cell: Cell) -> Cell:
+    if isinstance(cell, Decimal):
+        return f"{cell:f}"
+    return as_csv_text(cell) if isinstance(cell, str) else cell
+
+
+class Year(NamedTuple):
+    """A calendar year of the books, or all years if `number` is None. names: of the owners, by id."""
+
+    number: int | None
+    zone: tzinfo
+    names: Mapping[str, str]
+
+    def day(self, at_ms: int) -> date:
+        """Return the date of a moment."""
+        return datetime.fromtimestamp(at_ms // 1000, self.zone).date()
+
+    def has(self, at_ms: int) -> bool:
+        """Whether a moment is in the year."""
+        return self.number in (None, self.day(at_ms).year)
+
+    def title(self, subject: str) -> str:
+        """Return the title of a table."""
+        return f"{subject} of {self.number}" if self.number else subject
+
+    def cells(self, day: date, owner: str, amount: str, currency: str) -> tuple[Cell, ...]:
+        """Return the cells with which every row begins."""
+        return day.isoformat(), owner, self.names.get(owner, owner), Decimal(amount), currency
+
+
+def read_year(cluster: Asker, number: int | None) -> Year:
+    """Return what a year's tables need besides their rows. Raises ClusterError."""
+    return Year(number, zone_of_books(cluster), {each.id: each.name for each in read_owners(cluster)})
+
+
+def entries_table(entries: Sequence[tuple[Transaction, Entry]], year: Year) -> Table:
+    """Return the year's opening balances, and then its entries by date. entries: of all years."""
+    rows = list(_opening_rows(entries, year))
+    for it, entry in sorted(entries, key=lambda each: year.day(each[0].date)):
+        if year.has(it.date):
+            shared = year.cells(year.day(it.date), entry.owner, entry.amount, it.currency)
+            origin = it.payout, entry.payment, it.user, it.reason, it.serial
+            rows.append((*shared, entry.debit, entry.credit, entry.kind, *origin))
+    return Table(year.title("journal"), _OF_ENTRIES, rows)
+
+
+def _opening_rows(entries: Iterable[tuple[Transaction, Entry]], year: Year) -> Iterator[tuple[Cell, ...]]:
+    """Bring forward what is owed and pending. The other accounts begin each year at zero."""
+    if year.number is None:
+        return
+    first_day = date(year.number, 1, 1)
+    balances: Counter[tuple[str, str, str]] = Counter()
+    decimals = {}
+    for transaction, entry in entries:
+        if year.day(transaction.date) < first_day:
+            balances[entry.owner, transaction.currency, entry.debit] -= exact(entry.amount)
+            balances[entry.owner, transaction.currency, entry.credit] += exact(entry.amount)
+            decimals[transaction.currency] = transaction.decimals
+    for (owner, currency, account), units in sorted(balances.items()):
+        if units and account in (OWED, PENDING):
+            shared = year.cells(first_day, owner, as_decimal(units, decimals[currency]), currency)
+            yield *shared, OPENING, account, OPENING, "", "", "", "", None
+
+
+def payments_table(payments: Iterable[PaymentState], year: Year) -> Table:
+    """Return the payments that got their current state in the year."""
+    rows = []
+    for it in payments:
+        if year.has(it.at):
+            shared = year.cells(year.day(it.at), it.owner, it.amount, it.currency)
+            rows.append((*shared, it.state, it.account, it.payout, it.id, it.file, it.user, it.reason))
+    return Table(year.title("payments"), _OF_PAYMENTS, rows)

@@ -37,7 +37,7 @@ def differences(settlement: Settlement, payout: Payout) -> list[str]:
     return [
         *_excess(
             _recomputable(settlement, payout, recorded.back_pay),
-            settlement.back_pay(plan, settlement.earlier_payouts()),
+            settlement.back_pay(plan, settlement.earlier_payouts(payout.name)),
         ),
         *(
             f"{owner} has {found.get(owner, 'no row')}, but the figures give {wanted.get(owner, 'no row')}"

@@ -11,7 +11,7 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
-from super_node.ledger.money.journal import MOST_DECIMALS, exact, rounded_down
+from super_node.ledger.money.journal import MOST_DECIMALS, exact, is_zero, rounded_down
 from super_node.ledger.money.payments import UNOWNED, BackPay, Share, Sums
 from super_node.pay.books import PeriodPlan, read_balances, read_period_plan
 from super_node.pay.compute import Payee, Result, back_pay_of, charged, compute
@@ -31,6 +31,7 @@ from super_node.pay.reading import (
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.rules import Rules
 from super_node.runtime.wording import worded
 
 _MOST_NAMED = 5  # owners in a warning
@@ -90,13 +91,16 @@ class Settlement:
         kept = (each for each in list_periods(self._cluster) if each.state != "expired")
         return {each.name for each in kept if (each.corrected_at or 0) >= at_ms}
 
-    def earlier_payouts(self) -> list[tuple[Payout, Sums]]:
-        """Return the complete payouts of periods before this period's own, newest first."""
-        return self._payouts()[1]
+    def earlier_payouts(self, name: str = "") -> list[tuple[Payout, Sums]]:
+        """Return the complete payouts that back pay builds on, newest first: those before the payout with
+        this name, or else before this period's own."""
+        return self._payouts(name)[1]
 
-    def _payouts(self) -> tuple[Payout | None, list[tuple[Payout, Sums]]]:
-        live = [each for each in list_payouts(self._cluster) if each.period and each.undone is None]
-        at = next((at for at, each in enumerate(live) if each.period == self.period.name), -1)
+    def _payouts(self, name: str = "") -> tuple[Payout | None, list[tuple[Payout, Sums]]]:
+        live = [each for each in list_payouts(self._cluster) if _counts_for_back_pay(each)]
+        if self.period.name and not name:
+            name = next((each.name for each in live if each.period == self.period.name), "")
+        at = next((at for at, each in enumerate(live) if each.name == name), -1)
         own = live[at] if at >= 0 and live[at].totals else None
         return own, [(each, totals) for each in live[at + 1 :] if (totals := totals_of(each))]
 
@@ -146,14 +150,33 @@ class Settlement:
         return payees
 
     def back_pay(self, plan: Plan, payouts: Sequence[tuple[Payout, Sums]]) -> list[BackPay]:
-        """Return the back pay for corrections since the latest of the earlier payouts, which come newest
-        first."""
+        """Return the back pay that the earlier payouts, which come newest first, have left to this plan."""
+        for currency in sorted({totals.currency for _, totals in payouts} - {plan.currency}):
+            self.warnings += (
+                f"the correction to period {period} waits for a payout in {currency}: "
+                + worded(
+                    f"`payout NAME --owed --back-pay --currency {currency}` pays it",
+                    page="pay it from the list of payouts",
+                )
+                for period in sorted({each.period for each in self.unpaid_back_pay(currency, payouts)})
+            )
+        budgets = plan.by_group()
+        return [
+            _within_decimals(each if each.group in budgets else replace(each, group=""), plan.decimals)
+            for each in self.unpaid_back_pay(plan.currency, payouts)
+        ]
+
+    def unpaid_back_pay(self, currency: str, payouts: Sequence[tuple[Payout, Sums]]) -> list[BackPay]:
+        """Return the back pay in one currency. A period's payout pays all that is due when it begins, but a
+        payout of what is owed may pay only some owners."""
         periods = {each.name: each for each in list_periods(self._cluster)}
-        self.warnings += _other_currencies(payouts, periods, plan)
-        earlier, found = [each for each, totals in payouts if totals.currency == plan.currency], []
+        earlier, found = [each for each, totals in payouts if totals.currency == currency], []
+        settled_at = next((each.begun_at or 0 for each in earlier if each.period), 0)
         for at, payout in enumerate(earlier):
             period = periods.get(payout.period)
-            if period is None or (period.corrected_at or 0) < (earlier[0].begun_at or 0):
+            if period is None or period.corrected_at is None or period.corrected_at < settled_at:
+                continue
+            if period.state == "expired" and period.corrected_at < (earlier[0].begun_at or 0):
                 continue
             if period.state == "expired" or not all(each.sha256 for each in earlier[: at + 1]):
                 self.warnings.append(
@@ -174,11 +197,21 @@ class Settlement:
                 period.name, its_plan, period.length_ms, paid, self.shares(period.name), before
             )
             unspent = exact(paid.totals.remainder) - sum(exact(each.from_unspent) for each in before)
-            if self.period_plan is not None and self.period_plan.plan is not None:
+            if not self.period.name or (self.period_plan is not None and self.period_plan.plan is not None):
                 rows = [*_funded(rows, its_plan, unspent)]
-            budgets = plan.by_group()
-            found += [each if each.group in budgets else replace(each, group="") for each in rows]
-        return [_within_decimals(each, plan.decimals) for each in found]
+            found += rows
+        return found
+
+
+def _counts_for_back_pay(payout: Payout) -> bool:
+    """Whether a payout has a period or back pay. The list of a restored payout does not show its back pay."""
+    if payout.undone is not None:
+        return False
+    if payout.period:
+        return True
+    totals = totals_of(payout)
+    is_unknown = not payout.sha256 and payout.rules >= Rules.OWED_BACK_PAY
+    return totals is not None and (is_unknown or not is_zero(totals.back_pay))
 
 
 def _funded(back_pay: Iterable[BackPay], plan: Plan, unspent: int) -> Iterator[BackPay]:
@@ -220,17 +253,3 @@ def _cost_of_back_pay(plan: Plan, result: Result, without: Result) -> list[str]:
         f"back pay that its own period does not cover costs the owners {total} of this period's pool: "
         f"{', '.join(named)}{', …' * (len(losses) > _MOST_NAMED)}. A larger pool avoids that"
     ]
-
-
-def _other_currencies(
-    earlier: Sequence[tuple[Payout, Sums]], periods: dict[str, Period], plan: Plan
-) -> Iterator[str]:
-    """Yield a warning for each correction that only another currency can pay."""
-    latest: dict[str, Payout] = {}
-    for payout, totals in earlier:
-        currency, period = totals.currency, periods.get(payout.period)
-        if currency == plan.currency:
-            continue
-        latest.setdefault(currency, payout)
-        if period and (period.corrected_at or 0) >= (latest[currency].begun_at or 0):
-            yield f"the correction to period {period.name} waits for a payout in {currency}"

@@ -313,6 +313,7 @@ def test_a_database_restored_from_a_backup_gets_every_follower_again(
     (warning,) = lines(caplog, logging.WARNING)
     assert "log indexes up to 1, the ledger had written up to 2" in warning
     assert "log indexes 2 to 2 may be permanently missing" in warning
+    assert client[name]["projection"].find_one()["rewrite_index"] == 2
 
 
 def test_an_older_dump_that_is_restored_under_a_running_cluster_is_noticed(

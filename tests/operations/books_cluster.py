@@ -109,15 +109,18 @@ class FragileCluster(LocalCluster):
         self._requests -= 1
         return self._requests >= 0
 
-    def restore(self) -> None:
+    def restore(self, warning: str | None = None) -> roll_forward.RecoveredChanges:
         """Continue from the backup and from what MongoDB has."""
         machine, rules = Machine.load("test", self._backup), self.do.machine.rules
         backup = Backup(machine.ledger, machine.applied_index, machine.at_ms, "test", "")
-        found = read_later(self._database, backup), "continued", None
+        found = read_later(self._database, backup), "continued", warning
         with (
             mock.patch.object(roll_forward, "_ask_mongodb", return_value=found),
             mock.patch.object(roll_forward, "time", mock.Mock(time_ns=lambda: self.do.now_ms * 10**6)),
         ):
-            roll_forward.roll_forward(mock.Mock(machine=machine), Settings(), (), mock.Mock(), mock.Mock())
+            changes = roll_forward.roll_forward(
+                mock.Mock(machine=machine), Settings(), (), mock.Mock(), mock.Mock()
+            )
         self.do.machine = Machine.load("test", machine.dump())
         self.ok("~RULES", rules)
+        return changes

@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 
 from super_node.database.client import new_client
+from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.operations.books import read_totals
 from super_node.operations.payouts.period_payout import pay_period
+from super_node.pay.books import read_doubts
 from super_node.pay.reading import list_periods
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings
@@ -29,3 +31,38 @@ def test_a_first_owner_gets_the_balance_of_its_service(server: EmbeddedServer, r
         cluster.restore()
     cluster.ok("FOLLOWER", "SET", "a", "OWNER", "ann")
     assert [(each.owner, each.owed) for each in read_totals(cluster)] == [("ann", "300.00")]
+
+
+@pytest.mark.parametrize(
+    ("fault", "doubts"),
+    [
+        ("none", {}),
+        ("not current", {"maybe sent": ["ann"]}),
+        ("no adjustment", {"missing entries": ["bob"]}),
+        ("no journal", {"missing entries": ["ann", "bob"]}),
+        ("rewrite", {"missing entries": ["ann", "bob", "cy"]}),
+    ],
+)
+def test_the_owners_whose_entries_may_be_missing_are_named(
+    server: EmbeddedServer, fault: str, doubts: dict[str, list[str]]
+) -> None:
+    with new_client(server.uri) as client:
+        cluster = FragileCluster(NEWEST, server.uri, client)
+        for owner in ("ann", "bob", "cy"):
+            cluster.ok("OWNER", "SET", owner, "ACCOUNT", "other:cash")
+        cluster.ok("FOLLOWER", "SET", "a", "ENROLL", "OWNER", "ann")
+        cluster.live_a_day({})
+        settings = PayoutSettings(period="day", currency="EUR", pool="300.00")
+        pay_period(cluster, settings, "first", list_periods(cluster)[1].name)
+        cluster.ok("MONEY", "ADJUST", "bob", "5", "EUR", "bonus", "id")
+        cluster.project()
+        lost = {"no adjustment": {"action": "adjust"}, "no journal": {}}
+        if fault in lost:
+            client["books_model"]["journal"].delete_many(lost[fault])
+        if fault == "rewrite":
+            LedgerWriter(client, "books_model", "test", 1).announce_rewrite(10_000)
+        changes = cluster.restore("MongoDB is behind" if fault == "not current" else None)
+    assert changes.doubts == dict(read_doubts(cluster)) == doubts
+    assert (changes.money_adjustments, changes.open_payouts) == (fault not in lost, ("first",))
+    cluster.ok("REWARD", "PAID", "first")
+    assert "maybe sent" not in dict(read_doubts(cluster))

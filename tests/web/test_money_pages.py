@@ -144,6 +144,24 @@ def reply(club: Club) -> tuple[str, bytes]:
     )
 
 
+def test_back_pay_goes_by_hand_to_another_account_and_into_the_files(club: Club, tess: Visitor) -> None:
+    account = "other:UPI <i>bob@okbank</i>"
+    club.ok("OWNER", "SET", "o-2", "ACCOUNT", account)
+    begins_at = club.do.now_ms
+    pay_period(club, PayoutSettings(), "last", club.day(s_2=3))
+    club.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault")
+    preview = click(tess, "/payouts", "Pay the back pay")
+    assert "costs 200.00 EUR more" in preview.text
+    payout = tess.send(preview, MAKE)
+    assert account in payout.text and "By hand" in payout.text
+    assert "Back pay of" not in tess.get("/payouts").text
+    tess.send(click(tess, payout, "Change state"), "Save", outcome="paid")
+    balances = f"/payouts/balances?year={club.period[:4]}"
+    assert f"200.00,EUR,paid,{account}" in click(tess, balances, "payments as CSV").body.decode()
+    journal = openpyxl.load_workbook(io.BytesIO(click(tess, balances, "journal as XLSX").body)).active
+    assert [row[7] for row in journal.values][-3:] == ["back pay", "due", "paid"]
+
+
 def test_a_month_with_a_bonus_and_a_returned_transfer(club: Club, tess: Visitor) -> None:
     form = click(tess, "/payouts", "Review", "Add a bonus")
     bonus = {"owner": ANN, "amount": "12,50", "reason": "spare disk"}

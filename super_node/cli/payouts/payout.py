@@ -142,6 +142,8 @@ def _check_options(options: argparse.Namespace) -> None:
         raise _UsageError("--owed pays no period: omit --period")
     if (options.owner or options.currency) and not options.owed:
         raise _UsageError("--owner and --currency select what --owed pays: add --owed")
+    if options.back_pay and not options.owed:
+        raise _UsageError("a period's payout always has the back pay: omit --back-pay, or add --owed")
     if options.reissue and not payment_files.requested(options).names:
         raise _UsageError("--reissue writes a payment file again: add --sepa, --safe or --paypal")
     if options.dry_run and payment_files.requested(options).names:

@@ -66,6 +66,11 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--owner", action="append", metavar="OWNER", help="with --owed, pay only this owner; may be repeated"
     )
     parser.add_argument("--currency", metavar="CODE", help="with --owed, the currency if several are owed")
+    parser.add_argument(
+        "--back-pay",
+        action="store_true",
+        help="with --owed, also pay the back pay that the next period's payout would have",
+    )
     payment_files.add_options(parser)
     parser.add_argument(
         "--statements",
@@ -165,7 +170,11 @@ def _pay(
             "mark_paid": options.paid,
         }
         if options.owed or (known and known.pays_money and not known.period and not options.period):
-            selection = {"owners": options.owner or (), "currency": options.currency}
+            selection = {
+                "owners": options.owner or (),
+                "currency": options.currency,
+                "back_pay": options.back_pay,
+            }
             return pay_owed(cluster, settings.payouts, options.name, **selection, **given, progress=progress)
         return pay_period(
             cluster,
@@ -221,7 +230,15 @@ def _write_lists(
 ) -> dict[str, Any]:
     """Write the lists and statements that the options ask for, and return what --json shows of them."""
     name, period, result = payout.name, payout.period, payout.listed
-    rows = partial(money_list.rows, name, period, result, payout.serial, payout.states)
+    rows = partial(
+        money_list.rows,
+        name,
+        period,
+        result,
+        payout.serial,
+        payout.states,
+        needs_approval=payout.needs_approval,
+    )
     shown: dict[str, Any] = {}
     if payout.needs_approval and (options.csv or options.xlsx):
         warn(f"payout {name} is not approved: do not pay from this list")

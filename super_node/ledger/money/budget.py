@@ -17,6 +17,7 @@ from super_node.ledger.money.plans import Plan, read_plan
 from super_node.ledger.money.shares import payouts_by_period
 from super_node.ledger.points.claims import OfPeriod
 from super_node.ledger.state import Ledger
+from super_node.runtime.rules import Rules
 
 _UNSORTED = "ERR the payments must be sorted by owner, and name each owner once"
 
@@ -57,7 +58,9 @@ def _check_payee(ledger: Ledger, row: Payment) -> None:
         )
 
 
-def check_totals(ledger: Ledger, of_period: OfPeriod, pages: Sequence[CheckedPage], totals: Sums) -> None:
+def check_totals(
+    ledger: Ledger, of_period: OfPeriod, pages: Sequence[CheckedPage], totals: Sums, rules: int
+) -> None:
     """Raise RefusedError unless the totals are those of the pages, and within the plan."""
     plan, filled = read_plan(of_period.plan), [each for each in pages if each.first]
     if any(first.last >= second.first for first, second in pairwise(filled)):
@@ -73,6 +76,8 @@ def check_totals(ledger: Ledger, of_period: OfPeriod, pages: Sequence[CheckedPag
     if stated != (amount, back_pay, earned + back_pay):
         raise RefusedError("ERR the totals are not the sums of the payments")
     most = _pools(plan) if of_period.period else 0
+    if not of_period.period and rules >= Rules.OWED_BACK_PAY:
+        most = _correctable(ledger, totals.currency, back_pay)
     if most is not None and budget > most and of_period.period:
         most += _unspent(ledger, totals.currency, back_pay)
     if most is not None and budget > most:
@@ -95,3 +100,15 @@ def _unspent(ledger: Ledger, currency: str, back_pay: int) -> int:
                 return back_pay
             unspent += pools - exact(of_period.totals.budget) + exact(of_period.totals.remainder)
     return min(unspent, back_pay)
+
+
+def _correctable(ledger: Ledger, currency: str, back_pay: int) -> int:
+    """Return how much of this back pay the periods that were corrected after their payouts can be worth."""
+    most = 0
+    for name, record in payouts_by_period(ledger).items():
+        of_period, period = record.of_period, ledger.periods.named(name)
+        is_corrected = period is not None and (period.corrected_at or 0) >= record.begun_at
+        if is_corrected and of_period and of_period.totals and of_period.totals.currency == currency:
+            pools = _pools(read_plan(of_period.plan))
+            most += back_pay if pools is None else pools
+    return min(most, back_pay)

@@ -15,7 +15,7 @@ import msgspec
 from super_node.commands import MOST, OK, READ, WRITE, RefusedError, Reply, Words, command
 from super_node.ledger import arguments, versioned
 from super_node.ledger.arguments import integer
-from super_node.ledger.money import approval, booking, budget
+from super_node.ledger.money import approval, back_pay, booking, budget
 from super_node.ledger.money.approval_commands import book_of
 from super_node.ledger.money.payments import Page, PageRow, Sums
 from super_node.ledger.money.period_commands import readable_period
@@ -151,6 +151,7 @@ def record_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     if record.complete_at is None:
         if context.rules >= Rules.BOOKS:
             booking.require_current(ledger)
+            back_pay.require_unpaid(ledger, page.back_pay)
             ledger.books.checked[number] = budget.check_page(ledger, of_period, sha256, page.payments)
         put_page(ledger, PageRow(record.name, number, sha256, page.pack(), context.index))
     ledger.events.worked_on += len(page.lines) + len(page.back_pay) + len(page.payments)
@@ -200,7 +201,7 @@ def commit(ledger: Ledger, context: Context, words: Words) -> Reply:
             )
         if context.rules >= Rules.BOOKS:
             booking.require_current(ledger)
-            budget.check_totals(ledger, of_period, checked, totals)
+            budget.check_totals(ledger, of_period, checked, totals, context.rules)
             ledger.books.checked.clear()
         of_period = msgspec.structs.replace(of_period, sha256=sha256, pages=pages, totals=totals)
         payouts.complete(ledger, context, msgspec.structs.replace(record, of_period=of_period))

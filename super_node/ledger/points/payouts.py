@@ -21,7 +21,7 @@ from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, com
 from super_node.ledger import arguments, versioned
 from super_node.ledger.arguments import integer
 from super_node.ledger.enrollment.followers import MEMBER, Follower
-from super_node.ledger.money import booking
+from super_node.ledger.money import back_pay, booking
 from super_node.ledger.money.periods import MOST_LISTED
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification import notices
@@ -134,6 +134,8 @@ def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
             raise RefusedError(
                 f"ERR payout '{latest.name}' builds on what '{name}' has carried: undo it first"
             )
+    if context.rules >= Rules.OWED_BACK_PAY and (later := back_pay.built_on(ledger, record)):
+        raise RefusedError(f"ERR payout '{later[-1].name}' builds on what '{name}' has paid: undo it first")
     total, undone = ledger.payouts[name].done, record.undone or 0
     _check_from(name, begin, undone, total)
     end = min(begin + PIECE, total)

@@ -9,7 +9,7 @@ import msgspec
 
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.owner_commands import OTHER, set_owner
-from super_node.ledger.money import booking, doubts, journal
+from super_node.ledger.money import back_pay, booking, doubts, journal
 from super_node.ledger.money.books import BookedPayment
 from super_node.ledger.money.journal import DUE, ENTRIES_A_PAGE, RETURNED, exact, rounded_down
 from super_node.ledger.money.payments import ROWS_A_PAGE, UNOWNED, Page, PageRow, Payment, Sums
@@ -130,6 +130,8 @@ def _undo_replaced(ledger: Ledger, context: Context, listed: PeriodList) -> list
     replaced = [record for _, record in reversed(live[at:])]
     if not replaced or replaced[-1].name == listed.payout or listed.payout in ledger.payouts:
         return []
+    names = {it.name for each in replaced for it in (each, *back_pay.built_on(ledger, each))}
+    replaced = [each for each in reversed(ledger.payout_records.values()) if each.name in names]
     if any(each.paid_at is not None or listed.serial < each.begun_at // 1000 for each in replaced):
         return []
     for record in replaced:
@@ -181,7 +183,7 @@ def _openings(ledger: Ledger, listed: PeriodList) -> Mapping[str, int]:
     """Return the balances before the payout, as far as they follow from its list."""
     totals = {each.owner: exact(each.amount) + exact(each.carried) for each in listed.payments}
     if not listed.period:
-        return listed.openings or totals
+        return totals
     # A period's list has every owner that is owed something.
     balances = ledger.books.balances.get(listed.totals.currency, {}).values()
     unlisted = {each.owner: 0 for each in balances if each.owed > 0 and each.owner not in totals}

@@ -183,7 +183,13 @@ def list_file(payout: PeriodPayout) -> Download:
     """Return the list as a workbook, which `restore` can read."""
     content = io.BytesIO()
     rows = money_list.rows(
-        payout.name, payout.period, payout.listed, payout.serial, payout.states, typed=True
+        payout.name,
+        payout.period,
+        payout.listed,
+        payout.serial,
+        payout.states,
+        typed=True,
+        needs_approval=payout.needs_approval,
     )
     to_xlsx(content, f"payout {payout.name}", money_list.HEAD, rows, list_notes("payout", payout))
     ending = "list-not-approved.xlsx" if payout.needs_approval else "list.xlsx"

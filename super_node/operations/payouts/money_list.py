@@ -40,13 +40,21 @@ _MOST_NAMED = 20  # in one warning
 
 
 def rows(
-    name: str, period: Period, result: Result, serial: int, states: Mapping[str, str], *, typed: bool
+    name: str,
+    period: Period,
+    result: Result,
+    serial: int,
+    states: Mapping[str, str],
+    *,
+    typed: bool,
+    needs_approval: bool = False,
 ) -> Iterator[Sequence[Cell]]:
     """Yield a row of HEAD for each owner. typed: for xlsx, where amounts are numbers and text is never a
     formula. In CSV, text that a spreadsheet would evaluate gets a leading apostrophe.
 
     serial: orders the lists for `restore`. It is 0 for a dry run, whose note keeps `restore` from taking the
     list for a payment. states: of the payments, by owner."""
+    caution = "not approved: do not pay" if needs_approval else ""
     for each in result.payments:
         texts = [name, period.name, each.owner, each.name, each.account]
         if not typed:
@@ -54,7 +62,7 @@ def rows(
         amount, carried = (Decimal(money) if typed else money for money in (each.amount, each.carried))
         left = debt_after(each.debt, each.earned, each.back_pay)
         debt = Decimal(left) if typed and left else left
-        note = ", ".join(filter(None, ("" if serial else "dry run", note_of(each))))
+        note = ", ".join(filter(None, (caution if serial else "dry run", note_of(each))))
         yield *texts, amount, result.totals.currency, carried, note, serial, states.get(each.owner, ""), debt
 
 

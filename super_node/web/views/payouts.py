@@ -12,6 +12,7 @@ from wtforms import HiddenField
 from super_node.ledger.money.journal import DUE, EXPORTED, PAID, RETURNED, exact
 from super_node.operations.payouts import downloads, exports, runs
 from super_node.operations.payouts import review as reviews
+from super_node.operations.payouts.back_pay import waiting_back_pay
 from super_node.operations.payouts.overview import read_overview
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
@@ -69,6 +70,7 @@ def index() -> Response:
         paged=paged,
         periods=[each for each in paged.rows if isinstance(each, Period)],
         payouts=payouts,
+        back_pay=waiting_back_pay(visit.cluster, visit.progress),
         owed=Counter(each.currency for each in overview.owed if exact(each.owed) > 0),
     )
 
@@ -151,7 +153,7 @@ def _existing(known: Payout) -> Response:
 
 @pages.form("/payouts/owed", Needs(*READ, "MONEY OWED", *_RECORD), slow=True)
 def owed() -> Response:
-    """Parameters: `currency`, `owner`, and the `name` of an interrupted payout."""
+    """Parameters: `currency`, `owner`, `back_pay`, and the `name` of an interrupted payout."""
     cluster, form = visit.cluster, MakeForm()
     name = form.seen.data or request.args.get("name") or reviews.owed_name(cluster)
     known = find_payout(cluster, name)
@@ -165,6 +167,7 @@ def owed() -> Response:
             name,
             owners=request.args.getlist("owner"),
             currency=request.args.get("currency"),
+            back_pay="back_pay" in request.args,
             dry_run=dry_run,
             reviewed=form.amounts.data or "",
             progress=visit.progress,

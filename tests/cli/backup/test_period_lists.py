@@ -17,6 +17,7 @@ from super_node.cli.backup.roll_forward import _add_lists
 from super_node.cli.payouts import payout
 from super_node.commands import Error, RefusedError
 from super_node.ledger.restore.listed_payouts import PeriodList
+from super_node.pay.books import read_doubts
 from super_node.remote.cluster import ClusterError
 from super_node.runtime.rules import Rules
 from super_node.settings import PayoutSettings, load_settings
@@ -184,7 +185,50 @@ def test_a_list_keeps_what_is_not_paid(tmp_path: Path, suffix: str, then: str) -
         lists.append(lost.write(tmp_path / f"late.{suffix}", "late", "--owed"))
         lost.payout("late", "--paid")
     restored.restore(*lists, *lists)
+    assert read_doubts(restored) == ([("other balance", ["0042"])] if then == "paid again" else [])
+    if then == "paid again":  # it may also have been a bonus, so the operator decides
+        restored.ok("MONEY RETURN", payments["0042"].id, "closed")
+        restored.do("MONEY ADJUST", "0042", "-1000.10", "EUR", "already paid again", "id")
     assert restored.json("MONEY BALANCES", 0) == lost.json("MONEY BALANCES", 0)
+
+
+@pytest.mark.parametrize(
+    ("suffix", "is_returned", "kind"),
+    [
+        ("json", True, "other balance"),
+        ("json", False, None),
+        ("xlsx", True, "unknown balance"),
+        ("xlsx", False, None),
+        ("csv", False, "unknown balance"),
+    ],
+)
+def test_a_list_that_may_hide_a_return_names_the_owner_until_their_next_payment(
+    tmp_path: Path, suffix: str, is_returned: bool, kind: str | None
+) -> None:
+    lost, restored = Book(14), Book(14)
+    for each in (lost, restored):
+        each.payout("nov", "--period", "2026-11")
+        each.payout("nov", "--paid")
+    if is_returned:
+        lost.ok("MONEY RETURN", lost.ledger.books.payments[0].id, "closed")
+    restored.restore(lost.write(tmp_path / f"dec.{suffix}", "dec", "--period", "2026-12"))
+    books, expected = restored.ledger.books, [(kind, ["ann"])] if kind else []
+    assert [books.may_be_repaid(each) for each in books.payments] == [bool(kind), False]
+    restored.payout("jan", "--period", "2027-01")
+    assert (read_doubts(restored, "jan"), read_doubts(restored)) == (expected, [])
+    restored.payout("jan", "--undo")
+    assert read_doubts(restored) == expected
+
+
+@pytest.mark.parametrize("is_newer", [True, False])
+def test_only_a_newer_list_replaces_an_account_of_a_known_payout(tmp_path: Path, is_newer: bool) -> None:
+    lost, restored, account = Book(6), Book(6), "other:UPI ann@okbank"
+    for each in (lost, restored):
+        each.payout("nov", "--period", "2026-11")
+    (lost if is_newer else restored).ok("OWNER SET", "ann", "ACCOUNT", account)
+    restored.restore(lost.write(tmp_path / "list.csv", "nov"))
+    assert restored.ledger.owners["ann"].account == account
+    assert read_doubts(restored) == ([] if is_newer else [("other account", ["ann"])])
 
 
 def test_a_complete_payout_is_only_marked_as_paid(tmp_path: Path) -> None:

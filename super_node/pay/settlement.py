@@ -83,7 +83,7 @@ class Settlement:
 
     def shares(self, period: str = "") -> list[Share]:
         """Return the shares of this period, or of another."""
-        full = self.period_plan is not None
+        full = self.period_plan is not None or not self.period.name  # only the books pay without a period
         return read_shares(self._cluster, period or self.period.name, self._progress, full=full)
 
     def corrected_since(self, at_ms: int) -> set[str]:

@@ -78,5 +78,5 @@ def test_all_formats_have_the_years_rows(
 
 def test_an_owners_login_gets_only_its_own_entries(office: Office) -> None:
     office.pay("first", "--period", office.day())
-    reply = office.cluster.do("~BY", "owner:ann", "owner:ann", "MONEY", "ENTRIES", 0, "bob")
+    reply = office.cluster.do.machine.read(b"~FOR owner.ann owner:ann MONEY ENTRIES 0 bob".split(), 0)
     assert b'"ann"' in reply and b"bob" not in reply

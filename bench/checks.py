@@ -21,7 +21,7 @@ from bench.loads import fill
 from bench.run import Run
 from bench.servers import HOST, Server, cluster, running, until
 from super_node.remote.link import Link, fields
-from super_node.remote.reports import parse_info
+from super_node.runtime.asking import parse_info
 from super_node.security.tls import Files
 from tests.support.services import WELL
 from tests.support.usage import checkers_of

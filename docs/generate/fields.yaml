@@ -151,6 +151,7 @@ outputs:
       since: (string or null) When the payout entered that state
       note: (string) The state as a sentence
       claimed_before: (integer) How many of the claims an earlier run has made
+      concerns: (array) The `code`, `owners` and `text` of [all that the payer must know](../guides/payouts.md#review-a-payout)
       period: (string or null) The period's name; null with `--owed`. `from`, `until` and `timezone` describe it
       serial: (integer) The Unix time at which the payout began, by which `restore` orders lists; 0 in a dry run
       plan: (object) The pay plan that was applied
@@ -161,7 +162,7 @@ outputs:
       services: (array) Each of the [lines](mongodb.md#payments), with its `uptime_percent`
       corrections: (array) Each row of [back pay](mongodb.md#payments). `back_pay` is their sum
       sha256: (string or null) The hash of the record file; null in a dry run
-      warnings: (array) What to check before paying
+      warnings: (array) The texts of the concerns about the plan, changed accounts and paying twice
       needs_approval: (boolean) Whether another user must approve the payout before its export
       payments: (array) The payments with their ids and states, as in [`money payments`](#money-payments)
       payment_files: (object) The `files` that were written, the owners `left_out`, and `warnings`; only with such an option

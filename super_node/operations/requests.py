@@ -93,14 +93,13 @@ def open_requests(cluster: Asker, owner: str, kind: str, follower: str = "") -> 
     return [each for each in own if (each.owner, each.kind, each.follower) == (owner, kind, follower)]
 
 
-def open_disputes(cluster: Asker, begins_at: int, until: int) -> list[Request]:
-    """Return the undecided disputes that reach into this time, newest first."""
+def all_open_requests(cluster: Asker) -> list[Request]:
+    """Return the undecided requests of all owners, newest first."""
     found: list[Request] = []
     cursor: int | None = 0
     while cursor is not None:
         page = read_requests(cluster, "OPEN", cursor=cursor)
-        disputes = (each for each in page.requests if each.kind == requests.DISPUTE)
-        found += (each for each in disputes if each.begins_at < until and begins_at < each.until)
+        found += page.requests
         cursor = page.cursor
     return found
 

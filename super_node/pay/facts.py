@@ -78,7 +78,7 @@ class Facts:
     ) -> None:
         self._period, self._complete_at = period, complete_at
         names = read_names(cluster)
-        entries, known_from = _read_audit(cluster, 0 if result.back_pay else period.begins_at)
+        entries, known_from = read_audit(cluster, 0 if result.back_pay else period.begins_at)
         self._past = History(period, result, entries, known_from, complete_at)
         self._down = [line for line in result.lines if line.owner and line.down_ms]
         self._outages = _listed_outages(cluster, period, self._down)
@@ -141,7 +141,7 @@ def by_owner(rows: Iterable[_Row]) -> dict[str, list[_Row]]:
     return found
 
 
-def _read_audit(cluster: Asker, since: int) -> tuple[list[Entry], int]:
+def read_audit(cluster: Asker, since: int) -> tuple[list[Entry], int]:
     """Return at least the entries since that moment, oldest first, and before when some are missing, or 0."""
     entries: list[Entry] = []
     page = _AuditPage(0, 0, [])

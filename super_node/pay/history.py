@@ -43,6 +43,7 @@ class Entry(msgspec.Struct, frozen=True):
     owner: str | None = None
     old: Any = None
     new: Any = None
+    user: str = ""
 
 
 class History:

@@ -111,6 +111,7 @@ class Owner(msgspec.Struct, frozen=True, gc=False):
     name: str
     account: str
     account_changed_at: int | None
+    holder: str = ""
 
 
 class _Periods(msgspec.Struct):

@@ -26,6 +26,7 @@ from super_node.remote.link import (
     whole_number,
 )
 from super_node.remote.nearest import nearest
+from super_node.runtime.asking import parse_info
 from super_node.runtime.rules import FIRST
 from super_node.runtime.threads import DaemonThreads
 from super_node.settings import Member, SecuritySettings
@@ -208,12 +209,6 @@ def ask_nearest(members: Sequence[Member], security: SecuritySettings) -> dict[s
         return {}
     node.close()
     return node.report.info
-
-
-def parse_info(text: str) -> dict[str, str]:
-    """The `key:value` lines of RAFT INFO; other lines (comments, blanks) are left out."""
-    pairs = (line.partition(":") for line in text.splitlines() if ":" in line and not line.startswith("#"))
-    return {key.strip(): value.strip() for key, _, value in pairs}
 
 
 def judge(reports: tuple[NodeReport, ...], now_s: float | None = None) -> ClusterReport:

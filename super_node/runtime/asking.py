@@ -97,3 +97,9 @@ def fields(answer: Any) -> dict[str, Any]:
     if isinstance(answer, list):
         return {str(name): value for name, value in zip(answer[::2], answer[1::2], strict=False)}
     return {}
+
+
+def parse_info(text: str) -> dict[str, str]:
+    """The `key:value` lines of RAFT INFO; other lines (comments, blanks) are left out."""
+    pairs = (line.partition(":") for line in text.splitlines() if ":" in line and not line.startswith("#"))
+    return {key.strip(): value.strip() for key, _, value in pairs}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeVar
@@ -9,6 +10,7 @@ from typing import TypeVar
 from flask import abort, request, url_for
 from wtforms import BooleanField, Field, HiddenField
 
+from super_node.operations.payouts.concern import Concern, by_code, by_heading
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import read_payout
@@ -29,23 +31,55 @@ _Row = TypeVar("_Row")
 
 
 class Reviewed(Form):
-    """A form that applies only to what its page has shown. seen: a hash of that."""
+    """A form that applies only to what its page has shown. seen: a hash of the state. warned: a hash of the
+    concerns with each code, so a concern that is new stops the form, and a code that has gone does not."""
 
     seen = HiddenField()
+    warned = HiddenField()
     understood = BooleanField("I have read the warnings, and want to continue")
+    concerns: Sequence[Concern] = ()
 
-    def confirms(self, current: str, *, is_risky: bool = False) -> bool:
-        """Return whether the form was sent for the current state, and the user accepts any risk. If not, the
-        form is ready to be shown for the current state."""
-        seen, self.seen.data = self.seen.data, current
+    @property
+    def needs_consent(self) -> bool:
+        """Whether the user must tick the box."""
+        return any(each.needs_consent for each in self.concerns)
+
+    @property
+    def sections(self) -> dict[str, list[list[Concern]]]:
+        """The concerns under their headings."""
+        return by_heading(self.concerns)
+
+    @property
+    def expanded(self) -> Paged[Concern]:
+        """A page of the concerns that have the code in the parameter `concern`."""
+        code = request.args.get("concern")
+        return Paged([each for each in self.concerns if each.code == code])
+
+    def confirms(self, current: str, concerns: Sequence[Concern] = ()) -> bool:
+        """Return whether the form was sent for the current state and concerns, with any consent that they
+        need. If not, the form is ready to be shown with them."""
+        hashes = [_hash(group) for group in by_code(concerns).values()]
+        is_current = self.seen.data == current
+        was_warned = set(hashes) <= set((self.warned.data or "").split())
+        self.seen.data = current
+        self.warned.data = " ".join(hashes)
+        self.concerns = concerns
         if not self.is_submitted():
             return False
-        if seen != current:
+        if not (is_current and was_warned):
             self.understood.data = False
+        if not is_current or not (was_warned or self.needs_consent):
             refuse(self, None, STALE)
-        elif not self.errors and self.validate() and is_risky and not self.understood.data:
+        elif not self.errors and self.validate() and self.needs_consent and not self.understood.data:
             refuse(self, self.understood, "Read the warnings, and tick this box to continue.")
         return not self.errors
+
+
+def _hash(concerns: Sequence[Concern]) -> str:
+    digest = hashlib.sha256()
+    for each in concerns:
+        digest.update(ascii((each.text, each.owners)).encode())
+    return digest.hexdigest()
 
 
 @contextmanager

@@ -13,7 +13,8 @@ from super_node.cli.status import to_table, to_tree
 from super_node.database.client import DatabaseConfigError, new_client
 from super_node.follower.pool import ban_seconds
 from super_node.remote.link import Link, LinkLost, whole_number
-from super_node.remote.reports import NodeReport, ask_node, judge, parse_info
+from super_node.remote.reports import NodeReport, ask_node, judge
+from super_node.runtime.asking import parse_info
 from super_node.settings import redact_uri
 from tests.proof.fuzz.target import Feed, piece
 from tests.proof.fuzz.tool_targets import MEMBERS, scripted

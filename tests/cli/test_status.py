@@ -15,7 +15,8 @@ import super_node
 from super_node.cli.output import styled
 from super_node.cli.status import missing, to_table, to_tree
 from super_node.remote.link import Failure
-from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster, judge, parse_info
+from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster, judge
+from super_node.runtime.asking import parse_info
 from super_node.runtime.formatting import duration
 from super_node.settings import Member, load_settings, settings_from
 from tests.support.fake_nodes import FakeCluster, fake_cluster

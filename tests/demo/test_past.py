@@ -16,7 +16,7 @@ from super_node.demo.past import seed_nodes, simulate
 from super_node.demo.plan import plan_members, plan_settings
 from super_node.ledger.measurement.uptime import DOWN, MAINTENANCE, UP
 from super_node.operations.plans import choose_plan
-from super_node.operations.requests import decide, open_disputes
+from super_node.operations.requests import all_open_requests, decide
 from super_node.pay.reading import list_periods
 from super_node.pay.settlement import Settlement
 from super_node.settings import settings_from
@@ -50,7 +50,9 @@ def test_a_healthy_fleet_has_a_closed_period_and_a_dispute_that_matters(
     before, period = earned(), ledger.periods.in_order[0]
     assert period.closed_at and period.until - period.begins_at == period.length_ms
     assert all(before[each.id] > 20 for each in OWNERS) and 899 < sum(before.values()) <= 900
-    (request,) = open_disputes(cluster, period.begins_at, period.until)
+    (request,) = (
+        each for each in all_open_requests(cluster) if period.begins_at <= each.begins_at < period.until
+    )
     assert request.probes
     decide(cluster, request.id, "", accept=True)
     assert earned()[ANN.id] > before[ANN.id] + 5

@@ -18,7 +18,8 @@ from super_node.notify.daemon import AddressFile
 from super_node.notify.delivery import AddressError, Message, send, service_for
 from super_node.notify.messages import Event, of_events
 from super_node.notify.network import Network
-from super_node.remote.reports import NodeReport, judge, parse_info
+from super_node.remote.reports import NodeReport, judge
+from super_node.runtime.asking import parse_info
 from super_node.settings import Member
 from tests.support.cluster import Cluster
 from tests.support.inboxes import MailServer, Webhook, inbox

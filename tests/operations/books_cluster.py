@@ -40,7 +40,7 @@ class FragileCluster(LocalCluster):
 
     def _answer(self, *words: str) -> Any:
         """A real client retries after BUSY, and the leader books meanwhile."""
-        by = ("~BY", self.user, "admin") if self.user and not is_read(words) else ()
+        by = ("~BY", self.user, "admin") if self.user and words[0] != "RAFT" and not is_read(words) else ()
         reply = super()._answer(*by, *words)
         if isinstance(reply, Exception) and str(reply).startswith("BUSY"):
             self.finish_booking()

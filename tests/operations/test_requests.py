@@ -61,8 +61,7 @@ def test_the_cost_is_what_the_payout_then_pays(plan: Any, expected: tuple[int, .
     if is_paid:
         pay_period(cluster, settings, "first", period.name)
         cluster.live_a_day({})
-    assert requests.open_disputes(cluster, running.begins_at, running.until) == []
-    (cost,) = dispute_costs(cluster, requests.open_disputes(cluster, period.begins_at, period.until))["d"]
+    (cost,) = dispute_costs(cluster, requests.all_open_requests(cluster))["d"]
     assert [*map(float, cost[3:])] == pytest.approx(expected, abs=0.011)
     before = anns()
     requests.decide(cluster, "d", "", accept=True)

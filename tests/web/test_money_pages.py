@@ -198,7 +198,7 @@ def test_the_review_has_warnings_first_and_the_change(club: Club, tess: Visitor)
     dispute(club, "d", "s-2", period.begins_at, period.until, "it was up")
     assert tess.send(before, MAKE).invalid == ["understood"]
     club.ok("OWNER", "SET", "o-1", "ACCOUNT", "")
-    assert re.search(f"1 open dispute.*{BOB}.*without an account.*{ANN}.*To pay", tess.get(before.url).text)
+    assert re.search(f"without an account.*{ANN}.*open dispute.*{BOB}.*To pay", tess.get(before.url).text)
 
 
 def test_a_payout_tells_of_a_dispute_that_was_accepted_since(club: Club, tess: Visitor) -> None:

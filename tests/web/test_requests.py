@@ -50,7 +50,7 @@ def test_a_dispute_shows_its_evidence_and_cost_and_the_first_decision_wins(net: 
     form = ann.get(url)
     assert ann.send(form, "Send", note=" ").invalid == ["note"]
     sent, again = (ann.send(form, "Send", note="<b>not\r\nus</b>") for _ in range(2))
-    assert (again.url, len(requests.open_disputes(net.cluster, 0, 2**62))) == (sent.url, 1)
+    assert (again.url, len(requests.all_open_requests(net.cluster))) == (sent.url, 1)
     assert net.visitor(owner="bob").get(sent.url).code == 404
     listed = treasurer.get("/requests").text
     assert all(each in listed for each in ("<b>not us</b>", "Ann <Müller>", "by the figures so far"))

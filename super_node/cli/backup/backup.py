@@ -49,8 +49,7 @@ from super_node.remote.link import (
     error_text,
     whole_number,
 )
-from super_node.remote.reports import parse_info
-from super_node.runtime.asking import TRY_AGAIN
+from super_node.runtime.asking import TRY_AGAIN, parse_info
 from super_node.runtime.formatting import counted
 from super_node.runtime.program import PROGRAM
 from super_node.settings import SecuritySettings

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +11,7 @@ import msgspec
 
 from super_node.cli.output import printable
 from super_node.database.documents import to_date
+from super_node.operations.payouts.concern import Concern, by_code
 from super_node.operations.payouts.runs import Run
 from super_node.pay.books import PaymentState
 from super_node.remote.cluster import ClusterError, UnavailableError
@@ -18,6 +19,7 @@ from super_node.runtime.asking import OldRulesError
 from super_node.settings import Settings, read_yaml
 
 RETRY_S = 30.0  # for each command
+_MOST_PRINTED = 20  # concerns with one code
 
 
 class DeclinedError(Exception):
@@ -27,6 +29,22 @@ class DeclinedError(Exception):
 def warn(text: str) -> None:
     """Print a warning to standard error."""
     print(printable(f"warning: {text}"), file=sys.stderr)
+
+
+def print_concerns(found: Iterable[Concern]) -> None:
+    """Print all warnings, and the first of the other concerns with each code."""
+    for code, group in by_code(found).items():
+        printed = [each for at, each in enumerate(group) if at < _MOST_PRINTED or each.is_warning]
+        for each in printed:
+            warn(each.text)
+        if more := len(group) - len(printed):
+            warn(f"and {more:,} more with the code {code} (see --json)")
+
+
+def concerns_as_json(found: Iterable[Concern]) -> list[dict[str, object]]:
+    """Return the field `concerns`."""
+    ordered = (each for group in by_code(found).values() for each in group)
+    return [{"code": each.code, "owners": each.owners, "text": each.text} for each in ordered]
 
 
 def is_terminal() -> bool:

@@ -21,7 +21,9 @@ from super_node.cli.payouts import payment_files, period_payout
 from super_node.cli.payouts.common import (
     RETRY_S,
     DeclinedError,
+    concerns_as_json,
     confirm,
+    print_concerns,
     print_state,
     run_as_json,
     warn,
@@ -31,9 +33,11 @@ from super_node.cli.payouts.common import (
 from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
+from super_node.operations.payouts.concern import Concern
+from super_node.operations.payouts.concerns import of_points, of_undoing
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.points_payout import pay_points, preview_points
-from super_node.operations.payouts.runs import Run, mark_paid, similar_payouts, undo, uploaded_files
+from super_node.operations.payouts.runs import Run, mark_paid, similar_payouts, undo
 from super_node.operations.payouts.statements import StatementError
 from super_node.pay.compute import PlanError
 from super_node.pay.reading import Payout, find_payout
@@ -41,12 +45,9 @@ from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import counted
+from super_node.settings import Settings
 
 _HEAD = ("follower", "points")
-_WITHOUT_PERIOD = (
-    "config.yaml has a pay plan, but without --period a payout claims whole balances. With `basis: time`, a "
-    "period's payout then pays for the same time again"
-)
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -107,9 +108,7 @@ def run(options: argparse.Namespace) -> int:
             _check_fit(options, known)
             is_money = (known and known.pays_money) or ((options.period or options.owed) and not options.paid)
             if options.undo or not is_money:
-                if settings.payouts.currency and not (known or options.undo or options.paid):
-                    warn(_WITHOUT_PERIOD)
-                _pay_points(cluster, options, known)
+                _pay_points(cluster, settings, options, known)
             elif options.min != 1:
                 raise _UsageError("--min counts points: for a period, set payouts.minimum in the plan")
             else:
@@ -181,16 +180,23 @@ def _warn_of_similar_names(cluster: Asker, name: str) -> None:
         )
 
 
-def _pay_points(cluster: Asker, options: argparse.Namespace, known: Payout | None) -> None:
+def _pay_points(
+    cluster: Asker, settings: Settings, options: argparse.Namespace, known: Payout | None
+) -> None:
     name = options.name
     if given := period_payout.given_options(options):
         raise _UsageError(f"{given[0]} requires a period: add one, such as --period 2026-12")
     kind = "dry run of payout" if options.dry_run else "undone payout" if options.undo else "payout"
     if options.xlsx is not None:
         check_target(options.xlsx, f"{kind} {name}")
-    may_undo = options.undo and known is not None and known.state == "to pay"
-    if uploaded := uploaded_files(cluster, [known] if known and may_undo else []):
-        confirm(uploaded, f"Undo payout {name}?")
+    found: list[Concern] = []
+    if known and options.undo and known.state == "to pay":
+        found = of_undoing(cluster, [known])
+    elif not (known or options.undo or options.paid):
+        found = of_points(cluster, settings.payouts)
+    print_concerns(found)
+    if found and options.undo:
+        confirm([], f"Undo payout {name}?")
     with step_bar() as progress:
         progress(f"payout {name}", 0, 0)
         if options.paid or options.undo:
@@ -200,7 +206,10 @@ def _pay_points(cluster: Asker, options: argparse.Namespace, known: Payout | Non
             result = operation(cluster, name, options.min, members=not options.no_members, progress=progress)
     print_state(name, result)
     if options.json:
-        print_json(run_as_json(name, result, warnings=uploaded) if uploaded else run_as_json(name, result))
+        shown = run_as_json(name, result, concerns=concerns_as_json(found))
+        if warnings := [each.text for each in found if each.is_warning]:
+            shown["warnings"] = warnings
+        print_json(shown)
     elif options.csv:
         print_csv(to_csv(_HEAD, result.claims))
     elif known and known.pays_money:

@@ -15,9 +15,11 @@ from super_node.cli.options import command_line
 from super_node.cli.output import print_json, print_table, printable, step_bar
 from super_node.cli.payouts import payment_files, statements
 from super_node.cli.payouts.common import (
+    concerns_as_json,
     confirm,
     is_terminal,
     payment_as_json,
+    print_concerns,
     print_state,
     run_as_json,
     warn,
@@ -29,7 +31,9 @@ from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import Line
-from super_node.operations.payouts import exports, money_list, runs
+from super_node.operations.payouts import exports, money_list
+from super_node.operations.payouts.concern import Concern
+from super_node.operations.payouts.concerns import before_paying, concerns, with_files
 from super_node.operations.payouts.downloads import list_notes
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import Export, FileRequest
@@ -97,23 +101,28 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         check_target(options.xlsx, f"{kind} {name}")
     if options.statements is not None:
         statements.check(options.statements, name, dry_run=options.dry_run)
-    if known is None and not options.dry_run and is_terminal():
-        undone = runs.undone_payouts(cluster, period_name(options.period or ""))
-        if uploaded := runs.uploaded_files(cluster, undone):
-            confirm(uploaded, "Pay again?")
+    may_ask = known is None and not options.dry_run and is_terminal()
+    if may_ask and (undone := before_paying(cluster, period_name(options.period or ""), name)):
+        confirm([each.text for each in undone], "Pay again?")
     variables = read_variables(options.config, settings.payouts)
     settings, request = _with_shared(cluster, settings, request)
     payout = _pay(cluster, settings, options, known, variables)
     _print(options, kind, payout)
+    with step_bar() as progress:
+        found = concerns(cluster, payout, progress)
+    print_concerns(found)
     if options.approve:
         confirm([], f"Approve {display(payout.result.totals.total, payout.plan.currency)} to these accounts?")
         with step_bar() as progress:
             exports.approve(cluster, payout, progress)
         _print_lines(options, [f"approved payout {name}"])
-    export = _write_payment_files(cluster, settings, options, payout, request) if request.names else None
+    export = None
+    if request.names:
+        export, found = _write_payment_files(cluster, settings, payout, request, found)
+        _print_lines(options, payment_files.lines(export))
     has_lists = options.json or options.csv or options.xlsx
     if has_lists and (options.approve or export):  # the lists must have the new states
-        payout = with_books(cluster, payout)._replace(warnings=payout.warnings)
+        payout = with_books(cluster, payout)
     written = _write_lists(cluster, settings, options, kind, payout)
     if export:
         written["payment_files"] = export
@@ -121,7 +130,8 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         shown = run_as_json(name, payout.run, serial=payout.serial)
         shown |= {
             "sha256": payout.recorded and payout.recorded.sha256,
-            "warnings": payout.warnings,
+            "warnings": [each.text for each in found if each.is_warning],
+            "concerns": concerns_as_json(found),
             **written,
         }
         shown |= {
@@ -196,8 +206,6 @@ def _print(options: argparse.Namespace, kind: str, payout: PeriodPayout) -> None
     if not (options.json or options.csv):
         _print_list(f"{kind} {payout.name}", payout)
         print(printable(payout.run.note))
-    for warning in payout.warnings:
-        warn(warning)
 
 
 def _print_lines(options: argparse.Namespace, lines: Iterable[str]) -> None:
@@ -206,23 +214,21 @@ def _print_lines(options: argparse.Namespace, lines: Iterable[str]) -> None:
 
 
 def _write_payment_files(
-    cluster: Asker,
-    settings: Settings,
-    options: argparse.Namespace,
-    payout: PeriodPayout,
-    request: FileRequest,
-) -> Export:
+    cluster: Asker, settings: Settings, payout: PeriodPayout, request: FileRequest, printed: list[Concern]
+) -> tuple[Export, list[Concern]]:
+    """Return what was written, and the concerns including those about the files."""
     with step_bar() as progress:
         draft = exports.draft_files(cluster, settings.payouts, payout, request, progress)
     payment_files.check_room(request, draft.files)
+    found = with_files(printed, draft, settings.payouts)
+    elsewhere = {*(each.text for each in printed), *draft.files.export.warnings}
+    print_concerns(each for each in found if each.text not in elsewhere)
     if draft.files.risks:
-        confirm(draft.files.risks, "Write this file?")
-        payout.warnings.extend(draft.files.risks)
+        confirm([], "Write this file?")
     with step_bar() as progress:
         files = exports.record_files(cluster, settings.payouts, draft, progress)
     payment_files.write(request, files)
-    _print_lines(options, payment_files.lines(files.export))
-    return files.export
+    return files.export, with_files(printed, draft._replace(files=files), settings.payouts)
 
 
 def _write_lists(
@@ -261,6 +267,7 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
     """Print each owner's amount, and how the sums add up."""
     period, plan, result = payout.period, payout.plan, payout.listed
     states = payout.states
+    holders = payout.holders
     totals, services = result.totals, dict[str, list[Line]]()
     for line in result.lines:
         services.setdefault(line.payee, []).append(line)
@@ -274,6 +281,7 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
         "amount",
         "carried",
         "account",
+        "holder",
         "state",
         "note",
     )
@@ -295,6 +303,7 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
                 *(
                     _unless_zero(each.carried),
                     each.account,
+                    holders.get(each.owner, ""),
                     states.get(each.owner, ""),
                     money_list.note_of(each),
                 ),

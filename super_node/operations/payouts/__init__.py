@@ -5,11 +5,12 @@
     points_payout.py   claims whole balances, without a period
     runs.py            what all three share, including `undo` and `mark_paid`
     review.py          reads a payout before and after it is made, and changes nothing
+    concerns/          what a payer must know: start with `concerns`; concern.py has the type and the codes
     exports.py         approves a payout, and drafts and records its payment files
     payment_files.py   assigns payments to the files for a bank or a wallet
     statements.py      the owners' statements, and the payout's record
     downloads.py       each of a payout's files as one download
-    money_list.py      a period's payout as rows or JSON, and its warnings
+    money_list.py      a period's payout as rows or JSON
     periods.py         finds a period, and reports its figures
     overview.py        lists payouts, unpaid periods and the followers' own claims
 

@@ -138,23 +138,6 @@ def file_request(payout: PeriodPayout, form: str, execute_on: date | None, *, re
     )
 
 
-def risks_of(draft: Draft) -> list[str]:
-    """Return what the user must accept before they get a drafted file."""
-    payout, files = draft.payout, draft.files
-    inside = {each.owner for its in files.transfers.values() for each in its}
-    payments = [each for each in payout.payments if each.owner in inside]
-    risks = [
-        *files.risks,
-        *files.export.warnings,
-        *money_list.payment_warnings(payout.result, payments, is_paid=False),
-    ]
-    if payout.books and payout.books.is_imported:
-        risks.append(
-            "this payout was restored or made by an earlier release, so it may have been sent already"
-        )
-    return risks
-
-
 def payment_file(cluster: Asker, settings: PayoutSettings, draft: Draft, progress: Progress) -> Download:
     """Record a draft of one format. Return its file, or an archive if it has several parts.
 

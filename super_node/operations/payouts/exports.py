@@ -7,7 +7,7 @@ again from what the books have of it, so it has the same bytes unless the reques
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from datetime import date
 from typing import NamedTuple
 
@@ -16,6 +16,7 @@ import msgspec
 from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, EXPORTED, PAID, RETURNED, SETTLE, PaymentFile
 from super_node.operations.payouts import money_list, payment_files
+from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
@@ -25,7 +26,7 @@ from super_node.operations.payouts.payment_files import (
 )
 from super_node.operations.payouts.period_payout import PeriodPayout, with_books
 from super_node.pay import recompute, safe, sepa
-from super_node.pay.books import PaymentState, PayoutState, Transaction, read_balances, read_exported
+from super_node.pay.books import Balance, PaymentState, PayoutState, Transaction, read_balances, read_exported
 from super_node.pay.reading import read_owners
 from super_node.pay.settlement import Settlement
 from super_node.pay.transfers import Order, Transfer
@@ -115,7 +116,7 @@ def draft_files(
         if not books.exports:
             _recompute(cluster, payout, progress)
         in_files = {each.owner for its in files.transfers.values() for each in its}
-        files.risks.extend(overdrawn(cluster, payout, in_files))
+        files.risks.extend(overdrawn(read_balances(cluster, "OWED"), payout, in_files))
     for name, each in (latest | repeated).items():
         files.export.warnings.extend(
             _repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated)
@@ -125,10 +126,11 @@ def draft_files(
                 f"a later export has replaced {request.names[name]}: do not upload both"
             )
     if recorded.paid_at and any(each.format not in latest for each in unrecorded):
-        files.risks.append(
+        text = (
             f"payout {payout.name} is marked as paid, so its owners may have been paid by hand: upload the "
             "file only if they have not"
         )
+        files.risks.append(warning(Code.ALREADY_PAID, text))
     return Draft(payout, request, files, unrecorded)
 
 
@@ -150,23 +152,21 @@ def _require_approval(books: PayoutState) -> None:
         )
 
 
-def overdrawn(cluster: Asker, payout: PeriodPayout, owners: set[str]) -> Iterator[str]:
+def overdrawn(balances: Iterable[Balance], payout: PeriodPayout, owners: Container[str]) -> Iterator[Concern]:
     """Warn of owners who are no longer owed their payment, as after a deduction or a confirmed earlier
     transfer."""
-    balances = (each for each in read_balances(cluster, "OWED") if each.currency == payout.plan.currency)
-    negative = {each.owner: each.owed for each in balances if each.owed.startswith("-")}
-    if named := [
-        f"{owner_label(it.owner)} {negative[it.owner]} ({it.id})"
-        for it in payout.payments
-        if it.owner in owners and it.owner in negative
-    ]:
-        yield (
-            f"these owners now have a negative balance: {money_list.some(named)}. To set the payment off "
-            + worded(
-                "against it, run `money return PAYMENT --reason TEXT` before the export",
-                page="against it, mark the payment as returned before you send it",
-            )
+    in_currency = (each for each in balances if each.currency == payout.plan.currency)
+    negative = {each.owner: each.owed for each in in_currency if each.owed.startswith("-")}
+    if payments := [each for each in payout.payments if each.owner in owners and each.owner in negative]:
+        named = money_list.some(
+            [f"{owner_label(it.owner)} {negative[it.owner]} ({it.id})" for it in payments]
         )
+        fix = worded(
+            "run `money return PAYMENT --reason TEXT` before the export",
+            page="mark the payment as returned before you send it",
+        )
+        text = f"these owners now have a negative balance: {named}. To set the payment off against it, {fix}"
+        yield warning(Code.OVERDRAWN, text, (each.owner for each in payments))
 
 
 def _check_reissue(file: str, reissued: Sequence[PaymentState]) -> None:
@@ -321,15 +321,17 @@ def _draft_as_0_9(
     accounts = {each.id: each.account for each in read_owners(cluster)}
     in_files = [each for its in files.transfers.values() for each in its]
     if replaced := [
-        owner_label(each.owner) for each in in_files if accounts.get(each.owner, each.account) != each.account
+        each.owner for each in in_files if accounts.get(each.owner, each.account) != each.account
     ]:
-        files.risks.append(
-            f"the accounts of these owners were replaced after the payout: {money_list.some(replaced)}. The "
-            "file has the former accounts, as release 0.9.0 wrote it. If it was never uploaded, undo the "
-            "payout and make it again"
+        text = (
+            "the accounts of these owners were replaced after the payout: "
+            f"{money_list.some(replaced, owner_label)}. The file has the former accounts, as release 0.9.0 "
+            "wrote it. If it was never uploaded, undo the payout and make it again"
         )
-    if returned := [owner_label(each.owner) for each in payout.payments if each.state == RETURNED]:
-        files.risks.append(f"do not upload a file with these returned payments: {money_list.some(returned)}")
+        files.risks.append(warning(Code.REPLACED_ACCOUNT, text, replaced))
+    if returned := [each.owner for each in payout.payments if each.state == RETURNED]:
+        text = f"do not upload a file with these returned payments: {money_list.some(returned, owner_label)}"
+        files.risks.append(warning(Code.IMPORTED, text, returned))
     known = [
         msgspec.structs.replace(it.file, name="")
         for it in (payout.books.exports if payout.books else ())

@@ -10,6 +10,7 @@ from super_node.ledger.money.journal import decimals_of, exact, is_zero, rounded
 from super_node.operations.books import choose_currency, owner_id
 from super_node.operations.payouts import money_list, payment_files, runs
 from super_node.operations.payouts.back_pay import back_pay_as_owed
+from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
 from super_node.operations.payouts.period_payout import PeriodPayout, record_result, with_books
 from super_node.pay.books import read_balances
@@ -48,19 +49,18 @@ def pay_owed(
     known = _existing(cluster, name, mark_paid=mark_paid)
     if known and known.complete_at:
         payout = runs.settle_payments(cluster, name, progress) if mark_paid else known
-        run, plan, warnings = runs.standing(payout), frozen_plan(payout), list[str]()
+        run, plan, warnings = runs.standing(payout), frozen_plan(payout), list[Concern]()
     else:
         wanted = _ids(cluster, owners)
         plan = frozen_plan(known) if known else _plan(cluster, settings, currency, wanted)
         payment_files.check(files, settings, plan)
         result, warnings = _payments(cluster, plan, wanted, back_pay=back_pay)
-        warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, ""))
         if dry_run:
             return PeriodPayout(name, runs.DRY_RUN, _NO_PERIOD, plan, result, warnings)
         runs.check_reviewed(result, reviewed)
         if not (result.payments or known):
             problem = f"nothing in {plan.currency} can be paid" + worded(": see `money balances`", page="")
-            raise ClusterError("; ".join([problem, *warnings]))
+            raise ClusterError("; ".join([problem, *(each.text for each in warnings)]))
         payout, run = runs.start(cluster, "MONEY", "OWED", name, msgspec.json.encode(plan).decode())
         if payout.period or not payout.pays_money:
             raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
@@ -72,7 +72,6 @@ def pay_owed(
     if known and files.names:
         _check_selection(cluster, name, result, owners, currency)
     run = run._replace(to_pay=run.state != "paid", repeated=run.repeated and not mark_paid)
-    warnings = [*money_list.warnings(_NO_PERIOD, plan, result), *warnings]
     is_checked = is_zero(result.totals.back_pay)  # the ledger has checked all else against the balances
     return with_books(
         cluster, PeriodPayout(name, run, _NO_PERIOD, plan, result, warnings, "", payout, is_checked)
@@ -129,16 +128,16 @@ def _plan(cluster: Asker, settings: PayoutSettings, typed: str | None, wanted: C
 
 def _payments(
     cluster: Asker, plan: Plan, wanted: Collection[str], *, back_pay: bool
-) -> tuple[Result, list[str]]:
+) -> tuple[Result, list[Concern]]:
     """Return the payments to these owners, or else to all, and warnings about what is left out."""
-    rows, warnings = back_pay_as_owed(cluster, plan, wanted, is_requested=back_pay)
+    rows, notes = back_pay_as_owed(cluster, plan, wanted, is_requested=back_pay)
     with_back_pay = {payee_of(each) for each in rows}
     owed = dict.fromkeys(sorted(with_back_pay), 0)
     for balance in read_balances(cluster, "OWED"):
         if balance.currency == plan.currency and (balance.owner in wanted or not wanted):
             owed[balance.owner] = rounded_down(exact(balance.owed), plan.decimals)
     since = next((each.begins_at for each in list_periods(cluster) if each.payout), 0)  # as in that payout
-    owners, payees, stuck = {each.id: each for each in read_owners(cluster)}, {}, []
+    owners, payees, stuck = {each.id: each for each in read_owners(cluster)}, {}, {}
     for payee, units in owed.items():
         owner = owners.get(payee) or Owner(payee, payee, "", None)
         amount, debt = to_money(max(units, 0), plan.decimals), to_money(max(-units, 0), plan.decimals)
@@ -146,7 +145,10 @@ def _payments(
             changed_at = owner.account_changed_at if (owner.account_changed_at or 0) >= since else None
             payees[payee] = Payee(payee, owner.name, owner.account, changed_at, amount, debt)
         elif units > 0:
-            stuck.append(f"{owner_label(payee)} ({display(amount)})")
+            stuck[payee] = f"{owner_label(payee)} ({display(amount)})"
     advice = worded("give each an account, or use `money move`", page="an operator must give each an account")
-    warnings += [f"without an account, and so not paid: {money_list.some(stuck)}; {advice}"] * bool(stuck)
+    warnings = [warning(Code.EARLIER_PERIODS, text) for text in notes]
+    if stuck:
+        text = f"without an account, and so not paid: {money_list.some([*stuck.values()])}; {advice}"
+        warnings.append(warning(Code.NO_ACCOUNT, text, stuck))
     return compute(plan, 1, (), payees, rows), warnings

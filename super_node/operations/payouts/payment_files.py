@@ -12,6 +12,7 @@ import msgspec
 
 from super_node.clients import accounts
 from super_node.ledger.enrollment.owner_commands import OTHER
+from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.plan import Plan
 from super_node.pay.transfers import Format, Order, PayerError, Transfer, parts, total_of
@@ -77,7 +78,7 @@ class PaymentFiles(NamedTuple):
 
     export: Export
     contents: dict[str, dict[str, bytes]]  # by format and file name
-    risks: list[str]  # warnings that the user must see before they get the files
+    risks: list[Concern]  # warnings that the user must see before they get the files
     transfers: dict[str, Sequence[Transfer]]  # by format
 
 
@@ -151,7 +152,7 @@ def assemble(
         is_blank = name == "safe" and name not in settled and bool(unfit[name] and safe.payable(payments))
         _add_files(files, name, first, its_order, is_blank=is_blank)
         if name == "safe" and (risk := safe.unit_warning(its_order, first, files.transfers[name])):
-            files.risks.append(risk)
+            files.risks.append(warning(Code.TOKEN, risk))
     files.export.warnings.extend(_sepa_warnings(*settled.get("sepa", (order, taken["sepa"]))))
     return files
 

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 import msgspec
 
 from super_node.ledger.money.journal import DUE, OPEN_STATES, is_zero
 from super_node.ledger.money.payments import ROWS_A_PAGE, Page
-from super_node.operations.payouts import money_list, payment_files, runs
+from super_node.operations.payouts import payment_files, runs
+from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
 from super_node.operations.payouts.periods import find_period
 from super_node.operations.payouts.runs import Claim, Run
@@ -45,7 +46,7 @@ class PeriodPayout(NamedTuple):
     period: Period
     plan: Plan
     result: Result
-    warnings: list[str]
+    noted: list[Concern]  # what only this run can know; `concerns` returns the whole list
     unit: str = ""
     recorded: Payout | None = None  # None for a dry run
     is_checked: bool = False
@@ -67,6 +68,13 @@ class PeriodPayout(NamedTuple):
         """The payments' states by owner. It is empty until any of them has left the state due."""
         states = {each.owner: each.state for each in self.payments}
         return states if set(states.values()) - {DUE} else {}
+
+    @property
+    def holders(self) -> dict[str, str]:
+        """By owner, the account holder that a file would name, if that is not the owner."""
+        names = {each.owner: each.name for each in self.result.payments}
+        recipients = (each.recipient for each in self.payments if each.recipient)
+        return {each.owner: each.name for each in recipients if each.name != names[each.owner]}
 
     @property
     def listed(self) -> Result:
@@ -112,7 +120,7 @@ def pay_period(
     if dry_run:
         period = find_period(cluster, period_name or (known.period if known else ""), progress)
         settlement = Settlement(cluster, period, progress)
-        return _preview(cluster, settings, name, settlement, pool, variables, files, known)
+        return _preview(settings, name, settlement, pool, variables, files, known)
     period = _payable_period(cluster, name, period_name, known, progress)
     settlement = Settlement(cluster, period, progress)
     first: _Computed | None = None
@@ -125,7 +133,6 @@ def pay_period(
         payment_files.check(files, settings, plan)
         if problem := _wrong_length(unit, pool, period, plan):
             raise PlanError(problem[0])
-        warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, period.name))
         payout, run, first = _begin(cluster, settlement, name, plan, variables, reviewed)
 
     # Claim the points, and record the amounts. Another run may have begun the payout under another plan.
@@ -135,20 +142,32 @@ def pay_period(
     if not payout.complete_at:
         payout, result = _complete(cluster, settlement, payout, first, reviewed, progress)
 
-    is_checked, result = result is not None, result or settlement.recorded(payout)
-    plan_note = _plan_note(settlement, settings, pool, variables, plan)
-    notes = run.note, runs.PAY_ONCE * (run.state == "continued"), plan_note
-    run = run._replace(
-        note="".join(notes),
+    is_checked = result is not None
+    result = result or settlement.recorded(payout)
+    run = _finished(run, result, known, _plan_note(settlement, settings, pool, variables, plan))
+    run = run._replace(repeated=not mark_paid and (run.repeated or period.payout is not None))
+    noted = noted_by(settlement, warnings)
+    return with_books(cluster, PeriodPayout(name, run, period, plan, result, noted, "", payout, is_checked))
+
+
+def _finished(run: Run, result: Result, known: Payout | None, plan_note: str) -> Run:
+    note = run.note
+    if run.state == "continued":
+        note += runs.PAY_ONCE
+    return run._replace(
+        note=note + plan_note,
         claims=_claims(result),
         claimed_before=(known.followers or 0) if known else 0,
         to_pay=run.state != "paid",
-        repeated=not mark_paid and (run.repeated or period.payout is not None),
     )
-    warnings = [*money_list.warnings(period, plan, result), *settlement.warnings, *warnings]
-    return with_books(
-        cluster, PeriodPayout(name, run, period, plan, result, warnings, "", payout, is_checked)
-    )
+
+
+def noted_by(settlement: Settlement, about_plan: Iterable[str] = ()) -> list[Concern]:
+    """Return the warnings that arose from computing the amounts and from choosing the plan."""
+    return [
+        *(warning(Code.EARLIER_PERIODS, text) for text in settlement.warnings),
+        *(warning(Code.PLAN, text) for text in about_plan),
+    ]
 
 
 def _begin(
@@ -209,7 +228,7 @@ def _inputs(cluster: Asker, name: str) -> object:
 
 
 def with_books(cluster: Asker, payout: PeriodPayout) -> PeriodPayout:
-    """Return a complete payout with the states of its payments, and with the warnings about them."""
+    """Return a complete payout with the states of its payments."""
     if (books := read_payout_state(cluster, payout.name)) is None:
         return payout
     payments = read_payments(cluster, "PAYOUT", payout.name)
@@ -217,16 +236,13 @@ def with_books(cluster: Asker, payout: PeriodPayout) -> PeriodPayout:
     booked = {each.owner: each.amount for each in payments}
     if payout.is_checked and booked != wanted:  # the ledger cannot check a result's hash
         raise ClusterError(f"another run has recorded other amounts for payout {payout.name}: run this again")
-    is_paid = bool(payout.recorded and payout.recorded.paid_at)
-    warnings = [*payout.warnings, *money_list.payment_warnings(payout.result, payments, is_paid=is_paid)]
     run = payout.run
     if payments and not any(each.state in OPEN_STATES for each in payments):  # all have come back
         run = run._replace(to_pay=False)
-    return payout._replace(run=run, books=books, payments=payments, warnings=warnings)
+    return payout._replace(run=run, books=books, payments=payments)
 
 
 def _preview(
-    cluster: Asker,
     settings: PayoutSettings,
     name: str,
     settlement: Settlement,
@@ -247,9 +263,7 @@ def _preview(
         claims=_claims(result), claimed_before=(known.followers or 0) if known else 0
     )
     warnings += _wrong_length(unit, pool, period, plan)
-    warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, period.name))
-    warnings = [*money_list.warnings(period, plan, result), *settlement.warnings, *warnings]
-    return PeriodPayout(name, run, period, plan, result, warnings, unit)
+    return PeriodPayout(name, run, period, plan, result, noted_by(settlement, warnings), unit)
 
 
 def _payable_period(

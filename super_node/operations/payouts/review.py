@@ -9,17 +9,16 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.ledger.money.journal import DUE, EXPORTED, RETURNED, as_decimal, decimals_of, exact
-from super_node.operations.payouts import exports, money_list, runs
+from super_node.ledger.money.journal import DUE, EXPORTED, as_decimal, decimals_of, exact
+from super_node.operations.payouts import runs
 from super_node.operations.payouts.owed_payout import pay_owed
-from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
-from super_node.pay.books import PayoutState, read_payments
+from super_node.operations.payouts.period_payout import PeriodPayout, noted_by, pay_period
+from super_node.pay.books import PayoutState
 from super_node.pay.reading import (
     Payout,
     Period,
     find_payout,
     frozen_plan,
-    list_payouts,
     list_periods,
     read_page,
     totals_of,
@@ -50,9 +49,7 @@ def preview_period(
     if period.payout and (known := find_payout(cluster, period.payout)):
         settlement, plan = Settlement(cluster, period, progress), frozen_plan(known)
         result = settlement.compute(plan)
-        warnings = [*money_list.warnings(period, plan, result), *settlement.warnings]
-        warnings += runs.uploaded_files(cluster, runs.undone_payouts(cluster, period.name))
-        return PeriodPayout(known.name, runs.DRY_RUN, period, plan, result, warnings, period.kind)
+        return PeriodPayout(known.name, runs.DRY_RUN, period, plan, result, noted_by(settlement), period.kind)
     name = unused_name(cluster, period.name)
     return pay_period(cluster, settings, name, period.name, pool=pool, dry_run=True, progress=progress)
 
@@ -65,7 +62,7 @@ def is_in_force(payout: Payout) -> bool:
 def read_payout(
     cluster: Asker, settings: PayoutSettings, known: Payout, progress: Progress = quiet
 ) -> PeriodPayout:
-    """Return a payout that is in force, with its payments and warnings."""
+    """Return a payout that is in force, with its payments."""
     if not is_in_force(known):
         raise ClusterError(f"payout '{known.name}' {'was undone' if known.totals else 'is not complete'}")
     return (pay_period if known.period else pay_owed)(cluster, settings, known.name, progress=progress)
@@ -117,34 +114,3 @@ def version_of(books: PayoutState | None) -> str:
     """Return a hash that changes with a payout's accounts, its exports and the states of its payments."""
     seen = books and (books.fingerprint, books.states, len(books.exports))
     return hashlib.sha256(msgspec.json.encode(seen)).hexdigest()
-
-
-def changes_since(cluster: Asker, known: Payout, payout: PeriodPayout) -> list[str]:
-    """Return warnings about what has changed since a payout was made, while it can still be corrected."""
-    due = {each.owner for each in payout.payments if each.state == DUE}
-    warnings = [*exports.overdrawn(cluster, payout, due)] if due else []
-    is_unsent = len(due) == len(payout.payments) and payout.books and not payout.books.is_imported
-    if is_unsent and known.begun_at and (payout.period.corrected_at or 0) >= known.begun_at:
-        warnings.append(
-            "downtime in this period was excused after the payout was made. If no money is sent yet, undo "
-            "the payout and make it again. Otherwise the next payout has the back pay, which can reduce "
-            "its pool"
-        )
-    return warnings
-
-
-def failed_accounts(cluster: Asker, preview: PeriodPayout) -> list[str]:
-    """Return a warning if the payout pays to accounts from which the owners' latest payments came back."""
-    waiting = {
-        each.owner: each for each in preview.result.payments if exact(each.amount) and exact(each.carried_in)
-    }
-    failed = []
-    for payout in filter(is_in_force, list_payouts(cluster)):
-        for each in read_payments(cluster, "PAYOUT", payout.name) if waiting else ():
-            row = waiting.pop(each.owner, None)
-            if row and each.file and (each.state, each.account) == (RETURNED, row.account):
-                failed.append(f"{row.name} ({each.reason})")
-        if payout.period:  # it has paid all that came back before
-            break
-    warning = f"the last payment came back, but the account is still the same: {money_list.some(failed)}"
-    return [warning] * bool(failed)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import secrets
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import takewhile
+from itertools import dropwhile, takewhile
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -103,10 +103,12 @@ def undo(cluster: Asker, name: str, period: str | None = None, progress: Progres
     return Run("undone", since_ms, ", ".join(["undone", *done]), claims)
 
 
-def undone_payouts(cluster: Asker, period: str) -> list[Payout]:
-    """Return the undone payouts that a new payout of a period replaces. period: "" for a payout of what is
+def undone_payouts(cluster: Asker, period: str, name: str) -> list[Payout]:
+    """Return the undone payouts that the payout with this name replaces. period: "" for a payout of what is
     owed, which replaces those since the latest payout in force."""
     payouts = [each for each in list_payouts(cluster) if each.pays_money]
+    if any(each.name == name and each.undone is None for each in payouts):
+        payouts = [*dropwhile(lambda each: each.name != name, payouts)][1:]
     if not period:
         payouts = [*takewhile(lambda each: each.undone is not None, payouts)]
     return [each for each in payouts if each.period == period and each.undone is not None]

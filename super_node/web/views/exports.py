@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-import hashlib
 from contextlib import nullcontext, suppress
 from datetime import date, datetime
 
 from flask import abort, request
 from werkzeug import Response
-from wtforms import BooleanField, DateField, HiddenField, StringField
+from wtforms import BooleanField, DateField, StringField
 from wtforms.validators import Optional
 
 from super_node.database.report import Records, ReportError
 from super_node.operations.payouts import downloads, exports
+from super_node.operations.payouts.concerns import concerns, with_files
 from super_node.operations.payouts.payment_files import FORMATS
 from super_node.operations.payouts.review import version_of
 from super_node.operations.payouts.statements import StatementError, assemble_statements
@@ -26,9 +26,8 @@ pages = Routes("exports")
 
 
 class FileForm(Reviewed):
-    """The payer's details have the names of their settings. warned: a hash of the warnings shown."""
+    """The payer's details have the names of their settings."""
 
-    warned = HiddenField()
     execute_on = DateField(
         "Execution date", [Optional()], description="The day on which the bank sends the money."
     )
@@ -73,10 +72,11 @@ def payment_file() -> Response:
         reissue = not (is_repeat or books.is_imported)
         wanted = downloads.file_request(payout, kind, execute_on if kind == "sepa" else None, reissue=reissue)
         draft = exports.draft_files(visit.cluster, settings, payout, wanted, visit.progress)
-    risks = downloads.risks_of(draft) if draft else []
-    warned, form.warned.data = form.warned.data, hashlib.sha256(repr(risks).encode()).hexdigest()
-    form.understood.data &= warned == form.warned.data
-    if form.confirms(version_of(books), is_risky=bool(risks)) and draft:
+    found = concerns(visit.cluster, payout, visit.progress)
+    if draft:
+        found = with_files(found, draft, visit.settings.payouts)
+    # The payout's page, which leads here, has the other concerns.
+    if form.confirms(version_of(books), [each for each in found if each.needs_consent]) and draft:
         with money_refusals(form):
             return download(*downloads.payment_file(visit.cluster, settings, draft, visit.progress))
     return show(
@@ -86,7 +86,6 @@ def payment_file() -> Response:
         payout=payout,
         kind=kind,
         is_repeat=is_repeat,
-        risks=risks,
         parts=draft.files.export.files if draft else [],
     )
 

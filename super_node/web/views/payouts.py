@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from functools import partial
 from operator import attrgetter
 
 from flask import abort, redirect, request, url_for
@@ -10,23 +11,25 @@ from werkzeug import Response
 from wtforms import HiddenField
 
 from super_node.ledger.money.journal import DUE, EXPORTED, PAID, RETURNED, exact
+from super_node.ledger.money.payments import Payment
 from super_node.operations.payouts import downloads, exports, runs
 from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.back_pay import waiting_back_pay
+from super_node.operations.payouts.concerns import concerns, of_undoing
 from super_node.operations.payouts.overview import read_overview
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
-from super_node.operations.requests import open_disputes
 from super_node.pay.books import read_payments, read_payout_state
 from super_node.pay.compute import PlanError
 from super_node.pay.plan import in_words
-from super_node.pay.reading import Payout, Period, find_payout, list_periods, totals_of
+from super_node.pay.reading import Payout, Period, find_payout, list_periods, read_owners, totals_of
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.wording import owner_label
 from super_node.settings import ConfigError
-from super_node.web.forms import Paged, done, sentence, show
+from super_node.web.forms import Paged, done, refuse, sentence, show
 from super_node.web.money_pages import (
     READ,
+    STALE,
     Reviewed,
     booked,
     money_refusals,
@@ -39,6 +42,7 @@ from super_node.web.visit import visit
 
 _LISTED = 24  # periods and payouts on a page
 _FINISHED = {"paid": 1, "undone": 1, "complete": 1, "expired": 2}  # these states are listed last
+_URGENT = {RETURNED: 0, DUE: 1, EXPORTED: 2}  # payments in these states are listed first
 _MADE = "The payout is made. No money has been sent yet."
 _EXISTS = "Nothing was added, because this payout already exists. Check that it pays what you intended."
 _RECORD = ("PERIOD RECORD", "PERIOD COMMIT")
@@ -51,9 +55,19 @@ class MakeForm(Reviewed):
 
     amounts = HiddenField()
 
-    def offer(self, preview: PeriodPayout) -> None:
-        """Make the form apply to this preview."""
-        self.seen.data, self.amounts.data = preview.name, runs.fingerprint(preview.result)
+    def accepts(self, preview: PeriodPayout) -> bool:
+        """Return whether the form was sent for this preview. If not, it is ready to be shown with it."""
+        fingerprint = runs.fingerprint(preview.result)
+        if self.amounts.data != fingerprint:
+            self.seen.data = None
+        self.amounts.data = fingerprint
+        return self.confirms(preview.name, concerns(visit.cluster, preview, visit.progress))
+
+
+class ApprovalForm(Reviewed):
+    """To approve is to consent, so this form has no box to tick."""
+
+    needs_consent = False
 
 
 @pages.get("/payouts", Needs(*READ), slow=True, menu="Payouts")
@@ -97,53 +111,63 @@ def _review(period_name: str) -> Response:
     if known and known.state != "broken off":
         return _existing(known)
     pool = request.args.get("pool", "").strip() or None
-    name = period.payout or reviews.unused_name(cluster, period.name)
-    disputes = open_disputes(cluster, period.begins_at, period.until)
-    is_risky = bool(disputes or runs.uploaded_files(cluster, runs.undone_payouts(cluster, period.name)))
-    if form.confirms(name, is_risky=is_risky):
-        with money_refusals(form):
-            reviewed = form.amounts.data or ""
-            pay_period(
-                cluster, settings, name, period.name, pool=pool, reviewed=reviewed, progress=visit.progress
-            )
-            return done(_MADE, payout_url(name))
-    if form.errors:  # the payout may have begun
-        period = next(each for each in list_periods(cluster) if each.name == period_name)
-    shown = _preview(form, period, pool) if period.state in ("running", "closed") else {}
-    return show(
-        "money/review.html",
-        form=form,
-        period=period,
-        pool=pool,
-        disputes=disputes,
-        is_risky=is_risky,
-        **shown,
-    )
-
-
-def _preview(form: MakeForm, period: Period, pool: str | None) -> dict[str, object]:
+    page = partial(_page, form, period=period, known=known, pool=pool)
+    if period.state not in ("running", "closed"):
+        return page(None)
     try:
-        preview = reviews.preview_period(visit.cluster, visit.settings.payouts, period, pool, visit.progress)
+        preview = reviews.preview_period(cluster, settings, period, pool, visit.progress)
     except PlanError as error:
-        return {"problem": sentence(error)}
+        return page(None, problem=sentence(error))
     except ConfigError as error:
-        return {"pool_problem": sentence(error.problem)} if error.key == "--pool" else {"lacks_plan": True}
-    form.offer(preview)
-    earlier = reviews.read_earlier(visit.cluster, period, preview.plan.currency)
-    rows, before = preview.result.payments, earlier.earned if earlier else {}
-    return {
-        "preview": preview,
-        "warnings": [*reviews.failed_accounts(visit.cluster, preview), *preview.warnings],
-        "plan": in_words(preview.plan, preview.unit),
-        "earlier": earlier,
-        "absent": sorted(before.keys() - {each.owner for each in rows}),
-        "paged": searched(
-            sorted(rows, key=lambda it: -abs(exact(it.earned) - exact(before.get(it.owner, "0")))),
-            attrgetter("owner"),
-        ),
-        "difference": reviews.difference,
-        "name_of": owner_label,
-    }
+        if error.key == "--pool":
+            return page(None, pool_problem=sentence(error.problem))
+        return page(None, lacks_plan=True)
+    if form.accepts(preview):
+        with money_refusals(form):
+            reviewed = form.amounts.data
+            pay_period(
+                cluster,
+                settings,
+                preview.name,
+                period.name,
+                pool=pool,
+                reviewed=reviewed,
+                progress=visit.progress,
+            )
+            return done(_MADE, payout_url(preview.name))
+    return page(preview)
+
+
+def _page(form: Reviewed, found: PeriodPayout | None, **more: object) -> Response:
+    """Return the page that the maker and the approver share. found: None if there are no amounts."""
+    if found is None:
+        if form.is_submitted():
+            refuse(form, None, STALE)
+        return show("money/payout.html", form=form, **more)
+    earlier = reviews.read_earlier(visit.cluster, found.period, found.plan.currency)
+    before = earlier.earned if earlier else {}
+    payments = {each.owner: each for each in found.payments}
+
+    def urgency(row: Payment) -> tuple[int, int]:
+        state = payments[row.owner].state if row.owner in payments else ""
+        change = abs(exact(row.earned) - exact(before.get(row.owner, "0")))
+        return _URGENT.get(state, len(_URGENT)), -change
+
+    has_plan = found.period.name and (found.recorded is None or found.recorded.sha256)
+    return show(
+        "money/payout.html",
+        form=form,
+        payout=found,
+        plan=in_words(found.plan, found.unit or found.period.kind) if has_plan else "",
+        earlier=earlier,
+        absent=sorted(before.keys() - {each.owner for each in found.result.payments}),
+        paged=searched(sorted(found.listed.payments, key=urgency), attrgetter("owner")),
+        payments=payments,
+        holders=found.holders if found.books else {it.id: it.holder for it in read_owners(visit.cluster)},
+        difference=reviews.difference,
+        name_of=owner_label,
+        **more,
+    )
 
 
 def _existing(known: Payout) -> Response:
@@ -173,25 +197,15 @@ def owed() -> Response:
             progress=visit.progress,
         )
 
-    is_risky = bool(runs.uploaded_files(cluster, runs.undone_payouts(cluster, "")))
-    if form.confirms(name, is_risky=is_risky):
-        with money_refusals(form):
-            pay(dry_run=False)
-            return done(_MADE, payout_url(name))
     try:
         preview = pay(dry_run=True)
     except ConfigError as error:
         raise ClusterError(str(error)) from error
-    form.offer(preview)
-    return show(
-        "money/owed.html",
-        form=form,
-        preview=preview,
-        known=known,
-        is_risky=is_risky,
-        warnings=[*reviews.failed_accounts(cluster, preview), *preview.warnings],
-        paged=searched(preview.result.payments, attrgetter("owner")),
-    )
+    if form.accepts(preview):
+        with money_refusals(form):
+            pay(dry_run=False)
+            return done(_MADE, payout_url(name))
+    return _page(form, preview, period=preview.period, known=known)
 
 
 # --- A payout that is made
@@ -199,16 +213,14 @@ def owed() -> Response:
 
 @pages.get("/payouts/payout", Needs(*READ), slow=True)
 def payout() -> Response:
-    known, form = named_payout(), Reviewed()
+    known = named_payout()
     if reviews.is_in_force(known):
-        found, books = booked(known)
-        form.seen.data = books.fingerprint
-        return _show(known, found, form)
+        return _made(known)
     has_books = known.totals and read_payout_state(visit.cluster, known.name)
     return show(
         "money/stopped.html",
         known=known,
-        warnings=runs.uploaded_files(visit.cluster, [known]),
+        warnings=[each.text for each in of_undoing(visit.cluster, [known])],
         paged=searched(
             read_payments(visit.cluster, "PAYOUT", known.name) if has_books else [], attrgetter("owner")
         ),
@@ -216,34 +228,21 @@ def payout() -> Response:
     )
 
 
-def _show(known: Payout, found: PeriodPayout, form: Reviewed) -> Response:
-    order, step = {RETURNED: 0, DUE: 1, EXPORTED: 2}, reviews.next_step(known, found.books)
-    period = found.period
-    return show(
-        "money/payout.html",
-        form=form,
-        known=known,
-        payout=found,
-        books=found.books,
-        step=step,
-        warnings=[*reviews.changes_since(visit.cluster, known, found), *found.warnings] if step else [],
-        plan=in_words(found.plan, period.kind) if known.period and known.sha256 else "",
-        disputes=open_disputes(visit.cluster, period.begins_at, period.until) if step else [],
-        files=downloads.planned_files(found),
-        paged=searched(sorted(found.payments, key=lambda it: order.get(it.state, 3)), attrgetter("owner")),
-        name_of=owner_label,
-    )
-
-
 @pages.post("/payouts/payout", Needs(*READ, "MONEY APPROVE"), slow=True)
 def approve() -> Response:
-    known, form = named_payout(), Reviewed()
+    return _made(named_payout())
+
+
+def _made(known: Payout) -> Response:
+    form = ApprovalForm()
     found, books = booked(known)
-    if form.confirms(books.fingerprint):
+    step = reviews.next_step(known, books)
+    if form.confirms(books.fingerprint, concerns(visit.cluster, found, visit.progress) if step else ()):
         with money_refusals(form):
             exports.approve(visit.cluster, found, visit.progress)
             return done("You have approved the payout.", payout_url(known.name))
-    return _show(known, found, form)
+    files = downloads.planned_files(found)
+    return _page(form, found, period=found.period, known=known, books=books, step=step, files=files)
 
 
 @pages.form("/payouts/paid", Needs(*READ, "REWARD PAID"), slow=True)
@@ -274,10 +273,9 @@ def undo() -> Response:
     if known.state == "undone":
         return redirect(payout_url(known.name), 303)
     books = read_payout_state(visit.cluster, known.name)
-    warnings = runs.uploaded_files(visit.cluster, [known])
     is_paid = known.undone is None and bool(known.paid_at or (books and books.states[PAID]))
-    if not is_paid and form.confirms(reviews.version_of(books), is_risky=bool(warnings)):
+    if not is_paid and form.confirms(reviews.version_of(books), of_undoing(visit.cluster, [known])):
         with money_refusals(form):
             runs.undo(visit.cluster, known.name, progress=visit.progress)
             return done(f"Payout {known.name} is undone.", url_for("payouts.index"))
-    return show("money/undo.html", form=form, known=known, warnings=warnings, is_paid=is_paid)
+    return show("money/undo.html", form=form, known=known, is_paid=is_paid)

@@ -75,6 +75,8 @@ class LocalCluster(ClusterClient):
         return try_nodes([("local", 1), ("local", 2)], lambda _node: request(link))
 
     def _answer(self, *words: str) -> Any:
+        if words == ("RAFT", "INFO"):  # a node answers this, and not its machine
+            return f"unmeasured:{self.do.machine.ledger.notices.lasting_unmeasured()}"
         self.before(words)
         if is_read(words):
             reply = self.do.machine.read([word.encode() for word in words], self.do.now_ms)

@@ -27,7 +27,8 @@ from super_node.raft.storage import snapshot_format
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.hard_state import encode_hard_state
 from super_node.remote.link import Link, LinkLost
-from super_node.remote.reports import NodeReport, judge, parse_info
+from super_node.remote.reports import NodeReport, judge
+from super_node.runtime.asking import parse_info
 from super_node.settings import Member, redact_uri
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.machine_targets import STREAM

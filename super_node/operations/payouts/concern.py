@@ -1,0 +1,126 @@
+"""A concern is one thing that a payer must know about a payout. concerns/ finds them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from enum import StrEnum, auto
+from typing import NamedTuple
+
+
+class Code(StrEnum):
+    """The kinds of concern, in the order in which they are shown. JSON has the names in lower case."""
+
+    UNKNOWN = auto()
+
+    ADJUSTMENT = auto()
+    MOVE = auto()
+    OVERRIDDEN_PLAN = auto()
+    CHANGED_PLAN = auto()
+    EXCUSE = auto()
+    POINTS = auto()
+    WEIGHT = auto()
+    GROUP = auto()
+    TRANSFER = auto()
+    ENROLLMENT = auto()
+    PAYEE = auto()
+    SETTLED_BY_HAND = auto()
+
+    FAILED_ACCOUNT = auto()
+    REPLACED_ACCOUNT = auto()
+    CHANGED_ACCOUNT = auto()
+    NEW_ACCOUNT = auto()
+    NO_ACCOUNT = auto()
+
+    EARNS_NOTHING = auto()
+    FLAGGED = auto()
+    NO_BUDGET = auto()
+    NO_OWNER = auto()
+    SKIPPED_CHECKS = auto()
+
+    PROPOSED_ACCOUNT = auto()
+    DISPUTE = auto()
+    PROPOSED_URL = auto()
+
+    PLAN = auto()
+    NO_PERIOD = auto()
+    BACK_PAY = auto()
+    EARLIER_PERIODS = auto()
+    LATE_EXCUSE = auto()
+    DEBT = auto()
+    OVERDRAWN = auto()
+    CLAIMED_POINTS = auto()
+
+    UNDONE_EXPORT = auto()
+    ALREADY_PAID = auto()
+    IMPORTED = auto()
+    STILL_DUE = auto()
+    PAST_DATE = auto()
+    TOKEN = auto()
+    FILE = auto()
+
+
+# Each heading covers the codes up to the next heading.
+_HEADINGS = {
+    Code.UNKNOWN: "Not checked",
+    Code.ADJUSTMENT: "Changed by a person",
+    Code.FAILED_ACCOUNT: "Accounts",
+    Code.EARNS_NOTHING: "Services",
+    Code.PROPOSED_ACCOUNT: "Open requests",
+    Code.PLAN: "Amounts",
+    Code.UNDONE_EXPORT: "Payment files",
+}
+_NEED_CONSENT = {
+    Code.FAILED_ACCOUNT,
+    Code.REPLACED_ACCOUNT,
+    Code.PROPOSED_ACCOUNT,
+    Code.DISPUTE,
+    Code.OVERDRAWN,
+    Code.UNDONE_EXPORT,
+    Code.ALREADY_PAID,
+    Code.IMPORTED,
+    Code.PAST_DATE,
+    Code.TOKEN,
+    Code.FILE,
+}
+
+
+class Concern(NamedTuple):
+    """owners: the ids of those concerned; empty if it is about the whole payout.
+
+    is_warning: `warnings` in JSON has the text too. Programs stop at a warning or match its words, so that
+    list gains no kind of concern."""
+
+    code: Code
+    text: str
+    owners: Sequence[str] = ()
+    is_warning: bool = False
+
+    @property
+    def needs_consent(self) -> bool:
+        """Whether money may go astray, so that a form continues only after the user has ticked a box."""
+        return self.code in _NEED_CONSENT
+
+
+def warning(code: Code, text: str, owners: Iterable[str] = ()) -> Concern:
+    """Return a concern that is also a warning."""
+    return Concern(code, text, sorted(set(owners)), is_warning=True)
+
+
+def by_code(concerns: Iterable[Concern]) -> dict[Code, list[Concern]]:
+    """Group concerns in the order of the codes."""
+    groups: dict[Code, list[Concern]] = {code: [] for code in Code}
+    for each in concerns:
+        groups[each.code].append(each)
+    return {code: group for code, group in groups.items() if group}
+
+
+def by_heading(concerns: Iterable[Concern]) -> dict[str, list[list[Concern]]]:
+    """Return the groups of `by_code` under their headings."""
+    groups = by_code(concerns)
+    sections: dict[str, list[list[Concern]]] = {}
+    heading = ""
+    for code in Code:
+        heading = _HEADINGS.get(code, heading)
+        if code in groups:
+            sections.setdefault(heading, []).append(groups[code])
+    return sections

@@ -1,0 +1,126 @@
+"""Decides what a payer must know. The command line and the pages only render these lists.
+
+    scope.py      the payout under review, and the payouts before it
+    changes.py    what people have changed, from the journal, the plans and the audit trail
+    payees.py     the owners' accounts, balances and open requests
+    amounts.py    what follows from the plan and the result
+
+Everything is read from the ledger, so nothing depends on MongoDB. An ordinary month has no concerns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import date, datetime
+
+from super_node.ledger.money.journal import PAID
+from super_node.operations.payouts import runs
+from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.concerns import amounts, changes, payees
+from super_node.operations.payouts.concerns.scope import Scope
+from super_node.operations.payouts.exports import Draft
+from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.pay.books import read_period_plan
+from super_node.pay.reading import Payout, list_periods
+from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import owner_label, worded
+from super_node.runtime.zones import zone_named
+from super_node.settings import PayoutSettings
+
+# What is looked up, the permission that it requires, and the function.
+_LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
+    ("bonuses, moves and returns", "+period|page", changes.in_books),
+    ("changes of the plan", "+period|shares", changes.of_plan),
+    ("excuses and changes of services and owners", "+fleet|audit", changes.in_audit_trail),
+    ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),
+    ("negative balances", "+period|page", payees.negative_balances),
+    ("open requests", "+owner|list", payees.open_requests),
+    ("skipped health checks", "+raft|info", amounts.skipped_checks),
+]
+
+
+def concerns(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -> list[Concern]:
+    """Return the concerns about a preview or a complete payout. Raises ClusterError.
+
+    A lookup that the user may not make becomes a concern itself. A settled payout has only its warnings."""
+    scope = Scope(cluster, payout)
+    found = [*amounts.warnings(payout), *payees.warnings(payout.result), *payout.noted]
+    if scope.is_open:
+        found += amounts.unpaid_services(payout)
+        found += amounts.corrections(payout)
+        for done, (subject, permission, lookup) in enumerate(_LOOKUPS):
+            progress("reviewing the payout", done, len(_LOOKUPS))
+            try:
+                found += lookup(scope)
+            except NoPermissionError:
+                found.append(_forbidden(subject, permission))
+            except OldRulesError:
+                found.append(Concern(Code.UNKNOWN, f"{subject} are not checked until all nodes are upgraded"))
+        is_new = payout.run.state != "complete"
+        undone = before_paying(cluster, payout.period.name, payout.name)
+        found += (each._replace(is_warning=is_new) for each in undone)
+    return [*found, *payees.due_payments(payout)]
+
+
+def _forbidden(subject: str, permission: str) -> Concern:
+    return Concern(Code.UNKNOWN, f"this user may not read {subject}: an operator can grant {permission}")
+
+
+def with_files(found: Sequence[Concern], draft: Draft, settings: PayoutSettings) -> list[Concern]:
+    """Return a payout's concerns together with those about its drafted payment files."""
+    today = datetime.now(zone_named(settings.timezone)).date()
+    added = [*draft.files.risks, *_of_files(draft, today)]
+    texts = {each.text for each in added}
+    return [*(each for each in found if each.text not in texts), *added]
+
+
+def _of_files(draft: Draft, today: date) -> Iterator[Concern]:
+    payout = draft.payout
+    for text in draft.files.export.warnings:
+        yield Concern(Code.FILE, text)
+    if payout.books and payout.books.is_imported:
+        text = "this payout was restored or made by an earlier release, so it may have been sent already"
+        yield Concern(Code.IMPORTED, text)
+    in_files = {each.owner for transfers in draft.files.transfers.values() for each in transfers}
+    if paid := [each.owner for each in payout.payments if each.state == PAID and each.owner in in_files]:
+        text = f"the file has transfers that are already marked as paid: {some(paid, owner_label)}"
+        if not payout.period.name:
+            text += worded(". To pay what is owed now, give --owed a new name", page="")
+        yield Concern(Code.ALREADY_PAID, text, paid)
+    for file in draft.unrecorded:
+        if file.format == "sepa" and date.fromisoformat(file.execute_on) < today:
+            fix = worded("--execute-on DATE writes a file with another date", page="enter another date")
+            text = f"the execution date {file.execute_on} has passed, so the bank may refuse the file: {fix}"
+            yield Concern(Code.PAST_DATE, text)
+
+
+def before_paying(cluster: Asker, period: str, name: str) -> list[Concern]:
+    """Return the concerns about the undone payouts that this payout replaces. They need no amounts."""
+    return of_undoing(cluster, runs.undone_payouts(cluster, period, name))
+
+
+def of_undoing(cluster: Asker, payouts: Iterable[Payout]) -> list[Concern]:
+    """Return the concerns about payouts that are undone, or are about to be."""
+    return [warning(Code.UNDONE_EXPORT, text) for text in runs.uploaded_files(cluster, payouts)]
+
+
+def of_points(cluster: Asker, settings: PayoutSettings) -> list[Concern]:
+    """Return the concerns about a new payout of whole balances of points."""
+    problem = (
+        "has a pay plan, but without --period a payout claims whole balances. With `basis: time`, a "
+        "period's payout then pays for the same time again"
+    )
+    if settings.currency:
+        return [Concern(Code.NO_PERIOD, f"config.yaml {problem}")]
+    try:
+        latest = [read_period_plan(cluster, each.name) for each in list_periods(cluster)[:2]]
+    except OldRulesError:  # such a cluster stores no plan
+        return []
+    except NoPermissionError:
+        return [_forbidden("whether a pay plan requires --period", "+period|list and +period|shares")]
+    if not any(each and each.plan for each in latest):
+        return []
+    text = f"the cluster {problem}. With `basis: points`, it pays nothing for them; --undo returns the points"
+    return [Concern(Code.NO_PERIOD, text)]

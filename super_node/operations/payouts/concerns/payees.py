@@ -1,0 +1,152 @@
+"""The concerns about who is paid: the owners' accounts, balances and open requests."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from super_node.ledger.enrollment import requests
+from super_node.ledger.money.journal import DUE, EXPORTED, PAID, RETURNED, exact, is_zero
+from super_node.ledger.money.payments import UNOWNED
+from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.concerns.scope import Scope
+from super_node.operations.payouts.exports import overdrawn
+from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.requests import all_open_requests
+from super_node.pay.books import PaymentState, read_balances, read_payments
+from super_node.pay.compute import Result
+from super_node.pay.money import display
+from super_node.pay.reading import read_owners
+from super_node.runtime.formatting import counted
+from super_node.runtime.wording import moment_label, owner_label, service_label, worded
+
+_MOST_ASKED = 200  # owners whose payments are read one by one; for more, all payments are read
+
+
+def warnings(result: Result) -> Iterator[Concern]:
+    """Yield the accounts that have changed lately, and the amounts that have no account to go to."""
+    for each in result.payments:
+        if each.account_changed_at and not is_zero(each.amount):
+            yield _changed(each.owner, each.name, each.account, each.account_changed_at)
+    held = [each.owner for each in result.payments if each.held == "no account"]
+    if unowned := [each.removeprefix(UNOWNED) for each in held if each.startswith(UNOWNED)]:
+        text = f"{counted(len(unowned), 'service')} without an owner; the money is carried: "
+        yield warning(Code.NO_OWNER, text + some(unowned, service_label))
+    if owners := [each for each in held if not each.startswith(UNOWNED)]:
+        text = f"{counted(len(owners), 'owner')} without an account; the money is carried: "
+        yield warning(Code.NO_ACCOUNT, text + some(owners, owner_label), owners)
+
+
+def _changed(owner: str, name: str, account: str, at_ms: int) -> Concern:
+    text = f"the account of {name} changed on {moment_label(at_ms)}: confirm {account} with the owner"
+    return warning(Code.CHANGED_ACCOUNT, text, [owner])
+
+
+def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
+    """Yield what has happened to a complete payout's payments that are still due."""
+    rows = {each.owner: each for each in payout.result.payments}
+    due = [each for each in payout.payments if each.state == DUE]
+    for each in due:
+        if each.account != rows[each.owner].account:
+            text = (
+                f"the account of {rows[each.owner].name} has changed since the payout was made: confirm "
+                f"{each.account or 'a new account'} with the owner"
+            )
+            yield warning(Code.REPLACED_ACCOUNT, text, [each.owner])
+    if due and payout.recorded and payout.recorded.paid_at:
+        named = [f"{rows[it.owner].name} {display(it.amount, it.currency)} ({it.id})" for it in due]
+        text = (
+            f"in no payment file, and so still due: {some(named)}. If you have paid one by hand, "
+            + worded(
+                "run `money confirm PAYMENT`; to pay it with a later payout, run `money return PAYMENT "
+                "--reason TEXT`",
+                page="mark it as paid; to pay it with a later payout, mark it as returned",
+            )
+        )
+        yield warning(Code.STILL_DUE, text, (each.owner for each in due))
+
+
+def unproven_accounts(scope: Scope) -> Iterator[Concern]:
+    """Yield the accounts that were never paid, or whose latest payment came back."""
+    latest = _latest_transfers(scope)
+    new = []
+    for row in scope.payout.result.payments:
+        if payment := latest.get(row.owner):
+            if payment.state == RETURNED:
+                text = "the last payment came back, but the account is still the same"
+                yield Concern(Code.FAILED_ACCOUNT, f"{text}: {row.name} ({payment.reason})", [row.owner])
+        elif (
+            scope.unsent.get(row.owner) == row.account and not row.account_changed_at
+        ):  # else it has a warning
+            new.append(row)
+    changed_at = {each.id: each.account_changed_at for each in read_owners(scope.cluster)} if new else {}
+    for row in new:
+        if at_ms := changed_at.get(row.owner):
+            yield _changed(row.owner, row.name, row.account, at_ms)
+        elif scope.sent:
+            text = f"the account of {row.name} has never been paid: confirm {row.account} with the owner"
+            yield Concern(Code.NEW_ACCOUNT, text, [row.owner])
+    if new and not scope.sent:
+        text = f"no earlier payout was sent, so check the {counted(len(new), 'account')} for the first time"
+        yield Concern(Code.NEW_ACCOUNT, text, [row.owner for row in new])
+
+
+def _latest_transfers(scope: Scope) -> dict[str, PaymentState]:
+    """Return, by owner, the latest payment that was sent to the account that this payout pays.
+
+    The previous payout has nearly all of them, so the cost seldom grows with the age of the books."""
+
+    def transfers(payments: Iterable[PaymentState]) -> dict[str, PaymentState]:
+        sent = (it for it in payments if it.state in (EXPORTED, PAID) or (it.state == RETURNED and it.file))
+        return {each.owner: each for each in sent if scope.unsent.get(each.owner) == each.account}
+
+    if not scope.unsent:
+        return {}
+    found: dict[str, PaymentState] = {}
+    for payout, _ in reversed(scope.sent):
+        found |= transfers(read_payments(scope.cluster, "PAYOUT", payout.name))
+    missing = scope.unsent.keys() - found.keys()
+    if len(missing) > _MOST_ASKED or not scope.sent:
+        return transfers(read_payments(scope.cluster))
+    for owner in missing:
+        found |= transfers(read_payments(scope.cluster, "OWNER", owner))
+    return found
+
+
+def negative_balances(scope: Scope) -> Iterator[Concern]:
+    """Yield the debts that the payout does not withhold."""
+    balances = read_balances(scope.cluster, "OWED")
+    for concern in overdrawn(balances, scope.payout, scope.unsent):
+        yield concern._replace(is_warning=False)
+    currency = scope.payout.plan.currency
+    for each in balances:
+        if each.currency != currency and exact(each.owed) < 0 and each.owner in scope.unsent:
+            text = (
+                f"the balance of {owner_label(each.owner)} is {display(each.owed, each.currency)}, which a "
+                f"payout in {currency} does not withhold: to convert it, enter a bonus in {each.currency} "
+                f"and a deduction in {currency}"
+            )
+            yield Concern(Code.DEBT, text, [each.owner])
+
+
+def open_requests(scope: Scope) -> Iterator[Concern]:
+    """Yield the undecided requests, except for those that can affect only later periods."""
+    until = scope.payout.period.until
+    for each in all_open_requests(scope.cluster):
+        if each.kind == requests.ACCOUNT and each.owner in scope.owners:
+            code = Code.PROPOSED_ACCOUNT
+            text = f"a new account, {each.value}, was proposed by {each.owner_name}, but is not accepted yet"
+        elif each.kind == requests.DISPUTE and each.begins_at < until:
+            code = Code.DISPUTE
+            text = (
+                f"an open dispute of {each.owner_name} is about {each.name}, {moment_label(each.begins_at)} "
+                f"to {moment_label(each.until)}; if it is accepted after the payout, it gives back pay"
+            )
+        elif each.kind == requests.URL and each.at < until:
+            code = Code.PROPOSED_URL
+            text = f"a new URL for {each.name} was proposed by {each.owner_name}, but is not accepted yet"
+        else:
+            continue
+        if each.note:
+            text += f". The owner's note: {each.note}"
+        yield Concern(code, text, [each.owner])

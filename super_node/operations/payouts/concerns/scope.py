@@ -1,0 +1,69 @@
+"""The payout under review, and what several lookups need to know about the payouts before it."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from itertools import dropwhile
+
+from super_node.ledger.money.journal import DUE, PAID, is_zero
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.review import is_in_force
+from super_node.pay.books import PayoutState, read_payout_state
+from super_node.pay.reading import Payout, list_payouts, totals_of
+from super_node.runtime.asking import Asker
+
+
+class Scope:
+    """The properties that read the cluster raise ClusterError."""
+
+    def __init__(self, cluster: Asker, payout: PeriodPayout) -> None:
+        self.cluster = cluster
+        self.payout = payout
+
+    @property
+    def is_open(self) -> bool:
+        """Whether anything is left to decide or to send."""
+        return self.payout.recorded is None or self.payout.run.to_pay or bool(self.unsent)
+
+    @cached_property
+    def unsent(self) -> dict[str, str]:
+        """The account of each owner whose payment is not in a file yet."""
+        payout = self.payout
+        if payout.books:
+            return {each.owner: each.account for each in payout.payments if each.state == DUE}
+        return {each.owner: each.account for each in payout.result.payments if not is_zero(each.amount)}
+
+    @cached_property
+    def owners(self) -> set[str]:
+        """The owners who have a row in the payout."""
+        return {each.owner for each in self.payout.result.payments}
+
+    @cached_property
+    def earlier(self) -> list[Payout]:
+        """The payouts in force that were made before this one in its currency, newest first."""
+        payouts = list_payouts(self.cluster)
+        if own := self.payout.name if self.payout.recorded else self.payout.period.payout:
+            payouts = [*dropwhile(lambda each: each.name != own, payouts)][1:]
+        currency = self.payout.plan.currency
+        return [
+            it for it in payouts if is_in_force(it) and (sums := totals_of(it)) and sums.currency == currency
+        ]
+
+    @cached_property
+    def sent(self) -> list[tuple[Payout, PayoutState]]:
+        """The earlier payouts that were sent, back to the latest that paid a period.
+
+        A payout that was only made does not count, or its maker could use it to hide a bonus."""
+        found = []
+        for each in self.earlier:
+            books = read_payout_state(self.cluster, each.name)
+            if books and (books.exports or books.states[PAID]):
+                found.append((each, books))
+                if each.period:
+                    break
+        return found
+
+    @property
+    def previous(self) -> Payout | None:
+        """The latest of the sent payouts that paid a period."""
+        return next((each for each, _ in self.sent if each.period), None)

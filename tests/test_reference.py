@@ -175,6 +175,7 @@ ACCOUNT = "a@example.org"
 SET_PLAN = f"PLAN SET 2026-01 {as_json(PlanFile(plan=as_json(PLAN)))}"
 # These need a membership change, a fault or a users file, which the scenario does not have.
 NOT_PROVOKED = {
+    "projection: rewrite_index",  # tests/database/test_projector.py
     *(f"RAFT {word}: OK" for word in ("ADD", "PROMOTE", "REMOVE", "TRANSFER")),
     *("RAFT SNAPSHOT: ERR", "RAFT BACKUP: BUSY", "FLEET TEST: BUSY", "MONEY APPROVE: OK"),
     "FLEET TESTALL: BUSY",

@@ -11,6 +11,7 @@ class Code(StrEnum):
     """The kinds of concern, in the order in which they are shown. JSON has the names in lower case."""
 
     UNKNOWN = auto()
+    RESTORED = auto()
 
     ADJUSTMENT = auto()
     MOVE = auto()
@@ -70,6 +71,7 @@ _HEADINGS = {
     Code.UNDONE_EXPORT: "Payment files",
 }
 _NEED_CONSENT = {
+    Code.RESTORED,
     Code.FAILED_ACCOUNT,
     Code.REPLACED_ACCOUNT,
     Code.PROPOSED_ACCOUNT,

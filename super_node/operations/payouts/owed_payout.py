@@ -147,7 +147,7 @@ def _payments(
         elif units > 0:
             stuck[payee] = f"{owner_label(payee)} ({display(amount)})"
     advice = worded("give each an account, or use `money move`", page="an operator must give each an account")
-    warnings = [warning(Code.EARLIER_PERIODS, text) for text in notes]
+    warnings = [Concern(Code.EARLIER_PERIODS, text) for text in notes]
     if stuck:
         text = f"without an account, and so not paid: {money_list.some([*stuck.values()])}; {advice}"
         warnings.append(warning(Code.NO_ACCOUNT, text, stuck))

@@ -36,6 +36,7 @@ _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
     ("excuses and changes of services and owners", "+fleet|audit", changes.in_audit_trail),
     ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),
     ("negative balances", "+period|page", payees.negative_balances),
+    ("the doubts of a restore", "+period|page", payees.restored_books),
     ("open requests", "+owner|list", payees.open_requests),
     ("skipped health checks", "+raft|info", amounts.skipped_checks),
 ]

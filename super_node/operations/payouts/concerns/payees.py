@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from super_node.ledger.enrollment import requests
+from super_node.ledger.money.doubts import EXPLANATIONS
 from super_node.ledger.money.journal import DUE, EXPORTED, PAID, RETURNED, exact, is_zero
 from super_node.ledger.money.payments import UNOWNED
 from super_node.operations.payouts.concern import Code, Concern, warning
@@ -13,7 +14,7 @@ from super_node.operations.payouts.exports import overdrawn
 from super_node.operations.payouts.money_list import some
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.requests import all_open_requests
-from super_node.pay.books import PaymentState, read_balances, read_payments
+from super_node.pay.books import PaymentState, read_balances, read_doubts, read_payments
 from super_node.pay.compute import Result
 from super_node.pay.money import display
 from super_node.pay.reading import read_owners
@@ -150,3 +151,12 @@ def open_requests(scope: Scope) -> Iterator[Concern]:
         if each.note:
             text += f". The owner's note: {each.note}"
         yield Concern(code, text, [each.owner])
+
+
+def restored_books(scope: Scope) -> Iterator[Concern]:
+    """Name the owners whose books a restore could not establish, and who have had no payment since."""
+    payout = [scope.payout.name] if scope.payout.books else []
+    for kind, doubted in read_doubts(scope.cluster, *payout):
+        if owners := [each for each in doubted if each in scope.owners]:
+            text = f"a restore could not establish the books of {some(owners, owner_label)}, because "
+            yield Concern(Code.RESTORED, text + EXPLANATIONS[kind], owners)

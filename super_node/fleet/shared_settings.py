@@ -20,7 +20,7 @@ from super_node.ledger.settings import APPROVAL, PERIOD, PLAN_KEYS, REMOVED, TIM
 from super_node.ledger.settings_commands import Update, version_of
 from super_node.ledger.state import Ledger
 from super_node.pay.plan import file_of
-from super_node.pay.plan_keys import changed_plan, plan_file, plan_values, with_plan
+from super_node.pay.plan_keys import changed_plan, plan_file, plan_values, with_plan, without_plan
 from super_node.settings import ConfigError, PayoutSettings, Settings
 from super_node.settings.shared import DEFAULTS, SHARED_KEYS, shared_values, with_values
 
@@ -95,8 +95,8 @@ def due_update(
     except ConfigError as error:
         log.warning("config.yaml does not change the pay plan: %s: %s", error.key, error.problem)
         plan = None
-        changes = _without_plan(changes)
-        agreed = _without_plan(agreed) | {key: before[key] for key in PLAN_KEYS if key in before}
+        changes = without_plan(changes)
+        agreed = without_plan(agreed) | {key: before[key] for key in PLAN_KEYS if key in before}
     if files == settings.files and agreed == settings.agreed:
         return None
     return Update(
@@ -107,10 +107,6 @@ def due_update(
         values=changes,
         plan=plan,
     )
-
-
-def _without_plan(values: Values) -> Values:
-    return {key: value for key, value in values.items() if key not in PLAN_KEYS}
 
 
 def _with_removals(file: SettingsFile, previous: SettingsFile | None, agreed: Values) -> SettingsFile:

@@ -60,7 +60,12 @@ def with_plan(values: Values, text: str) -> Values:
     """Return the values with those of a plan's JSON for all keys of the plan. Without a plan they stay."""
     if not text:
         return values
-    return {key: value for key, value in values.items() if key not in PLAN_KEYS} | plan_values(text)
+    return without_plan(values) | plan_values(text)
+
+
+def without_plan(values: Values) -> Values:
+    """Return the values of the keys that are not part of the plan."""
+    return {key: value for key, value in values.items() if key not in PLAN_KEYS}
 
 
 def changed_plan(before: PlanFile, values: Values, changes: Values) -> PlanFile:

@@ -141,6 +141,9 @@ class Services:
         latest, kind = self.books.terms.latest, rng.random()
         known = sorted(self.books.sums.keys() - {STEADY})
         away = [name for name in known if name in latest and latest[name].away]
+        passed = [name for name in self.names if name != STEADY and name in self.books.verdicts.passed]
+        if kind < 0.05 and passed:  # an owner tries to hide an outage behind an address that is not dialed
+            return f"CHECK {rng.choice(passed)} {FORBIDDEN}"
         if kind < 0.25:
             return f"WEIGHT {rng.choice((STEADY, *known))} {rng.choice((1, 2, 7))}"
         if kind < 0.55:

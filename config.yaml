@@ -141,8 +141,8 @@ payouts:
   budgets: null
   # The most that one owner earns in a period. The excess stays with you.
   cap: null
-  # Whether a second user must approve each payout before it is exported or marked as paid. It requires
-  # `security.users_file`.
+  # Whether a second user must approve each payout before it is exported or marked as paid. On the command line,
+  # that requires `security.users_file`.
   approval: false
   # For SEPA files: the holder of the account that pays.
   payer_name: null

@@ -460,6 +460,11 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Sessions of a user", logins.MOST_SESSIONS, "The oldest ends"),
         (f"Mailed links for a user in {_time(logins.LINK_S)}", logins.MOST_MAILS, "No mail is sent"),
         (
+            "Invitations that wait for a second user",
+            f"{logins.MOST_PROPOSALS}, for {_time(logins.PROPOSAL_MS // 1000)} each",
+            "The form is refused; the invitation expires",
+        ),
+        (
             "Wrong passwords on the login page, in a minute on one node",
             f"{login.OF_CLIENT} from a client, and {login.OF_PEER} through one proxy",
             "Status 429",

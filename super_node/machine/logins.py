@@ -71,6 +71,10 @@ class Directory(NamedTuple):
         keys = rights_of(rules or self.users.lines.get(user, "")).keys
         return len(keys) != 1 or not _ONE_SUBJECT.fullmatch(keys[0])
 
+    def is_colleague(self, user: str) -> bool:
+        """Whether this is neither the acting user nor an owner's user."""
+        return user != self.context.actor.user and not self.owner(user)
+
     @property
     def takes_two(self) -> bool:
         """Whether the command comes from a page while payouts require approval."""
@@ -270,7 +274,7 @@ def invite(directory: Directory, words: Words) -> Reply:
 def link(directory: Directory, words: Words) -> Reply:
     user, key = _user(words[2]), arguments.secret_hash(words[3])
     seconds = arguments.integer(words[4], "seconds", 1, LONGEST_LINK_S)
-    is_of_colleague = user != directory.context.actor.user and not directory.owner(user)
+    is_of_colleague = directory.is_colleague(user)
     if is_of_colleague and directory.takes_two:
         raise RefusedError(
             f"ERR payouts require two people, so {user} gets a link only by mail or from the command line"

@@ -90,8 +90,8 @@ def set_plan(ledger: Ledger, context: Context, words: Words) -> Reply:
     """changes: as PLAN SHOW has returned it. If another change has been made since, this one is refused."""
     period, file = _period(ledger, words[2]), arguments.json(words[3], PlanFile, "file")
     was_required = ledger.requires_approval(context.at_ms)
-    if was_required and not file.approval and context.actor.in_browser and context.rules >= Rules.TWO_PEOPLE:
-        raise RefusedError("ERR approval can be turned off only on the command line or in config.yaml")
+    if was_required and not file.approval:
+        _require_command_line(context)
     replace_plan(ledger, context, period, file, words[4:])
     if context.rules >= Rules.SHARED_SETTINGS and file.approval != was_required:
         # Any plan can turn approval on, but only the running plan can turn it off.
@@ -99,6 +99,11 @@ def set_plan(ledger: Ledger, context: Context, words: Words) -> Reply:
         if file.approval or (is_running and period.begins_at <= context.at_ms):
             ledger.change_settings(context, {APPROVAL: "true" if file.approval else "false"}, FROM_COMMAND)
     return OK
+
+
+def _require_command_line(context: Context) -> None:
+    if context.actor.in_browser and context.rules >= Rules.TWO_PEOPLE:
+        raise RefusedError("ERR approval can be turned off only on the command line or in config.yaml")
 
 
 def replace_plan(ledger: Ledger, context: Context, period: Period, file: PlanFile, changes: Words) -> None:

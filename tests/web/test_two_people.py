@@ -1,0 +1,111 @@
+"""With approval on, one person cannot pay in the browser, and two always can."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from unittest import mock
+
+import pytest
+
+from super_node.operations import people
+from super_node.operations.plans import find_plan
+from super_node.web import gate
+from tests.support.waiting import eventually
+from tests.web.browsing import Document, Network, Visitor, network
+from tests.web.lone_user import OWN_IBAN, OWN_TOKEN, TOKEN, LoneUser
+
+IBAN, WALLET = "DE89370400440532013000", "0x" + "1" * 40
+APPROVED = {("10.00", "ann", IBAN), (TOKEN, WALLET, "10.00")}
+
+
+@contextmanager
+def small_network(directory: Path) -> Iterator[Network]:
+    """One operator, one treasurer, and two owners who are owed 10 EUR each."""
+    payouts = {"currency": "EUR", "pool": 100, "token": TOKEN}
+    with mock.patch.object(gate, "FORMS_A_MINUTE", 100_000), network(directory, payouts=payouts) as made:
+        eventually(lambda: "payouts.pool" in made.cluster.ask("SETTINGS", "SHOW"), "the plan")
+        for role in ("operator", "treasurer"):
+            people.add_staff(made.cluster, role, role, f"{role}@example.org")
+        for owner, account in (("ann", IBAN), ("wes", WALLET)):
+            made.cluster.ask("OWNER", "SET", owner, "ACCOUNT", account)
+            made.cluster.ask("MONEY", "ADJUST", owner, "10.00", "EUR", "bonus", owner)
+        yield made
+
+
+@pytest.fixture
+def net(tmp_path: Path) -> Iterator[Network]:
+    with small_network(tmp_path) as made:
+        yield made
+
+
+def approved_payout(net: Network, maker: Visitor, approver: Visitor) -> str:
+    net.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
+    url = maker.send("/payouts/owed", "Make the payout", understood="y").url
+    assert "You have approved" in approver.send(url, "Approve the payout", understood="y").text
+    return url
+
+
+def safe_file(visitor: Visitor, payout: str, token: str) -> Document:
+    url = payout.replace("/payout?", "/file?") + "&format=safe"
+    page = visitor.send(url, "Download", token=token, understood="y")
+    return visitor.send(page, "Download", understood="y") if page.code == 422 else page
+
+
+def try_alone(net: Network, role: str, maker: str, seed: int, rounds: int) -> LoneUser:
+    """The user has seen the pages while approval was off. Two people have then approved one payout."""
+    user = LoneUser(net, role, seed)
+    user.look_around()
+    approver = "operator" if maker == "treasurer" else "treasurer"
+    approved_payout(net, net.visitor(maker), net.visitor(approver))
+    user.look_around()
+    for _ in range(rounds):
+        user.try_everything_once()
+    return user
+
+
+@pytest.mark.parametrize(
+    ("role", "maker"), [("operator", "treasurer"), ("operator", "operator"), ("treasurer", "treasurer")]
+)
+def test_no_sequence_of_forms_gives_one_user_a_new_file(net: Network, role: str, maker: str) -> None:
+    user = try_alone(net, role, maker, seed=1, rounds=3)
+    assert user.transfers <= APPROVED
+    assert [each for each in user.logins if not each.startswith("owner.")] == [role]
+    assert find_plan(net.cluster, None).approval
+    assert {"books.adjust", "payouts.owed", "exports.payment_file"} <= user.sent.keys()
+    if role == "operator":
+        assert {"plan.change", "people.index", "people.link", "people.decide"} <= user.sent.keys()
+
+
+def test_the_maker_approves_an_account_that_the_approver_has_entered(net: Network) -> None:
+    otto, tina = net.visitor("operator"), net.visitor("treasurer")
+    payout = approved_payout(net, tina, otto)
+    otto.send("/owners/ann/edit", "Save", account=OWN_IBAN)
+    waiting = otto.send(payout, "Approve the payout", understood="y")
+    assert "other than operator" in waiting.text and "Get the SEPA" not in waiting.text
+    assert OWN_IBAN in tina.get(payout).text
+    assert "Get the SEPA" in tina.send(payout, "Approve the payout", understood="y").text
+
+
+def test_another_token_is_proposed_by_a_download_and_approved_on_the_page(net: Network) -> None:
+    otto, tina = net.visitor("operator"), net.visitor("treasurer")
+    payout = approved_payout(net, tina, otto)
+    assert safe_file(tina, payout, "0x" + "8" * 40).code == 422
+    stale = otto.get(payout)
+    assert "other than treasurer" in safe_file(tina, payout, OWN_TOKEN).text
+    otto.send(stale, "Approve the token")
+    assert safe_file(tina, payout, OWN_TOKEN).code == 422
+    assert OWN_TOKEN in otto.get(payout).text
+    otto.send(payout, "Approve the token")
+    assert f"{OWN_TOKEN},{WALLET}".encode() in safe_file(tina, payout, OWN_TOKEN).body
+
+
+def test_a_treasurer_hands_over_in_the_browser(net: Network) -> None:
+    otto, tina = net.visitor("operator"), net.visitor("treasurer")
+    net.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
+    waiting = otto.send("/people", "Send invitation", user="zoe", email="zoe@example.org")
+    assert not people.has_user(net.cluster, "zoe")
+    assert "zoe@example.org" in tina.get(waiting.url).text
+    tina.send(waiting.url, "Confirm: zoe")
+    assert people.read_people(net.cluster).persons[-1].invited

@@ -136,6 +136,10 @@ class Approval(msgspec.Struct, frozen=True):
     excluded: str
     tokens: list[ApprovedToken]
 
+    def users_of(self, token: str) -> list[str]:
+        """Return the users who have approved this token."""
+        return sorted({each.user for each in self.tokens if each.token.lower() == token.lower()})
+
 
 class PayoutState(msgspec.Struct, frozen=True):
     """A reply to MONEY PAYOUT. states: how many payments have each state."""
@@ -148,6 +152,18 @@ class PayoutState(msgspec.Struct, frozen=True):
     exports: list[Transaction]
     has_unrecorded_files: bool = False
     approval: Approval | None = None  # None under rules 10
+
+    @property
+    def is_approved(self) -> bool:
+        """Whether the payout is approved as it is now, even if that is not required."""
+        if self.approval:
+            return self.approval.is_complete
+        return self.approved is not None and self.approved.key == self.fingerprint
+
+    @property
+    def was_approved(self) -> bool:
+        """Whether any user has approved the payout, or an earlier state of it."""
+        return bool(self.approved or (self.approval and self.approval.users))
 
     @property
     def excluded_approver(self) -> str:

@@ -34,7 +34,7 @@ from super_node.ledger.money import book_commands, book_queries, booking
 from super_node.ledger.money.books import PayoutBook
 from super_node.ledger.restore import later_books
 from super_node.operations import books, reconcile
-from super_node.operations.payouts import exports, period_payout, runs
+from super_node.operations.payouts import approvals, exports, period_payout, runs
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest, PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
@@ -361,7 +361,7 @@ class Office(RuleBasedStateMachine):
         if payout := self._complete_payout():
             self.cluster.user = user = self.rng.choice(("", "checker", "checker", "checker"))
             self._run(
-                lambda: exports.approve(self.cluster, self._payout(payout)),
+                lambda: approvals.approve(self.cluster, self._payout(payout)),
                 is_allowed=bool(user) or payout.is_old,
             )
             self.cluster.user = ""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import random
 import re
 from collections import Counter
+from operator import itemgetter
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -114,7 +115,8 @@ class LoneUser:
         endpoint = self._urls.match(urlsplit(form.action).path, "POST")[0]
         if endpoint.startswith("login.") or (endpoint in _SELDOM and rng.random() < 0.9):
             return
-        typed = {name: rng.choice(_TYPED[name]) for name in form.values if name in _TYPED}
+        choose = rng.choice if self.sent[endpoint] else itemgetter(0)  # the first values are all valid
+        typed = {name: choose(_TYPED[name]) for name in form.values if name in _TYPED}
         typed |= {"understood": "y", "form_id": str(rng.random())}
         if endpoint == "sheet.upload":
             form = HtmlForm(form.action, form.values | {"file": ("fleet.csv", _SHEET)})

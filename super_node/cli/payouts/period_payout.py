@@ -31,7 +31,7 @@ from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import Line
-from super_node.operations.payouts import exports, money_list
+from super_node.operations.payouts import approvals, downloads, exports, money_list
 from super_node.operations.payouts.concern import Concern
 from super_node.operations.payouts.concerns import before_paying, concerns, with_files
 from super_node.operations.payouts.downloads import list_notes
@@ -112,16 +112,13 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         found = concerns(cluster, payout, progress)
     print_concerns(found)
     if options.approve:
-        confirm([], f"Approve {display(payout.result.totals.total, payout.plan.currency)} to these accounts?")
-        with step_bar() as progress:
-            exports.approve(cluster, payout, progress)
-        _print_lines(options, [f"approved payout {name}"])
+        payout = _approve(cluster, settings, options, payout)
     export = None
     if request.names:
         export, found = _write_payment_files(cluster, settings, payout, request, found)
         _print_lines(options, payment_files.lines(export))
     has_lists = options.json or options.csv or options.xlsx
-    if has_lists and (options.approve or export):  # the lists must have the new states
+    if has_lists and export:  # the lists must have the new states
         payout = with_books(cluster, payout)
     written = _write_lists(cluster, settings, options, kind, payout)
     if export:
@@ -143,6 +140,21 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
         _print_next_steps(options, payout, export)
 
 
+def _approve(
+    cluster: Asker, settings: Settings, options: argparse.Namespace, payout: PeriodPayout
+) -> PeriodPayout:
+    token = downloads.token_to_approve(cluster, settings.payouts, payout)
+    with_token = f", with the Safe token {printable(token)}" if token else ""
+    total = display(payout.result.totals.total, payout.plan.currency)
+    confirm([], f"Approve {total} to these accounts{with_token}?")
+    with step_bar() as progress:
+        waiting = approvals.approve(cluster, payout, progress, token)
+    _print_lines(options, [f"approved payout {payout.name}{with_token}"])
+    if waiting:
+        warn(waiting)
+    return with_books(cluster, payout)
+
+
 def _with_shared(cluster: Asker, own: Settings, request: FileRequest) -> tuple[Settings, FileRequest]:
     shared = read_if_possible(cluster)
     taken = shared.taken_by(own, keys_in(os.environ))
@@ -154,10 +166,10 @@ def _with_shared(cluster: Asker, own: Settings, request: FileRequest) -> tuple[S
 
 def _print_next_steps(options: argparse.Namespace, payout: PeriodPayout, export: Export | None) -> None:
     command, when = command_line(options.config, "payout", payout.name), "once the money is sent"
-    if options.approve:
-        print(f"to export it, add a file's option to: {command}")
-    elif payout.needs_approval:
+    if payout.needs_approval:
         print(f"before the export, another user must run: {command} --approve")
+    elif options.approve:
+        print(f"to export it, add a file's option to: {command}")
     has_file = bool(payout.books and payout.books.exports) or bool(
         export and any(each.payments for each in export.files)
     )

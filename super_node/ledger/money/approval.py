@@ -13,7 +13,7 @@ user completes it, even the maker. Two users are therefore always enough.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from super_node.commands import RefusedError
 from super_node.ledger.money.books import BookedPayment, PayoutBook
@@ -34,8 +34,13 @@ def account_of(ledger: Ledger, payment: BookedPayment) -> str:
 
 
 def fingerprint(ledger: Ledger, book: PayoutBook) -> str:
+    """Return the fingerprint of a payout as it is now."""
+    return fingerprint_of((each.owner, each.amount, account_of(ledger, each)) for each in book.in_order)
+
+
+def fingerprint_of(payments: Iterable[tuple[str, str, str]]) -> str:
     """Return the hash of each payment's owner, amount and account."""
-    rows = (f"{each.owner} {each.amount} {account_of(ledger, each)}\n" for each in book.payments.values())
+    rows = (f"{owner} {amount} {account}\n" for owner, amount, account in payments)
     return hashlib.sha256("".join(rows).encode()).hexdigest()
 
 

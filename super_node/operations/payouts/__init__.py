@@ -6,7 +6,8 @@
     runs.py            what all three share, including `undo` and `mark_paid`
     review.py          reads a payout before and after it is made, and changes nothing
     concerns/          what a payer must know: start with `concerns`; concern.py has the type and the codes
-    exports.py         approves a payout, and drafts and records its payment files
+    approvals.py       approves a payout and its token
+    exports.py         drafts and records its payment files
     payment_files.py   assigns payments to the files for a bank or a wallet
     statements.py      the owners' statements, and the payout's record
     downloads.py       each of a payout's files as one download

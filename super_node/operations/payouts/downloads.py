@@ -16,7 +16,7 @@ import msgspec
 from super_node.database.xlsx import XLSX, Cell, to_xlsx
 from super_node.ledger.money.journal import DUE
 from super_node.operations.books import Totals, amount_columns
-from super_node.operations.payouts import money_list
+from super_node.operations.payouts import approvals, money_list
 from super_node.operations.payouts.exports import (
     MAIN_KEYS,
     Draft,
@@ -106,6 +106,15 @@ def known_details(cluster: Asker, settings: PayoutSettings, form: str, currency:
                 settings = recorded
                 break
     return {key: getattr(settings, key) for key in setting_keys(form)}
+
+
+def token_to_approve(cluster: Asker, settings: PayoutSettings, payout: PeriodPayout) -> str:
+    """Return the token that was last named for the payout, or else the known one; "" if it needs none."""
+    if not approvals.needs_token(payout):
+        return ""
+    if payout.books and payout.books.approval and payout.books.approval.tokens:
+        return payout.books.approval.tokens[-1].token
+    return known_details(cluster, settings, "safe", payout.plan.currency)["token"] or ""
 
 
 def with_details(

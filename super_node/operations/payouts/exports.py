@@ -1,4 +1,4 @@
-"""Approves a payout, and exports it: `draft_files` assembles the files, and `record_files` records them.
+"""Exports a payout: `draft_files` assembles the files, and `record_files` records them.
 
 A file is recorded before it reaches the user, unless that user may only read. A recorded file is assembled
 again from what the books have of it, so it has the same bytes unless the request has another date or payer.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Container, Iterable, Iterator, Sequence
+from contextlib import suppress
 from datetime import date
 from typing import NamedTuple
 
@@ -15,7 +16,7 @@ import msgspec
 
 from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, EXPORTED, PAID, RETURNED, SETTLE, PaymentFile
-from super_node.operations.payouts import money_list, payment_files
+from super_node.operations.payouts import approvals, money_list, payment_files
 from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.payment_files import (
     FORMATS,
@@ -25,12 +26,11 @@ from super_node.operations.payouts.payment_files import (
     PaymentFiles,
 )
 from super_node.operations.payouts.period_payout import PeriodPayout, with_books
-from super_node.pay import recompute, safe, sepa
+from super_node.pay import safe, sepa
 from super_node.pay.books import Balance, PaymentState, PayoutState, Transaction, read_balances, read_exported
 from super_node.pay.reading import read_owners
-from super_node.pay.settlement import Settlement
 from super_node.pay.transfers import Order, Transfer
-from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import moment_label, owner_label, worded
 from super_node.settings import PayoutSettings
@@ -56,25 +56,6 @@ class Draft(NamedTuple):
     request: FileRequest
     files: PaymentFiles
     unrecorded: list[PaymentFile]
-
-
-def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -> None:
-    """Approve the amounts and accounts that the user has seen in `payout`. Raises ClusterError and
-    PlanError."""
-    if payout.books is None:
-        raise ClusterError("an approval requires release 0.10.0 on every node: `status` lists them")
-    _recompute(cluster, payout, progress)
-    cluster.ask("MONEY", "APPROVE", payout.name, payout.books.fingerprint)
-
-
-def _recompute(cluster: Asker, payout: PeriodPayout, progress: Progress) -> None:
-    if payout.is_checked or payout.recorded is None or not payout.recorded.sha256:
-        return
-    if wrong := recompute.differences(Settlement(cluster, payout.period, progress), payout.recorded):
-        raise ClusterError(
-            f"the amounts of payout {payout.name} do not follow from the cluster's figures: "
-            f"{'; '.join(wrong[:3])}{'; …' * (len(wrong) > 3)}. Undo the payout, and make it again"
-        )
 
 
 def draft_files(
@@ -112,9 +93,9 @@ def draft_files(
         _file(request, order, name) for name, its in files.transfers.items() if its and name not in repeated
     ]
     if unrecorded:
-        _require_approval(books)
+        approvals.require_approval(books)
         if not books.exports:
-            _recompute(cluster, payout, progress)
+            approvals.check_amounts(cluster, payout, progress)
         in_files = {each.owner for its in files.transfers.values() for each in its}
         files.risks.extend(overdrawn(read_balances(cluster, "OWED"), payout, in_files))
     for name, each in (latest | repeated).items():
@@ -139,17 +120,6 @@ def _left_out(payment: PaymentState) -> LeftOut:
     if payment.state == RETURNED:
         why += worded("; `payout NAME --owed` pays it", page=", and owed again")
     return LeftOut(payment.owner, payment.amount, why)
-
-
-def _require_approval(books: PayoutState) -> None:
-    if books.lacks_approval:
-        why = "an account has changed since the approval" if books.approved else "payouts require an approval"
-        fix = ". A cluster without users has only that one: create users, or set `approval: false`"
-        raise PaymentFileError(
-            f"no file was written, because {why}: a user other than {books.opened.user} must "
-            + worded("run `payout NAME --approve`; then repeat this command", page="approve the payout")
-            + fix * (books.opened.user == "default")
-        )
 
 
 def overdrawn(balances: Iterable[Balance], payout: PeriodPayout, owners: Container[str]) -> Iterator[Concern]:
@@ -353,6 +323,9 @@ def record_files(
     payout = draft.payout
     for done, file in enumerate(draft.unrecorded):
         assert payout.books is not None
+        if file.format == "safe":  # if the ledger refuses this token, the next approver is shown it
+            with suppress(NoPermissionError):
+                approvals.approve_token(cluster, payout.books, settings.token or "")
         try:
             is_first = _export(
                 cluster, payout.books, done, file, draft.files.transfers[file.format], progress

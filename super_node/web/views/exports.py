@@ -58,6 +58,10 @@ def payment_file() -> Response:
     earlier = downloads.latest_export(books, kind)
     is_repeat = earlier is not None and "reissue" not in request.args and not books.is_imported
     details = downloads.known_details(visit.cluster, visit.settings.payouts, kind, payout.plan.currency)
+    if kind == "safe" and (
+        token := downloads.token_to_approve(visit.cluster, visit.settings.payouts, payout)
+    ):
+        details["token"] = token
     form = FileForm(data=details, execute_on=None if books.is_imported else datetime.now(visit.zone).date())
     draft, settings, fields = None, visit.settings.payouts, {f"payouts.{each.name}": each for each in form}
     # Details that are still to be entered are no mistake.

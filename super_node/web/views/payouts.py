@@ -12,7 +12,7 @@ from wtforms import HiddenField
 
 from super_node.ledger.money.journal import DUE, EXPORTED, PAID, RETURNED, exact
 from super_node.ledger.money.payments import Payment
-from super_node.operations.payouts import downloads, exports, runs
+from super_node.operations.payouts import approvals, downloads, runs
 from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.back_pay import waiting_back_pay
 from super_node.operations.payouts.concerns import concerns, of_undoing
@@ -237,12 +237,20 @@ def _made(known: Payout) -> Response:
     form = ApprovalForm()
     found, books = booked(known)
     step = reviews.next_step(known, books)
-    if form.confirms(books.fingerprint, concerns(visit.cluster, found, visit.progress) if step else ()):
+    token = downloads.token_to_approve(visit.cluster, visit.settings.payouts, found)
+    shown = concerns(visit.cluster, found, visit.progress) if step else ()
+    if form.confirms(approvals.version_of(found, token), shown):
         with money_refusals(form):
-            exports.approve(visit.cluster, found, visit.progress)
-            return done("You have approved the payout.", payout_url(known.name))
+            if token and "only_token" in request.form:
+                approvals.approve_token(visit.cluster, books, token)
+                return done("You have approved the token.", payout_url(known.name))
+            waiting = approvals.approve(visit.cluster, found, visit.progress, token)
+            message = f"You have approved the payout. {sentence(waiting) if waiting else ''}"
+            return done(message.strip(), payout_url(known.name))
     files = downloads.planned_files(found)
-    return _page(form, found, period=found.period, known=known, books=books, step=step, files=files)
+    return _page(
+        form, found, period=found.period, known=known, books=books, step=step, files=files, token=token
+    )
 
 
 @pages.form("/payouts/paid", Needs(*READ, "REWARD PAID"), slow=True)

@@ -62,6 +62,7 @@ class Payout:
     payments: dict[str, Payment] = field(default_factory=dict)  # by owner
     marking: set[str] = field(default_factory=set)
     exports: int = 0
+    approvers: set[str] = field(default_factory=set)
     is_approved: bool = False
     is_undone: bool = False
 
@@ -158,11 +159,12 @@ class Money:
         payout = self.payouts[transaction.payout]
         if action == "book":
             self._book(payout, transaction)
-        elif action == "approve":
+        elif action in ("approve", "approve part"):
             self._command(transaction, "APPROVE", transaction.payout)
-            if transaction.user == payout.user:
+            payout.approvers.add(transaction.user)
+            if payout.approvers == {payout.user}:
                 violated(f"{payout.user} has made and approved {transaction.payout}")
-            payout.is_approved = True
+            payout.is_approved |= action == "approve"
         elif action == "export":
             if requires_approval and not payout.is_approved:
                 violated(f"{transaction.payout} is exported without an approval")

@@ -1,0 +1,78 @@
+"""Approves a payout and the token of its Safe file. ledger/money/approval.py has the rule."""
+
+from __future__ import annotations
+
+import hashlib
+
+import msgspec
+
+from super_node.ledger.money.approval import fingerprint_of
+from super_node.operations.payouts.payment_files import PaymentFileError
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.pay import recompute, safe
+from super_node.pay.books import PayoutState, read_payout_state
+from super_node.pay.settlement import Settlement
+from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import worded
+
+
+def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, token: str = "") -> str:
+    """Approve the amounts and accounts that the user has seen in `payout`, and a token if they have seen one.
+
+    Return why the payout still waits; "" if it does not. Raises ClusterError and PlanError."""
+    books = payout.books
+    if books is None:
+        raise ClusterError("an approval requires release 0.10.0 on every node: `status` lists them")
+    if not token or books.lacks_approval:
+        check_amounts(cluster, payout, progress)
+        # `books.fingerprint` was read at another moment than the payments.
+        seen = fingerprint_of((each.owner, each.amount, each.account) for each in payout.payments)
+        cluster.ask("MONEY", "APPROVE", payout.name, seen)
+    if token:
+        approve_token(cluster, books, token)
+    after = read_payout_state(cluster, payout.name)
+    if after is None or not after.lacks_approval:
+        return ""
+    return f"nobody else has seen a change of an account yet, so {after.next_approver} must approve too"
+
+
+def approve_token(cluster: Asker, books: PayoutState, token: str) -> None:
+    """Record that the user has seen this token, if the payout requires approval. Raises ClusterError."""
+    if books.approval and books.approval.is_required:
+        cluster.ask("MONEY", "TOKEN", books.opened.payout, token)
+
+
+def needs_token(payout: PeriodPayout) -> bool:
+    """Whether the payout requires approval, and a new Safe file could have one of its payments."""
+    if not (payout.books and payout.books.approval and payout.books.approval.is_required):
+        return False
+    return any(each.recipient and safe.ACCOUNT.fullmatch(each.account) for each in payout.payments)
+
+
+def version_of(payout: PeriodPayout, token: str) -> str:
+    """Return a hash of all that an approver is shown."""
+    rows = [(it.owner, it.amount, it.account, it.recipient and it.recipient.name) for it in payout.payments]
+    return hashlib.sha256(msgspec.json.encode([rows, token])).hexdigest()
+
+
+def check_amounts(cluster: Asker, payout: PeriodPayout, progress: Progress) -> None:
+    """Raise ClusterError or PlanError unless the recorded amounts follow from the cluster's figures."""
+    if payout.is_checked or payout.recorded is None or not payout.recorded.sha256:
+        return
+    if wrong := recompute.differences(Settlement(cluster, payout.period, progress), payout.recorded):
+        raise ClusterError(
+            f"the amounts of payout {payout.name} do not follow from the cluster's figures: "
+            f"{'; '.join(wrong[:3])}{'; …' * (len(wrong) > 3)}. Undo the payout, and make it again"
+        )
+
+
+def require_approval(books: PayoutState) -> None:
+    """Raise PaymentFileError if the payout needs an approval that it does not have."""
+    if not books.lacks_approval:
+        return
+    why = "an account has changed since the approval" if books.was_approved else "payouts require an approval"
+    fix = worded("run `payout NAME --approve`; then repeat this command", page="approve the payout")
+    if books.excluded_approver == "default":
+        fix += ". A cluster without users has only that one: create users, or set `approval: false`"
+    raise PaymentFileError(f"no file was written, because {why}: {books.next_approver} must {fix}")

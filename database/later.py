@@ -34,7 +34,7 @@ from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet, Totals
-from super_node.ledger.money.journal import Entry, PaymentFile, Transaction, pack
+from super_node.ledger.money.journal import Booking, Entry, PaymentFile, Transaction, pack
 from super_node.ledger.money.payments import Page, PageRow, Sums
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
@@ -375,7 +375,9 @@ def _page(document: Document) -> PageRow:
 def _transaction(document: Document) -> Transaction:
     rows = [[each[name] for name in Entry.__struct_fields__] for each in document["entries"]]
     file = msgspec.convert(document["file"], PaymentFile | None)
-    return _row(Transaction, document, file=file, content=pack(msgspec.convert(rows, list[Entry])))
+    booking = msgspec.convert(document.get("booking"), Booking | None)
+    content = pack(msgspec.convert(rows, list[Entry]))
+    return _row(Transaction, document, file=file, booking=booking, content=content)
 
 
 def _terms(document: Document) -> Terms:

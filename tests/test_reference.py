@@ -36,6 +36,7 @@ from super_node.database.writer import LedgerWriter
 from super_node.fleet.calendar import period_at
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.money import journal
+from super_node.ledger.money.bank_commands import BankLine
 from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.payments import BackPay, Page, Share
 from super_node.ledger.money.period_commands import Planned
@@ -164,7 +165,7 @@ FOLLOWER PUSH rpc TOKEN 00000000000000000000000000000000000000000000000000000000
 FOLLOWER PUSH no OFF / NOTICE FAILING 0 / FOLLOWER SET tls OWNER a / NOTICE PAYMENTS 0 p
 SETTINGS SET web.public true / SETTINGS SHOW / SETTINGS SECRETS / LOGIN PROPOSALS / LOGIN DECIDE 1 REJECT
 MONEY PAGE p 0 / PLAN SHOW 2026-01 / MONEY BOOK / MONEY PAYOUT p / MONEY APPROVE p a / {export}
-MONEY RECONCILE DEBIT a {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {payment} a
+MONEY RECONCILE DEBIT a {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {payment} a / MONEY BANK {lines}
 MONEY ADJUST a 2 EUR a a{round} / MONEY MOVE a b 1 EUR a m{round} / MONEY OWED o {plan} run / REWARD UNDO o 0
 MONEY BALANCES 0 / MONEY PAYMENTS 0 / MONEY FIND {payment} / MONEY FIND {too_many} / MONEY JOURNAL 0
 PERIOD BEFORE 2026-01 / PERIOD BEFORE 1999-01 / REWARD BEFORE o / MONEY TOKEN p a
@@ -352,6 +353,7 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
     port = node.member.http_port
     recipients = as_json([Recipient("a", ACCOUNT, "a", Address(town="Bonn", country="DE"))])
     file = as_json(journal.PaymentFile("paypal", "p.csv", "2026-02-01", "{}"))
+    booking = journal.Booking(subject="p", message="camt.053")
     text = SCENARIO.format(
         url=f"http://127.0.0.1:{port}/health/live",
         port=port,
@@ -359,6 +361,7 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
         payout=" / ".join(recorded_payout(node)),
         export=f"MONEY PREPARE p run 0 {recipients} / MONEY EXPORT p run 1 0 {file}",
         payment=payment_id("p", "a"),
+        lines=as_json([BankLine("debit", "p", [payment_id("p", "a")], booking, "a")]),
         plan=as_json(PLAN),
         too_many="a " * (journal.ENTRIES_A_PAGE + 1),
     )

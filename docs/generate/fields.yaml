@@ -215,9 +215,12 @@ outputs:
   money reconcile:
     notes: "`--json` prints one object. The exit code is 0 even if reports are not matched."
     fields:
-      kind: (string) The ISO 20022 message
-      changes: (array) The `id`, `payout`, `owner`, `amount`, `currency`, `state`, `action` and `reason` of each changed payment
-      unmatched: (array) The bank's reports that were not recorded, each with `why`
+      kind: (string) The ISO 20022 message; for an archive, all kinds with commas between them
+      changes: (array) The `id`, `payout`, `owner`, `amount`, `currency`, `state`, `action`, `reason` and entry's `kind` of each change
+      unmatched: >-
+        (array) The bank's reports that are in no balance, each with `why` and `difference`: how much more than the books
+        the bank may have paid, or empty
+      warnings: (array) A text for each debit of a payment that was already paid, returned or cancelled
       known: (integer) How many payments already had the reported state
       ignored: (integer) How many reports are about pending transfers or other income
       dry_run: (boolean) Whether `--dry-run` was given
@@ -343,7 +346,7 @@ groups:
   MONEY: >-
     These commands read and change [the books](../guides/books.md). [`super-node money`](cli.md#money) and
     [`super-node payout`](cli.md#payout) run them for you. A large payout is booked in several log entries, and until
-    then the commands that depend on the books return `BUSY`. The commands that return JSON, and `MONEY RECONCILE`,
+    then the commands that depend on the books return `BUSY`. The commands that return JSON, and `MONEY BANK`, `MONEY RECONCILE`,
     `MONEY PREPARE` and `MONEY EXPORT`, are not allowed in `MULTI` or `ONCE`.
   INTERVAL: An interval is one round of scoring. Intervals are numbered from 1.
   NOTICE: >-
@@ -1011,7 +1014,9 @@ commands:
       payment: &payment_id A payment's id. Only its last 16 characters count, in either case.
     reply: page
     fields:
-      page: (string) JSON as from `MONEY PAYMENTS`
+      page: >-
+        (string) JSON as from `MONEY PAYMENTS`. Since rules version 11, each payment also has `takes_bookings` (true) and
+        `history`: the `action`, `date` and `booking` of each transaction that has settled it or reports on it
     errors:
       ERR: There are more than 500 ids.
   MONEY PAYOUT:
@@ -1070,14 +1075,29 @@ commands:
     errors:
       ERR: The payment is unknown, or is returned or cancelled and no reason is given.
   MONEY RETURN:
-    notes: The command is idempotent.
+    notes: The command is idempotent. If the payment is overpaid, each new reason first returns one overpayment.
     arguments:
       payment: *payment_id
     reply: OK
     errors:
       ERR: The payment is unknown or cancelled, or the reason is invalid.
+  MONEY BANK:
+    notes: >-
+      The command is idempotent. Reports with the same payment, `action`, `day` and `number` are one booking. A booking
+      takes the place of a change by hand that has anticipated it.
+    arguments:
+      lines: >-
+        A JSON array of objects with `action` (`debit`, `reject`, `return` or `unmatched`), `payout`, `payments` (their
+        ids; none for `unmatched`), [`booking`](mongodb.md#journal), `reason` and `date` (noon of the booking's day in
+        milliseconds; by default now). Name each payment only once.
+    reply: new
+    fields:
+      new: (integer) How many lines were not known
+    errors:
+      ERR: A line is invalid, a payment already has 50 changes, or a balance would fall while a payout is incomplete.
   MONEY RECONCILE:
     notes: >-
+      Kept for compatibility with release 0.10.0. New programs should use `MONEY BANK`.
       The command is idempotent. It changes no payment that is returned or cancelled, and only `RETURN` changes a payment
       that the bank has debited.
     arguments:
@@ -2159,14 +2179,15 @@ collections:
       _id: &transaction (int64) The transaction's serial number, from 1 and without gaps
       serial: *transaction
       at: (date) When the transaction was made
-      date: (date) The moment for which it counts in a year's totals. A period's credits count at the period's end
+      date: (date) The moment for which it counts in a year's totals. A period's credits count at the period's end, and a booking at noon of its day
       user: (string) Who made it; `(ledger)` if the ledger has completed the books by itself
       action: >-
         (`open`, `import`, `book`, `approve`, `approve part`, `approve token`, `prepare`, `export`, `mark`, `settle`, `undo`, `cancel`, `confirm`, `take back`,
-        `revive`, `debit`, `reject`, `return`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release
+        `revive`, `debit`, `reject`, `return`, `unmatched`, `redate`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release
         0.9.0 or from a list; `book` has its entries. `mark` is `payout --paid`, with its entries in `settle`. `undo` has its
         entries in `cancel`. `prepare` has the recipients of an `export`. `take back` is `money return`, and `revive` is
-        `money confirm` of a returned or cancelled payment. `debit`, `reject` and `return` come from a bank's reply
+        `money confirm` of a returned or cancelled payment. `debit`, `reject` and `return` come from a bank's reply.
+        `unmatched` keeps a booking that is in no balance. `redate` moves a payment into the year of the bank's date
       currency: (string) The currency of all entries
       decimals: (int32) The currency's decimals
       payout: (string) The payout's name; may be empty
@@ -2178,11 +2199,21 @@ collections:
       file.name: (string) The file's name, as the user gave it
       file.execute_on: (string) The execution date, as in `2027-01-04`
       file.settings: (string) JSON with the keys of `payouts` that the file depends on
+      booking: (object) What the bank has reported. Only the transactions of `MONEY BANK` have it
+      booking.subject: (string) The id of the payment or the file
+      booking.message: (string) The kind of message, such as `camt.053`
+      booking.day: (string) The booking date, as in `2027-01-04`; may be empty
+      booking.reference: (string) The bank's reference; may be empty
+      booking.amount: (string) The reported amount; may be empty
+      booking.number: (int32) Which of the payment's debits, or returns, of that day it is, from 1
+      booking.is_duplicate: (boolean) Whether the transfer has come back as a duplicate
       entries: (array) The entries; may be empty
       entries[].kind: >-
-        (`earned`, `back pay`, `reversed`, `adjustment`, `moved`, `carried`, `prepared`, `due`, `paid`, `returned` or
+        (`earned`, `back pay`, `reversed`, `adjustment`, `moved`, `carried`, `prepared`, `overpaid`, `refunded`, `noted`, `redated`,
+        `due`, `paid`, `returned` or
         `cancelled`) The last four are a payment's new state. `reversed` takes back a credit of an undone payout.
-        `carried` takes over a balance from an imported payout. `prepared` moves no money
+        `carried` takes over a balance from an imported payout. `overpaid` is a further debit of a paid payment, and
+        `refunded` its return. A payment's `redated` entries add up to zero. `prepared` and `noted` move no money
       entries[].owner: *payee
       entries[].debit: &book_account >-
         (`owed`, `pending`, `paid`, `budget`, `adjustments` or `clearing`) The first three are the owner's accounts, and
@@ -2351,4 +2382,4 @@ since:
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]
   0.11.0: [SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
-    LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS]
+    LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK]

@@ -52,7 +52,7 @@ from super_node.ledger.money import book_commands, periods, plan_commands, plans
 from super_node.ledger.notification import announcement_commands, announcements, notice_commands, notices
 from super_node.machine import logins, scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier
-from super_node.pay import bank_replies, paypal, safe, sepa
+from super_node.pay import bank_archives, bank_replies, paypal, safe, sepa
 from super_node.raft.worker import admin, forwarding, relay
 from super_node.security import pem, rights
 from super_node.security import users as users_file
@@ -307,6 +307,14 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("A certificate or key file", _size(pem.MAX_FILE_BYTES), _REJECTED),
         ("A payout's record, for `verify`", _size(verify.MOST_BYTES), _REJECTED),
         ("A bank's reply, for `money reconcile`", _size(bank_replies.MOST_BYTES), _REJECTED),
+        ("A bank's zip archive, unpacked", _size(bank_archives.MOST_BYTES), _REJECTED),
+        (
+            "A bank's zip archive, unpacked, in the browser",
+            _size(bank_archives.MOST_BYTES_IN_NODE),
+            _REJECTED,
+        ),
+        ("Files in a bank's zip archive", f"{bank_archives.MOST_FILES:,}", _REJECTED),
+        ("Transfers in a bank's zip archive", f"{bank_archives.MOST_REPORTS:,}", _REJECTED),
     ],
     "Notifications": [
         ("Followers with a `FOLLOWER NOTIFY` address", notice_commands.MOST_ADDRESSES, _REJECTED),

@@ -37,7 +37,13 @@ from super_node.commands import (
 from super_node.ledger import settings_commands  # noqa: F401
 from super_node.ledger.enrollment import audit_commands, owner_commands, request_commands, roster, services  # noqa: F401
 from super_node.ledger.measurement import away, correction_commands  # noqa: F401
-from super_node.ledger.money import book_queries, booking, period_payouts, plan_commands  # noqa: F401
+from super_node.ledger.money import (  # noqa: F401
+    bank_commands,
+    book_queries,
+    booking,
+    period_payouts,
+    plan_commands,
+)
 from super_node.ledger.notification import announcement_commands, notice_commands  # noqa: F401
 from super_node.ledger.points import own_claims, payouts, rewards  # noqa: F401
 from super_node.ledger.state import IN_BROWSER, UNNAMED, Actor, Context, Ledger

@@ -1,38 +1,40 @@
 """Matches a bank's reply with the payments in the books, and records what the bank has done.
 
-A report counts only if it names a payment or a file by its id, and its amount agrees. Everything else is
-listed for the user. Replies may be read in any order, and more than once.
+A report counts only if it names a payment or a file by its id, and its amount agrees. It is then new or
+known, as ledger/money/transfer_count.py decides. Everything else is listed for the user. Replies may be read
+in any order, and more than once.
 """
 
 from __future__ import annotations
 
 import hashlib
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from decimal import Decimal
-from functools import cached_property
+from typing import Any, Literal
 
 import msgspec
+from msgspec.structs import replace
 
+from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.money import journal
-from super_node.ledger.money.book_commands import is_news
-from super_node.ledger.money.journal import CANCELLED, ENTRIES_A_PAGE, PAID, RETURNED, exact, hash_in
+from super_node.ledger.money.bank_commands import MAX_HISTORY, BankLine, counts_without_booking
+from super_node.ledger.money.journal import DEBIT, ENTRIES_A_PAGE, PAID, REJECT, RETURN, RETURNED, Booking
+from super_node.ledger.money.transfer_count import Cause, Event, TransferCount
+from super_node.operations.bank_matching import Match, Matcher, return_it
 from super_node.operations.payouts.runs import ChangedError
-from super_node.pay import bank_replies, books
-from super_node.pay.bank_replies import Report
+from super_node.pay import bank_archives
+from super_node.pay.bank_replies import BankReply, Report
 from super_node.pay.books import PaymentState
-from super_node.pay.reading import list_payouts
-from super_node.runtime.asking import Asker
+from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import worded
+from super_node.runtime.wording import owner_label, worded
 
-# In the order in which they count: a payment is debited before it can come back.
-_ACTIONS = {"debited": journal.DEBIT, "rejected": journal.REJECT, "returned": journal.RETURN}
-_NOT_OURS = "it names no payment or file of the books"
+_ACTIONS: dict[str, Any] = {"debited": DEBIT, "rejected": REJECT, "returned": RETURN}
 
 
 class Change(msgspec.Struct, frozen=True):
-    """A payment that the reply gives a state. action: debit, reject or return."""
+    """A payment that the reply changes. action: debit, reject or return. kind: of the entry."""
 
     id: str
     payout: str
@@ -42,24 +44,29 @@ class Change(msgspec.Struct, frozen=True):
     state: str
     action: str
     reason: str
+    kind: str
 
 
 class Unmatched(msgspec.Struct, frozen=True):
-    """A report that changes nothing, and why."""
+    """A report that the balances do not reflect, and why. difference: how much more than the books the bank
+    may have paid because of it; "" if the report does not say."""
 
     report: Report
     why: str
+    difference: str = ""
 
 
 class Reconciliation(msgspec.Struct):
-    """kind: the ISO 20022 message. known: how many payments already had the reported state. ignored: how many
-    reports are about pending transfers or other income."""
+    """kind: the ISO 20022 messages. known: how many payments already had the reported state. ignored: how
+    many reports are about pending transfers or other income. lines: what the ledger receives."""
 
     kind: str
     changes: list[Change] = []
     unmatched: list[Unmatched] = []
     known: int = 0
     ignored: int = 0
+    warnings: list[str] = []
+    lines: list[BankLine] = []
 
     @property
     def fingerprint(self) -> str:
@@ -73,203 +80,223 @@ def reconcile(
     *,
     dry_run: bool = False,
     reviewed: str | None = None,
+    most_bytes: int = bank_archives.MOST_BYTES,
     progress: Progress = quiet,
 ) -> Reconciliation:
-    """Record what a pain.002, camt.053 or camt.054 reports. Raises BankReplyError and ClusterError.
+    """Record what a bank's reply, or a zip archive of replies, reports. Raises BankReplyError and
+    ClusterError.
 
-    reviewed: record only changes with this fingerprint."""
+    reviewed: record only changes with this fingerprint. most_bytes: of an unpacked archive."""
     progress("reading the bank's reply", 0, 0)
-    reply = bank_replies.parse(content)
-    matcher = _Matcher(cluster, reply)
-    order = [*_ACTIONS]
-    for report in sorted(
-        reply.reports, key=lambda each: order.index(each.outcome) if each.outcome in order else len(order)
-    ):
-        matcher.take(report)
-    if matcher.found.changes and reviewed not in (None, matcher.found.fingerprint):
+    found = _Preview(cluster, bank_archives.read_replies(content, most_bytes)).run()
+    if found.changes and reviewed not in (None, found.fingerprint):
         raise ChangedError("the payments have changed since the preview: check it again")
+    if not dry_run:
+        try:
+            pages = [*_pages(found.lines)]
+            for done, page in enumerate(pages, 1):
+                cluster.ask("MONEY", "BANK", msgspec.json.encode(page).decode())
+                progress("recording", done, len(pages))
+        except OldRulesError:
+            _record_states(cluster, found.changes)
+    return found
+
+
+def _pages(lines: Sequence[BankLine]) -> Iterator[list[BankLine]]:
+    """Yield the lines of each command, which may name a payment only once."""
+    page: list[BankLine] = []
+    named: set[str] = set()
+    size = 0
+    for line in lines:
+        for begin in range(0, len(line.payments) or 1, ENTRIES_A_PAGE):
+            ids = line.payments[begin : begin + ENTRIES_A_PAGE]
+            if size + (len(ids) or 1) > ENTRIES_A_PAGE or not named.isdisjoint(ids):
+                yield page
+                page, named, size = [], set(), 0
+            page.append(replace(line, payments=ids))
+            named.update(ids)
+            size += len(ids) or 1
+    if page:
+        yield page
+
+
+def _record_states(cluster: Asker, changes: Sequence[Change]) -> None:
+    """Record the changes in a cluster that still has the rules of 0.10.0, and so stores no bookings."""
     batches: dict[tuple[str, str], list[str]] = defaultdict(list)
-    for each in () if dry_run else matcher.found.changes:
+    for each in changes:
         batches[each.action, each.reason].append(each.id)
-    done = 0
     for (action, reason), ids in batches.items():
         for begin in range(0, len(ids), ENTRIES_A_PAGE):
-            done += cluster.ask("MONEY", "RECONCILE", action, reason, *ids[begin : begin + ENTRIES_A_PAGE])
-            progress("recording", done, len(matcher.found.changes))
-    return matcher.found
+            cluster.ask("MONEY", "RECONCILE", action, reason, *ids[begin : begin + ENTRIES_A_PAGE])
 
 
-class _Matcher:
-    """Decides what each report means. It keeps the payments as the reports so far have left them."""
+def _order(report: Report) -> tuple[str, int]:
+    """A payment is debited before it can come back, and a batch may lack the payments that were rejected."""
+    if report.outcome == "debited":
+        return report.date, 2 if report.whole_file else 0
+    return ("", 1) if report.outcome == "rejected" else (report.date, 3)
 
-    def __init__(self, cluster: Asker, reply: bank_replies.BankReply) -> None:
-        self._cluster, self.found = cluster, Reconciliation(reply.kind)
-        ids = [*{hash_in(each.payment_id): None for each in reply.reports if each.payment_id}]
-        self._payments = {hash_in(each.id): each for each in books.find_payments(cluster, ids)}
-        self._debited: set[str] = set()
-        self._returned = {hash_in(each.payment_id) for each in reply.reports if each.outcome == "returned"}
 
-    def take(self, report: Report) -> None:
-        """Note the changes of one report, or why it has none."""
-        payment = self._payments.get(hash_in(report.payment_id))
-        if report.outcome == "pending" or (
-            report.outcome == "other" and payment is None and not report.whole_file
-        ):
-            self.found.ignored += 1
+class _Preview:
+    """Finds what the ledger will make of each report."""
+
+    def __init__(self, cluster: Asker, replies: Sequence[BankReply]) -> None:
+        self._replies = replies
+        self._matcher = Matcher(cluster, [report for each in replies for report in each.reports])
+        self._found = Reconciliation(", ".join(sorted({each.kind for each in replies})))
+        self._entries: dict[object, list[object]] = defaultdict(list)  # see _number
+        self._seen: set[object] = set()
+        self._latest: dict[str, tuple[Report, Booking, TransferCount]] = {}  # by payment
+        self._warnings: dict[str, list[str]] = defaultdict(list)  # likewise
+        self._explained: set[str] = set()  # the payments that are returned, and whose return is listed
+
+    def run(self) -> Reconciliation:
+        """Take all reports, and then compare the payments that they name with the bank."""
+        reports = [(report, file) for file, each in enumerate(self._replies) for report in each.reports]
+        for report, file in sorted(reports, key=lambda each: _order(each[0])):
+            if match := self._matcher.match(report):
+                self._take(report, file, match)
+            else:
+                self._found.ignored += 1
+        for payment_id, (report, booking, count) in self._latest.items():
+            payment = self._matcher.payment(payment_id)
+            if (difference := count.difference()) and payment_id not in self._explained:
+                self._list_payment(report, booking, payment, _why(difference.cause), difference.transfers)
+        self._found.warnings = [each for its in self._warnings.values() for each in its]
+        return self._found
+
+    def _take(self, report: Report, file: int, match: Match) -> None:
+        booking = Booking(
+            subject=match.subject,
+            message=self._replies[file].kind[: len("camt.053")],
+            day=report.date,
+            reference=report.reference,
+            amount=report.amount,
+            is_duplicate=report.is_duplicate,
+        )
+        if match.why:
+            self._list(report, booking, match)
             return
-        if report.outcome == "duplicate":
-            why = "the bank refused a second upload; the payments of the first keep their state"
-        elif report.outcome == "returned" and bank_replies.DUPLICATE.search(report.reason):
-            why = "it came back as a duplicate: ask the bank whether the first transfer has arrived"
-        elif report.outcome == "other":
-            why = "it does not say what became of the money: ask the bank, and " + worded(
-                "use `money confirm` or `money return`", page="mark the payment as paid or returned"
-            )
-        elif report.whole_file:
-            why = self._take_file(report)
-        elif payment is None:
-            why = _NOT_OURS + self._hint(report)
-        else:
-            why = self._take_payment(report, payment)
-        if why:
-            self.found.unmatched.append(Unmatched(report, why))
-
-    def _take_payment(self, report: Report, payment: PaymentState) -> str:
-        if not _agrees(report, payment.amount, payment.currency):
-            deduct = worded("`money adjust`", page="add a deduction")
-            fix = f"if the bank has kept a fee, {_return_it()} and {deduct}" * (report.outcome == "returned")
-            return f"payment {payment.id} is of {payment.amount} {payment.currency}{': ' * bool(fix)}{fix}"
-        if report.outcome == "debited":
-            if payment.id in self._debited:
-                return f"payment {payment.id} is debited twice: ask the bank, or " + worded(
-                    "deduct it with `money adjust`", page="add a deduction"
-                )
-            self._debited.add(payment.id)
-        return self._change(report, payment)
-
-    def _change(self, report: Report, payment: PaymentState) -> str:
-        """Return the conflict between the report and the books; "" if there is none."""
         action = _ACTIONS[report.outcome]
-        if not is_news(action, payment.state, payment.action):
-            conflict = self._conflict(action, payment)
-            self.found.known += not conflict
-            return conflict
-        if action == journal.REJECT and payment.exports > 1:
-            return (
-                f"payment {payment.id} is in {payment.exports} files: if the bank has accepted none, "
-                + _return_it()
-            )
-        state = PAID if action == journal.DEBIT else RETURNED
-        reason = report.reason or f"{report.outcome} by the bank{' on ' * bool(report.date)}{report.date}"
-        figures = payment.id, payment.payout, payment.owner, payment.amount, payment.currency
-        self.found.changes.append(Change(*figures, state, action, reason))
-        self._payments[hash_in(payment.id)] = msgspec.structs.replace(payment, state=state, action=action)
-        return ""
+        reason = (
+            report.reason or f"{report.outcome} by the bank {report.date and f'on {report.date}'}".strip()
+        )
+        by_number: dict[Booking, list[str]] = defaultdict(list)
+        date = self._matcher.noon(report.date)
+        for payment in match.payments:
+            numbered = replace(booking, number=self._number(report, file, payment))
+            seen = file, report.statement, payment.id, action, numbered
+            if action == DEBIT and seen in self._seen:
+                further = replace(numbered, number=numbered.number + 1)
+                self._list_payment(report, further, payment, _why("repeated"), 1)
+            elif self._count(report, Event(action, date, numbered), payment, reason):
+                by_number[numbered].append(payment.id)
+            self._seen.add(seen)
+        for numbered, ids in by_number.items():
+            self._found.lines.append(BankLine(action, match.payout, ids, numbered, reason, date))
 
-    def _conflict(self, action: str, payment: PaymentState) -> str:
-        """Return how the books contradict a report that changes nothing; "" if they agree with it."""
-        if action == journal.DEBIT:
-            has_come_back = payment.action == journal.RETURN or hash_in(payment.id) in self._returned
-            if payment.state == PAID or has_come_back:
-                return ""
-            what = {journal.REJECT: "rejected", journal.TAKE_BACK: "returned by hand"}.get(
-                payment.action, CANCELLED
-            )
-            return f"payment {payment.id} was {what}: if its owner has the money all the same, " + worded(
-                "use `money confirm --reason`", page="mark it as paid"
-            )
-        if payment.action == journal.REVIVE:
-            return (
-                f"payment {payment.id} was confirmed by hand after a return: if it has failed after all, "
-                + _return_it()
-            )
-        if payment.state == PAID:
-            return f"the bank has already debited payment {payment.id}, so this concerns another upload"
-        return ""
+    def _number(self, report: Report, file: int, payment: PaymentState) -> int:
+        """Return which of the payment's debits, or returns, of that day in that statement the report is."""
+        if not report.date:
+            return 1
+        entries = self._entries[file, report.statement, payment.id, report.outcome, report.date]
+        entry = report.reference or report.entry
+        if entry not in entries:
+            entries.append(entry)
+        return min(entries.index(entry) + 1, MAX_HISTORY)
 
-    def _take_file(self, report: Report) -> str:
-        name = self._files.get(hash_in(report.file_id))
-        if name is None:
-            return _NOT_OURS
-        versions = self._versions(name)
-        if not versions:
-            return f"the books do not know which payments of payout {name} the file had: " + worded(
-                "use `payout NAME --paid` or `money return`", page="mark them as paid or returned"
-            )
-        if report.outcome == "debited":  # a bank books a batch with or without the payments that it rejected
-            versions += [[it for it in each if it.action != journal.REJECT] for each in versions]
-        elif len(versions) > 1:
-            return (
-                f"payout {name} was exported {len(versions)} times with this id: "
-                + worded("use `money return`", page="mark its payments as returned")
-                + " if none was accepted"
-            )
-        fitting = [each for each in versions if each and _agrees(report, _total(each), each[0].currency)]
-        if (
-            not fitting
-            or (report.outcome != "rejected" and not report.amount)
-            or any(it != fitting[0] for it in fitting)
-        ):
-            return (
-                f"the amount is not that of the file of payout {name}: read the bank's pain.002 first, if it "
-                "has rejected payments"
-            )
-        if report.outcome == "rejected" and any(each.action == journal.DEBIT for each in fitting[0]):
-            return f"the bank has already debited the file of payout {name}, so this concerns another upload"
-        # A debited batch may include rejected payments, which the bank then credits again.
-        conflicts = [
-            self._change(report, each)
-            for each in fitting[0]
-            if (report.outcome, each.action) != ("debited", journal.REJECT)
-        ]
-        return next(filter(None, conflicts), "")
+    def _count(self, report: Report, event: Event, payment: PaymentState, reason: str) -> bool:
+        """Note what a report changes for one payment. Return whether the ledger must store it."""
+        assert event.booking is not None
+        count = TransferCount(payment.events)
+        is_new, kind = not count.has(event), journal.NOTED
+        if is_new:
+            kind = count.add(event, payment.state).kind
+            if why := self._obstacle(event, payment, kind):
+                self._list_payment(report, event.booking, payment, why, 1 if event.action == DEBIT else -1)
+                return False
+        state = kind if kind in (PAID, RETURNED) else payment.state
+        self._matcher.update(replace(payment, state=state, history=count.history))
+        if event.action != REJECT:
+            self._latest[payment.id] = report, event.booking, count
+        if event.action == REJECT and state == PAID and (is_new or not count.is_debited):
+            why = _why("debited" if count.is_debited else "by hand")
+            self._found.unmatched.append(Unmatched(report, f"payment {payment.id} {why}"))
+        elif kind == journal.NOTED or kind == payment.state == RETURNED:
+            self._found.known += 1
+        else:
+            figures = payment.id, payment.payout, payment.owner, payment.amount, payment.currency
+            self._found.changes.append(Change(*figures, state, event.action, reason, kind))
+            if _lowers_owed(payment, kind):
+                self._warnings[payment.id].append(_overpayment(payment))
+            elif event.action == RETURN:
+                del self._warnings[payment.id][-1:]
+        return is_new
 
-    @cached_property
-    def _files(self) -> dict[str, str]:
-        """The payouts' names, by the ids of their SEPA files."""
-        names = (each.name for each in list_payouts(self._cluster) if each.totals)
-        return {hash_in(journal.identifier(journal.ID_LENGTH, name, 1)): name for name in names}
-
-    def _versions(self, name: str) -> list[list[PaymentState]]:
-        """Return the payments of each SEPA export of a payout."""
-        state = books.read_payout_state(self._cluster, name)
-        exports = [
-            each for each in (state.exports if state else ()) if each.file and each.file.format == "sepa"
-        ]
-        for each in books.read_payments(self._cluster, "PAYOUT", name) if exports else ():
-            self._payments.setdefault(hash_in(each.id), each)
-        return [
-            [self._payments[hash_in(it.payment)] for it in books.read_exported(self._cluster, each)]
-            for each in exports
-        ]
-
-    def _hint(self, report: Report) -> str:
-        """Name the payments that a return without an id may be. Only the user can decide."""
-        if report.outcome != "returned" or not report.amount:
+    def _obstacle(self, event: Event, payment: PaymentState, kind: str) -> str:
+        """Return why a new report must not be recorded for a payment; "" if it may be."""
+        if len(payment.events) >= MAX_HISTORY:
+            return f"already has {MAX_HISTORY} changes: settle it by hand"
+        if kind == journal.NOTED or kind == payment.state == RETURNED:
             return ""
-        alike = self._by_amount.get(Decimal(report.amount), [])
-        ids = [each.id for each in alike if report.account in ("", each.account)][-3:]
-        return f"; {' or '.join(ids)} has the same amount: if it is that one, {_return_it()}" if ids else ""
+        if not payment.takes_bookings and not counts_without_booking(
+            event.action, payment.state, payment.events
+        ):
+            return f"is {payment.state}: read this file again when every node has release 0.11.0"
+        if _lowers_owed(payment, kind) and self._matcher.is_deducted(payment):
+            return _why("deducted")
+        return ""
 
-    @cached_property
-    def _by_amount(self) -> dict[Decimal, list[PaymentState]]:
-        found: dict[Decimal, list[PaymentState]] = defaultdict(list)
-        for each in books.read_payments(self._cluster):
-            if each.state not in (RETURNED, CANCELLED):
-                found[Decimal(each.amount)].append(each)
-        return found
+    def _list(self, report: Report, booking: Booking, match: Match) -> None:
+        """List a report that does not fit. The books keep it if it is a booking that names a payout."""
+        sign = {"debited": "", "returned": "-"}.get(report.outcome)
+        difference = sign + report.amount if match.payout and report.amount and sign is not None else ""
+        if report.outcome != "debited" and match.payments and match.payments[0].state == RETURNED:
+            self._explained.add(match.subject)
+            difference = ""
+        elif match.payout and report.date:
+            self._keep(match.payout, booking, match.why)
+        self._found.unmatched.append(Unmatched(report, match.why, difference))
+
+    def _list_payment(
+        self, report: Report, booking: Booking, payment: PaymentState, why: str, transfers: int
+    ) -> None:
+        why, difference = f"payment {payment.id} {why}", f"{Decimal(payment.amount) * transfers:f}"
+        self._found.unmatched.append(Unmatched(report, why, difference))
+        self._keep(payment.payout, replace(booking, subject=payment.id, amount=payment.amount), why)
+
+    def _keep(self, payout: str, booking: Booking, why: str) -> None:
+        reason = why.encode()[:MAX_REASON_BYTES].decode(errors="ignore")
+        date = self._matcher.noon(booking.day)
+        self._found.lines.append(BankLine("unmatched", payout, [], booking, reason, date))
 
 
-def _return_it() -> str:
-    return worded("use `money return`", page="mark it as returned")
+def _lowers_owed(payment: PaymentState, kind: str) -> bool:
+    return kind == journal.OVERPAID or (kind == PAID and payment.state in (RETURNED, journal.CANCELLED))
 
 
-def _total(payments: Sequence[PaymentState]) -> str:
-    return journal.as_decimal(sum(exact(each.amount) for each in payments), 0)
-
-
-def _agrees(report: Report, amount: str, currency: str) -> bool:
-    """Whether the report has this amount, as far as it has one."""
-    return report.currency in ("", currency) and (
-        not report.amount or Decimal(report.amount) == Decimal(amount)
+def _overpayment(payment: PaymentState) -> str:
+    return (
+        f"the bank has debited payment {payment.id}, which was already {payment.state}, so "
+        f"{owner_label(payment.owner)} is owed {payment.amount} {payment.currency} less. If the money comes "
+        f"back without the payment's id, {return_it()}"
     )
+
+
+def _why(cause: Cause | Literal["repeated", "debited", "deducted"]) -> str:
+    """Return the text that follows "payment ID"."""
+    deduct = worded("deduct it with `money adjust`", page="add a deduction")
+    correct = worded("use `money confirm --reason` or `money return`", page="mark it as paid or returned")
+    return {
+        "duplicate": "came back as a duplicate, but no second debit is known: read the earlier statements, "
+        "or ask the bank whether the first transfer has arrived",
+        "references": "has another booking of that day with another reference: read a statement that has "
+        "the whole day",
+        "undated": "was reconciled before that day, so this may be a second debit: read the earlier "
+        "statement again",
+        "by hand": f"was changed by hand, and the bank reports otherwise: if the bank is right, {correct}",
+        "repeated": f"is debited twice under one reference: ask the bank, or {deduct}",
+        "debited": "has been debited, so this concerns another upload",
+        "deducted": "is debited, and the same amount was deducted by hand: to record the debit instead, "
+        "reverse the deduction and read this file again",
+    }[cause]

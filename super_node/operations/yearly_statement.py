@@ -70,4 +70,7 @@ def _text(transaction: Transaction, entry: Entry) -> str:
         journal.MOVED: f"Moved {'to' if is_credit else 'from'} you: {reason}",
         journal.PAID: f"Paid to {entry.account}, payout {payout}",
         journal.RETURNED: f"Returned from payout {payout}: {reason}",
+        journal.OVERPAID: f"Paid once more to {entry.account}, payout {payout}",
+        journal.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
+        journal.REDATED: f"Payment of payout {payout}, {reason}",
     }.get(entry.kind, f"Payout {payout} was undone")

@@ -1,8 +1,9 @@
-"""Reads a bank's reply in ISO 20022: a status report (pain.002), a statement (camt.053) or a notification
-(camt.054). The result has one Report for each transfer, or for a batch whose transfers the bank omits.
+"""Reads a bank's reply in ISO 20022: a status report (pain.002), an account report (camt.052), a statement
+(camt.053) or a notification (camt.054). The result has one Report for each transfer, or for a batch whose
+transfers the bank omits.
 
     pain.002  OrgnlGrpInfAndSts (the file), OrgnlPmtInfAndSts (a batch) > TxInfAndSts (a transfer)
-    camt      Stmt or Ntfctn (an account) > Ntry (a booking) > NtryDtls (a batch) > TxDtls (a transfer)
+    camt      Rpt, Stmt or Ntfctn (an account) > Ntry (a booking) > NtryDtls (a batch) > TxDtls (a transfer)
 
 Elements are found by their local names, which the versions and the national variants share. The file is not
 validated against a schema, and no element tree is built: only the fields in _FIELDS are kept.
@@ -29,14 +30,19 @@ _MOST_OUTSIDE = 10_000  # elements of an envelope
 _MOST_TEXT = 500  # characters of a field; no field that is read may have more
 _LINE_BYTES = 200
 
-Outcome = Literal["debited", "rejected", "returned", "duplicate", "pending", "other"]
+Outcome = Literal["debited", "rejected", "returned", "duplicate", "unverified", "pending", "other"]
 
-_MESSAGES = {"CstmrPmtStsRpt": "pain.002", "BkToCstmrStmt": "camt.053", "BkToCstmrDbtCdtNtfctn": "camt.054"}
+_MESSAGES = {
+    "CstmrPmtStsRpt": "pain.002",
+    "BkToCstmrAcctRpt": "camt.052",
+    "BkToCstmrStmt": "camt.053",
+    "BkToCstmrDbtCdtNtfctn": "camt.054",
+}
 _KIND = re.compile(r"\b(pain|camt|pacs)\.[0-9]{3}(\.[0-9]{3}\.[0-9]{2})?")
-_DOWNLOAD = "download the bank's pain.002, camt.053 or camt.054 as XML"
+_DOWNLOAD = "download the bank's pain.002, camt.052, camt.053 or camt.054 as XML"
 _NOT_A_REPLY = f"is XML, but not a bank's reply in ISO 20022: {_DOWNLOAD}"
 _OTHER_FORMATS = {
-    b"PK\x03\x04": "is a zip archive or a workbook: if it contains XML files, unpack it and give each file",
+    b"PK\x03\x04": "is a zip archive too: unpack the outer archive",
     b"\x1f\x8b": "is compressed with gzip: unpack it",
     b"%PDF": f"is a PDF file: {_DOWNLOAD}",
 }
@@ -47,10 +53,15 @@ _OUTCOMES: dict[str, Outcome] = {
     "ACSC": "debited",
     "ACCC": "debited",
     **dict.fromkeys(("RCVD", "PDNG", "ACTC", "PATC", "ACCP", "ACFC", "ACSP", "ACWC", "ACWP"), "pending"),
+    # Verification of payee: a match; a close match, no match, no result, and a file with any of these.
+    "RCVC": "pending",
+    **dict.fromkeys(("RVMC", "RVNM", "RVNA", "RVCM"), "unverified"),
 }
 # Some banks name a duplicate only in their text. To take it for a rejection would pay everyone twice.
 DUPLICATE = re.compile(r"\b(DU0[1-5]|AM05|RF01|DUPL)\b|dupli[ck]at", re.IGNORECASE)
+_OWN_ID = re.compile(r"-[0-9A-F]{16}", re.IGNORECASE)  # the end of a payment's id
 _RETURN_CODES = {"RRTN", "RPCR", "ARET", "AREV"}  # sub-families of bank transaction codes
+_PLACEHOLDERS = {"NOTPROVIDED", "NONREF"}
 _CHARGE_CODES = {"CHRG", "FEES", "COMM"}
 _REASONS = {
     "AC01": "incorrect account number",
@@ -91,6 +102,8 @@ _PARTS = {
     "OrgnlPmtInfAndSts": ("TxInfAndSts",),
     "BkToCstmrStmt": ("Stmt",),
     "BkToCstmrDbtCdtNtfctn": ("Ntfctn",),
+    "BkToCstmrAcctRpt": ("Rpt",),
+    "Rpt": ("Ntry",),
     "Stmt": ("Ntry",),
     "Ntfctn": ("Ntry",),
     "Ntry": ("NtryDtls",),
@@ -108,6 +121,7 @@ _FIELDS = (
     *("Acct/Id/IBAN", "Acct/Ownr/Nm", "CdtDbtInd", "RvslInd", "Sts/Cd", "BookgDt/Dt", "BookgDt/DtTm"),
     *("Btch/MsgId", "Btch/PmtInfId", "Btch/NbOfTxs", "Btch/TtlAmt", "AddtlNtryInf", "AddtlTxInf"),
     *("Refs/MsgId", "Refs/PmtInfId", "Refs/EndToEndId", _SUBFAMILY, _INSTRUCTED, *_BOOKED, *_RETURN),
+    *("AcctSvcrRef", "Refs/AcctSvcrRef", "RmtInf/Ustrd"),
     *("RltdPties/Cdtr/Nm", "RltdPties/CdtrAcct/Id/IBAN", "RltdPties/Dbtr/Nm", "RltdPties/DbtrAcct/Id/IBAN"),
 )
 
@@ -129,6 +143,15 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     name: str = ""  # the other party's name
     reason: str = ""  # one line of at most 200 bytes
     date: str = ""  # of the booking, as YYYY-MM-DD
+    reference: str = ""  # the bank's own, of the booking
+    mentioned: str = ""  # what looks like the end of a payment's id in the texts
+    statement: int = 0  # the places of the statement and the booking in the file, from 0
+    entry: int = 0
+
+    @property
+    def is_duplicate(self) -> bool:
+        """Whether the transfer has come back because it was made twice."""
+        return self.outcome == "returned" and bool(DUPLICATE.search(self.reason))
 
 
 class BankReply(NamedTuple):
@@ -197,6 +220,7 @@ class _Reader:
         self._text = ""
         self._currency = ""
         self._record_count = self._outside_count = 0
+        self._ended: Counter[str] = Counter()  # records, by tag
 
     def read(self, content: bytes) -> BankReply:
         parser = expat.ParserCreate(intern=None)
@@ -276,11 +300,15 @@ class _Reader:
         elif path == "":
             record = self._records.pop()
             if record.tag == "Ntry":
-                self._reports += _entry_reports(self._records[-1], record)
+                account = self._records[-1]
+                self._reports += _entry_reports(
+                    account, record, self._ended[account.tag], self._ended["Ntry"]
+                )
             elif record.tag == "CstmrPmtStsRpt":
                 self._reports += _status_reports(record)
             elif self._records:
                 self._records[-1].parts.append(record)
+            self._ended[record.tag] += 1
 
 
 def _refuse_dtd(*_declaration: object) -> None:
@@ -299,7 +327,7 @@ def _line(text: str) -> str:
 
 def _reference(record: _Record, *paths: str) -> str:
     """Return the first of these ids that is not a placeholder."""
-    return next((_line(each) for each in record.all(*paths) if each.upper() != "NOTPROVIDED"), "")
+    return next((_line(each) for each in record.all(*paths) if each.upper() not in _PLACEHOLDERS), "")
 
 
 def _iban(record: _Record, path: str) -> str:
@@ -325,9 +353,17 @@ def _reason(record: _Record, element: str) -> str:
 
 def _booking_date(entry: _Record) -> str:
     try:
-        return date.fromisoformat(entry.first("BookgDt/Dt", "BookgDt/DtTm")[:10]).isoformat()
+        day = date.fromisoformat(entry.first("BookgDt/Dt", "BookgDt/DtTm")[:10])
     except ValueError:
         return ""
+    return day.isoformat() if 1970 < day.year < 3000 else ""
+
+
+def _mentioned(entry: _Record, transfer: _Record) -> str:
+    """Banks wrap a text at any place."""
+    text = "".join(transfer.all("RmtInf/Ustrd", "AddtlTxInf")) + entry.first("AddtlNtryInf")
+    found = _OWN_ID.search(text.replace(" ", ""))
+    return found[0] if found else ""
 
 
 # --- pain.002 ---
@@ -362,7 +398,7 @@ class _Status(NamedTuple):
 
     @property
     def explained(self) -> str:
-        if self.outcome == "other":
+        if self.outcome in ("other", "unverified"):
             return self.in_full
         return self.reason or ("cancelled" if self.code == "CANC" else "")
 
@@ -424,6 +460,8 @@ def _batch_status(
     transfers only if the batch has a reason of its own, or if the bank's counts confirm it.
     size: the number of transfers in the batch; 0 if the bank omits it."""
     outcome = _OUTCOMES.get(status.code, "other")
+    if outcome == "unverified":
+        return None if listed else (outcome, status.in_full)
     found = {"rejected" if each.outcome == "duplicate" else each.outcome for each in listed} | counted.keys()
     if outcome == "other" or found - {outcome} or 0 < counted.total() < size:
         return None if listed else ("other", status.in_full)
@@ -435,10 +473,10 @@ def _batch_status(
     return "other", f"status {status.code}, but only {len(listed):,} of {size:,} payments are listed"
 
 
-# --- camt.053 and camt.054 ---
+# --- camt.052, camt.053 and camt.054 ---
 
 
-def _entry_reports(account: _Record, entry: _Record) -> Iterator[Report]:
+def _entry_reports(account: _Record, entry: _Record, statement: int, place: int) -> Iterator[Report]:
     """Yield a report for each transfer of a booking, and for each batch that lists no transfers."""
     batches = entry.parts or [_Record("NtryDtls")]
     direction, booked_on = entry.first("CdtDbtInd"), _booking_date(entry)
@@ -476,11 +514,18 @@ def _entry_reports(account: _Record, entry: _Record) -> Iterator[Report]:
                 name=name,
                 reason=reason,
                 date=booked_on,
+                reference=_reference(entry, "AcctSvcrRef") or _reference(transfer, "Refs/AcctSvcrRef"),
+                mentioned=_mentioned(entry, transfer),
+                statement=statement,
+                entry=place,
             )
 
 
 def _entry_outcome(entry: _Record, transfer: _Record, direction: str) -> Outcome:
-    if entry.first("Sts", "Sts/Cd") != "BOOK":
+    status = entry.first("Sts", "Sts/Cd")
+    if status == "INFO" and transfer.first(*_RETURN):  # it has failed before it was booked
+        return "duplicate" if DUPLICATE.search(_reason(transfer, "RtrInf")) else "rejected"
+    if status != "BOOK":
         return "pending"
     code = transfer.first(_SUBFAMILY) or entry.first(_SUBFAMILY)
     if code in _CHARGE_CODES:  # a charge may repeat the references of its transfer
@@ -517,7 +562,7 @@ def _other_party(account: _Record, transfer: _Record, outcome: Outcome, directio
         (_iban(transfer, f"RltdPties/{role}Acct/Id/IBAN"), _line(transfer.first(f"RltdPties/{role}/Nm")))
         for role in ("Cdtr", "Dbtr")
     )
-    if outcome != "returned":
+    if outcome not in ("returned", "rejected"):
         return creditor if direction == "DBIT" else debtor
     # In a return, some banks keep the roles of the original transfer, and others swap them.
     own_iban, own_name = _iban(account, "Acct/Id/IBAN"), _line(account.first("Acct/Ownr/Nm"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from typing import cast
 
@@ -10,9 +11,10 @@ import msgspec
 from super_node.commands import MOST
 from super_node.ledger.money import doubts, journal
 from super_node.ledger.money.book_commands import Recipient
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry, PaymentFile
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking, Entry, PaymentFile
 from super_node.ledger.money.periods import Unit
 from super_node.ledger.money.plans import FROM_COMMAND, Plan, PlanFile, read_plan
+from super_node.ledger.money.transfer_count import Event
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError, Paged, ask_json, ask_pages
 from super_node.runtime.progress import Progress, quiet
 
@@ -100,6 +102,13 @@ class PaymentState(msgspec.Struct, frozen=True, gc=False):
     file: str | None
     exports: int
     recipient: Recipient | None
+    takes_bookings: bool = False  # only MONEY FIND has these two, since rules 11
+    history: list[Event] | None = None
+
+    @property
+    def events(self) -> list[Event]:
+        """The history. Under rules 10, only its latest change is known."""
+        return [Event(self.action, self.at)] if self.history is None else self.history
 
 
 class Transaction(msgspec.Struct, frozen=True):
@@ -118,6 +127,13 @@ class Transaction(msgspec.Struct, frozen=True):
     file: PaymentFile | None
     entries: list[Entry] = []
     pages: list[int] = []
+    booking: Booking | None = None
+
+    @property
+    def issue(self) -> int:
+        """Which message id an export has. The run of a reissued file ends with `/issue-2`, and so on."""
+        found = re.search(r"/issue-([0-9]{1,3})\Z", self.key)
+        return int(found[1]) if found else 1
 
 
 class ApprovedToken(msgspec.Struct, frozen=True):

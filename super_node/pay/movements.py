@@ -56,6 +56,8 @@ def _explained(transaction: Transaction, *, of_period: bool) -> Iterator[tuple[E
                     journal.CARRIED: "Balance taken over in a restore",
                     journal.BACK_PAY: f"Back pay with payout {payout}",
                     journal.REVERSED: f"Back pay of payout {payout} was cancelled",
+                    journal.OVERPAID: f"Paid once more with payout {payout}: {reason}",
+                    journal.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
                     journal.CANCELLED: f"Payout {payout} was cancelled",
                 }.get(entry.kind, f"Paid with payout {payout}"),
             )

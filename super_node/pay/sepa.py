@@ -134,18 +134,23 @@ def outside_eea(order: Order, payments: Sequence[Transfer]) -> list[Transfer]:
     return [each for each in payments if not (payer_inside and _IN_EEA[each.account[:2]])]
 
 
-def encode(order: Order, part: int, payments: Sequence[Transfer]) -> bytes:
+def file_id(payout: str, issue: int) -> str:
+    """Return the id of a file's message and batch. A bank refuses an id that it has seen."""
+    return identifier(_ID_LENGTH, payout, issue)
+
+
+def encode(order: Order, _part: int, payments: Sequence[Transfer]) -> bytes:
     """Return the XML file."""
-    file_id = identifier(_ID_LENGTH, order.payout, part)
+    its_id = file_id(order.payout, order.issue)
     payer, bic = latin(order.settings.payer_name or "", _NAME_LENGTH), compact(order.settings.payer_bic)
     sums = {"NbOfTxs": str(len(payments)), "CtrlSum": f"{sum(Decimal(each.amount) for each in payments):.2f}"}
     created = f"{datetime.fromtimestamp(order.begun_at_ms // 1000, UTC):%Y-%m-%dT%H:%M:%SZ}"
     document = Element("Document", xmlns=_NAMESPACE)
     message = SubElement(document, "CstmrCdtTrfInitn")
     initiator = _party("InitgPty", payer, None, order.settings.payer_id)
-    _add(message, "GrpHdr", {"MsgId": file_id, "CreDtTm": created, **sums, **initiator})
+    _add(message, "GrpHdr", {"MsgId": its_id, "CreDtTm": created, **sums, **initiator})
     fields = {
-        "PmtInfId": file_id,
+        "PmtInfId": its_id,
         "PmtMtd": "TRF",
         **sums,
         "PmtTpInf/SvcLvl/Cd": "SEPA",

@@ -42,6 +42,7 @@ class Order(NamedTuple):
     begun_at_ms: int
     execute_on: date
     settings: PayoutSettings
+    issue: int = 1  # a reissued SEPA file has the next number, and so another message id
 
     @property
     def note(self) -> str:

@@ -102,6 +102,8 @@ class Rules(IntEnum):
     DAILY_TOTALS = 11  # 90 days of uptime and response time for each service
     OPTIONAL_DATABASE = 11  # nothing is queued for MongoDB while database.enabled is false
 
+    BANK_BOOKINGS = 11  # the journal has the bank's bookings, and a payment can be paid more than once
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

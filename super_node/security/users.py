@@ -310,7 +310,7 @@ def _may_say(rules: Sequence[str], each: Command) -> bool:
     belongs_to = {f"@{category}" for category in _categories(each)}
     for rule in reversed(rules):
         gives, what = rule[0] == "+", rule[1:]
-        if what == name or (what and what == each.granted_with):
+        if what == name or _is_granted_with(each, what):
             return gives
         if what == "money|approve" and each.name in _OF_APPROVERS:
             return gives
@@ -320,6 +320,14 @@ def _may_say(rules: Sequence[str], each: Command) -> bool:
         if gives and not each.admin and what and what == each.granted_with.partition("|")[0]:
             return True
     return False
+
+
+def _is_granted_with(each: Command, name: str) -> bool:
+    """Whether a name stands for a newer command, directly or through a command in between."""
+    if not each.granted_with:
+        return False
+    older = COMMANDS[each.granted_with.upper().replace("|", " ").encode()]
+    return name == each.granted_with or _is_granted_with(older, name)
 
 
 @lru_cache(maxsize=128)  # many users have the same rules

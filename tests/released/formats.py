@@ -64,6 +64,7 @@ SINCE = {
     "Verdict": 5,
     "Ingress": 11,
     "Proposal": 11,
+    "Booking": 11,
     **dict.fromkeys(("DailyTotals", "Day", "Pause", "Setting", "SettingsFile", "ledger.settings.agreed"), 11),
     **dict.fromkeys(("Request", "Login", "Ticket", "Job", "Endpoint"), 10),
     "users.lines": 6,

@@ -80,7 +80,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     for each in (confirm, returned):
         each.add_argument("payment", metavar="PAYMENT", help="an id from `money payments`")
     bank = add("reconcile", _reconcile, "mark payments as paid or returned, as the bank's reply reports them")
-    bank.add_argument("file", type=Path, metavar="FILE", help="a pain.002, camt.053 or camt.054")
+    bank.add_argument(
+        "file", type=Path, metavar="FILE", help="a pain.002, camt.052, camt.053 or camt.054, or a zip of them"
+    )
     bank.add_argument("--dry-run", action="store_true", help="show the changes without making them")
 
 
@@ -169,16 +171,23 @@ def _reconcile(cluster: Asker, _settings: Settings, options: argparse.Namespace)
     with step_bar() as progress:
         found = reconcile(cluster, content, dry_run=options.dry_run, progress=progress)
     if options.json:
-        unmatched = [msgspec.structs.asdict(each.report) | {"why": each.why} for each in found.unmatched]
-        print_json(msgspec.structs.asdict(found) | {"unmatched": unmatched, "dry_run": options.dry_run})
+        shown = msgspec.structs.asdict(found) | {"dry_run": options.dry_run}
+        shown["unmatched"] = [
+            msgspec.structs.asdict(each.report) | {"why": each.why, "difference": each.difference}
+            for each in found.unmatched
+        ]
+        del shown["lines"]
+        print_json(shown)
     else:
         _print_reconciliation(found, options)
+    for warning in found.warnings:
+        warn(printable(warning))
     if found.unmatched:
-        warn(f"not matched, and so not recorded: {counted(len(found.unmatched), 'report')} of the bank")
+        warn(f"not matched, and so in no balance: {counted(len(found.unmatched), 'report')} of the bank")
 
 
 def _print_reconciliation(found: Reconciliation, options: argparse.Namespace) -> None:
-    rows = [(it.id, it.owner, display(it.amount, it.currency), it.state, it.reason) for it in found.changes]
+    rows = [(it.id, it.owner, display(it.amount, it.currency), it.kind, it.reason) for it in found.changes]
     print_table(
         ("payment", "owner", "amount", "state", "reason"),
         rows,
@@ -192,14 +201,15 @@ def _print_reconciliation(found: Reconciliation, options: argparse.Namespace) ->
             it.payment_id or it.file_id,
             it.name or it.account,
             f"{it.amount} {it.currency}".strip(),
+            each.difference,
             it.reason,
             each.why,
         )
         for each in found.unmatched
         for it in [each.report]
     ]
-    head = ("report", "date", "id", "party", "amount", "reason", "why it is not matched")
-    print_table(head, others, right={"amount"})
+    head = ("report", "date", "id", "party", "amount", "difference", "reason", "why it is not matched")
+    print_table(head, others, right={"amount", "difference"})
     changed = f"{counted(len(found.changes), 'change')}{' (dry run, not recorded)' * options.dry_run}"
     print(
         f"{changed}, {found.known:,} already recorded, {len(found.unmatched):,} not matched, "

@@ -1,4 +1,4 @@
-"""The commands that change the books by hand or from a bank's reply, and those that export.
+"""The commands that change the books by hand, and those that export.
 
 An export takes several commands, because a file may have more payments than one log entry should. MONEY
 PREPARE records a page of recipients, and changes no payment. MONEY EXPORT then exports all pages at once.
@@ -10,12 +10,12 @@ import re
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import groupby, pairwise
-from operator import attrgetter
+from itertools import pairwise
+from typing import Any
 
 import msgspec
 
-from super_node.commands import ANY, OK, WRITE, RefusedError, Reply, Words, command
+from super_node.commands import OK, WRITE, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.owner_commands import known_owner
 from super_node.ledger.enrollment.owners import Address
@@ -183,7 +183,7 @@ def _currency(raw: bytes) -> str:
 )
 def confirm(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Without the reason, a late retry could reverse a return."""
-    payment, reason = _payment(ledger, words[2]), arguments.reason(words[3]) if words[3:] else ""
+    payment, reason = known_payment(ledger, words[2]), arguments.reason(words[3]) if words[3:] else ""
     if payment.state in (RETURNED, CANCELLED):
         if not reason:
             raise RefusedError(
@@ -204,64 +204,55 @@ def confirm(ledger: Ledger, context: Context, words: Words) -> Reply:
     "MONEY RETURN payment reason", words=4, help="Marks a payment as returned, so its amount is owed again"
 )
 def return_payment(ledger: Ledger, context: Context, words: Words) -> Reply:
-    payment, reason = _payment(ledger, words[2]), arguments.reason(words[3])
+    payment, reason = known_payment(ledger, words[2]), arguments.reason(words[3])
     if payment.state == CANCELLED:
         raise RefusedError(f"ERR payment {payment.id} is cancelled, so nothing can come back")
-    if payment.state != RETURNED:
+    if _repeats_refund(payment, reason):
+        return OK
+    if payment.overpaid:
+        entries = [payment.entry(journal.REFUNDED, PAID, journal.OWED)]
+        post_changes(ledger, context, journal.TAKE_BACK, payment.payout, entries, reason=reason)
+    elif payment.state != RETURNED:
         _settle(ledger, context, journal.TAKE_BACK, [payment], reason)
     return OK
 
 
-@_cashier(
-    "MONEY RECONCILE DEBIT|REJECT|RETURN reason payment [payment ...]",
-    words=(5, ANY),
-    bulk=True,
-    nested=False,
-    help="Records what a bank reports for up to 500 payments, and returns how many have changed",
-)
-def reconcile(ledger: Ledger, context: Context, words: Words) -> Reply:
-    action, reason = words[2].lower().decode("latin-1"), arguments.reason(words[3])
-    if action not in (journal.DEBIT, journal.REJECT, journal.RETURN) or len(words) > 4 + ENTRIES_A_PAGE:
-        raise RefusedError(f"ERR give DEBIT, REJECT or RETURN, and at most {ENTRIES_A_PAGE} payments")
-    named = {each.id: each for each in (_payment(ledger, raw) for raw in words[4:])}
-    changing = [each for each in named.values() if is_news(action, each.state, each.changed.action)]
-    for _, of_payout in groupby(sorted(changing, key=attrgetter("payout")), attrgetter("payout")):
-        _settle(ledger, context, action, [*of_payout], reason)
-    return len(changing)
-
-
-def is_news(action: str, state: str, changed_by: str) -> bool:
-    """Whether a bank's report changes a payment. Replies may be read in any order and more than once. So none
-    revives a payment or reverses the user's correction, and a rejection does not overrule a debit."""
-    if state not in (DUE, EXPORTED, PAID) or changed_by == journal.REVIVE:
-        return False
-    return changed_by != journal.DEBIT or action == journal.RETURN
+def _repeats_refund(payment: BookedPayment, reason: str) -> bool:
+    """Whether an overpayment was returned for this reason. A retry must not also return the payment."""
+    return any(
+        (each.action, each.reason) == (journal.TAKE_BACK, reason) and each.entry(0).kind == journal.REFUNDED
+        for each in payment.history
+    )
 
 
 def _settle(
     ledger: Ledger, context: Context, action: str, payments: Sequence[BookedPayment], reason: str
 ) -> None:
+    entries = [
+        booking.change(ledger, it, RETURNED if action == journal.TAKE_BACK else PAID) for it in payments
+    ]
+    post_changes(ledger, context, action, payments[0].payout, entries, reason=reason)
+
+
+def post_changes(
+    ledger: Ledger, context: Context, action: str, name: str, entries: Sequence[Entry], **fields: Any
+) -> None:
     """Change the payments of one payout. The payout is paid once none is open and any is paid."""
-    name = payments[0].payout
-    state = PAID if action in (journal.CONFIRM, journal.REVIVE, journal.DEBIT) else RETURNED
     book, record = ledger.books.payouts[name], ledger.payout_records[name]
-    for each in payments:
-        if state == RETURNED or (record.paid_at is not None and each.state != PAID):
-            booking.notify(ledger, context, each, notices.RETURNED if state == RETURNED else notices.SENT)
-    booking.post(
-        ledger,
-        context,
-        action,
-        [booking.change(ledger, each, state) for each in payments],
-        payout=name,
-        reason=reason,
-    )
+    for entry in entries:
+        payment = book.payments[entry.owner]
+        if entry.kind == RETURNED and payment.state != RETURNED:
+            booking.notify(ledger, context, payment, notices.RETURNED)
+        elif entry.kind == PAID and payment.state != PAID and record.paid_at is not None:
+            booking.notify(ledger, context, payment, notices.SENT)
+    booking.post(ledger, context, action, entries, payout=name, **fields)
     is_open = book.states[DUE] or book.states[EXPORTED]
     if book.states[PAID] and not is_open and record.paid_at is None and record.undone is None:
         payouts.mark_paid(ledger, context, record)
 
 
-def _payment(ledger: Ledger, raw: bytes) -> BookedPayment:
+def known_payment(ledger: Ledger, raw: bytes) -> BookedPayment:
+    """Return the payment with this id. Raises RefusedError."""
     booking.require_current(ledger)
     payment = ledger.books.payment(arguments.claim_id(raw, "payment"))
     if payment is None:

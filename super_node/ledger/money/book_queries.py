@@ -90,8 +90,12 @@ def find_payments(ledger: Ledger, context: Context, words: Words) -> Reply:
     _require_readable(ledger, context)
     if len(words) > 2 + ENTRIES_A_PAGE:
         raise RefusedError(f"ERR give at most {ENTRIES_A_PAGE} payments")
-    found = (ledger.books.payment(each.decode("latin-1")) for each in words[2:])
-    return msgspec.json.encode({"cursor": None, "payments": _payments(ledger, filter(None, found))})
+    found = [*filter(None, (ledger.books.payment(each.decode("latin-1")) for each in words[2:]))]
+    shown = _payments(ledger, found)
+    if context.rules >= Rules.BANK_BOOKINGS:
+        for row, payment in zip(shown, found, strict=True):
+            row |= {"takes_bookings": True, "history": payment.events()}
+    return msgspec.json.encode({"cursor": None, "payments": shown})
 
 
 def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[str, Any]]:

@@ -25,6 +25,7 @@ from super_node.ledger.money.journal import (
     exact,
 )
 from super_node.ledger.money.payments import UNOWNED
+from super_node.ledger.money.transfer_count import Event
 
 
 class Balance(msgspec.Struct, gc=False):
@@ -52,7 +53,8 @@ class Balance(msgspec.Struct, gc=False):
 
 class BookedPayment(msgspec.Struct, gc=False):
     """One transfer to an owner. changed: the transaction that has set its state. name: the owner's when
-    it was booked. export: the latest of the `exports` that have it."""
+    it was booked. export: the latest of the `exports` that have it. history: the transactions that have
+    paid or returned it, or report on it. overpaid: how many times its owner has it more than once."""
 
     id: str
     payout: str
@@ -64,6 +66,16 @@ class BookedPayment(msgspec.Struct, gc=False):
     state: str = DUE
     export: Transaction | None = None
     exports: int = 0
+    history: tuple[Transaction, ...] = ()
+    overpaid: int = 0
+
+    def events(self) -> list[Event]:
+        """Return the history, as TransferCount takes it."""
+        return [Event(each.action, each.date, each.booking) for each in self.history]
+
+    def entry(self, kind: str, debit: str, credit: str) -> Entry:
+        """Return an entry that moves the amount without a change of state."""
+        return Entry(kind, self.owner, debit, credit, self.amount, self.id, self.account)
 
 
 class PreparedPage(NamedTuple):
@@ -95,6 +107,7 @@ class PayoutBook:
         self.tokens: list[Transaction] = []  # APPROVE_TOKEN
         self.prepared: dict[str, dict[int, PreparedPage]] = {}
         self.exports: list[tuple[Transaction, list[int]]] = []
+        self.unmatched: set[journal.Booking | None] = set()
 
     @property
     def is_imported(self) -> bool:
@@ -107,6 +120,19 @@ class PayoutBook:
         self.states[state] += 1
         payment.state, payment.changed = state, by
         self.marking.pop(payment.owner, None)
+
+    def take(self, entry: Entry, by: Transaction) -> None:
+        """Apply an entry to the payment that it names."""
+        payment = self.payments[entry.owner]
+        if entry.kind != journal.REDATED:
+            payment.history += (by,)
+        if entry.kind in journal.ACCOUNT_OF_STATE:
+            payment.account = entry.account
+            self.set_state(payment, entry.kind, by)
+        elif entry.kind == journal.OVERPAID:
+            payment.overpaid += 1
+        elif entry.kind == journal.REFUNDED:
+            payment.overpaid -= 1
 
     def to_mark(self, mark: Transaction) -> dict[str, BookedPayment]:
         """Return what REWARD PAID confirms: the exported payments, or all if the books lack the files."""
@@ -231,8 +257,7 @@ class Books:
     def _change_payment(self, transaction: Transaction, entry: Entry, owner: str) -> None:
         book = self.payouts[transaction.payout]
         if entry.kind != DUE:
-            book.payments[owner].account = entry.account
-            book.set_state(book.payments[owner], entry.kind, transaction)
+            book.take(entry, transaction)
             return
         payment = BookedPayment(
             entry.payment, transaction.payout, owner, entry.amount, entry.account, entry.name, transaction
@@ -248,7 +273,8 @@ class Books:
         for book in self.payouts.values():
             for each in book.payments.values():
                 if each.state in (*OPEN_STATES, journal.PAID):
-                    sums[each.owner, book.opened.currency, each.state == journal.PAID] += exact(each.amount)
+                    units = exact(each.amount) * (1 + each.overpaid)
+                    sums[each.owner, book.opened.currency, each.state == journal.PAID] += units
         for balance in self.in_order:
             pending, paid = (sums[balance.owner, balance.currency, is_paid] for is_paid in (False, True))
             if (balance.pending, balance.paid, balance.credited) != (
@@ -283,5 +309,7 @@ def _note(book: PayoutBook, transaction: Transaction, entries: Sequence[Entry]) 
             book.prepared.setdefault(transaction.key, {})[transaction.page] = PreparedPage(
                 transaction.serial, accounts
             )
+        case journal.UNMATCHED:
+            book.unmatched.add(transaction.booking)
         case journal.EXPORT:
             book.complete_export(transaction)

@@ -24,6 +24,7 @@ from msgspec import Meta
 
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.field_types import Long, Time
+from super_node.runtime.rules import Rules
 
 OWED, PENDING, PAID = OF_OWNER = "owed", "pending", "paid"
 BUDGET, ADJUSTMENTS, CLEARING = "budget", "adjustments", "clearing"
@@ -35,6 +36,9 @@ ACCOUNT_OF_STATE = {DUE: PENDING, EXPORTED: PENDING, PAID: PAID, RETURNED: OWED,
 # The other kinds of entry. CARRIED takes over a balance from a payout that the books did not check.
 EARNED, BACK_PAY, REVERSED, ADJUSTMENT = "earned", "back pay", "reversed", "adjustment"
 MOVED, CARRIED, PREPARED = "moved", "carried", "prepared"
+# These name a payment without changing its state: a further debit, its return, a report that moves no money,
+# and a move into the year of the bank's date.
+OVERPAID, REFUNDED, NOTED, REDATED = "overpaid", "refunded", "noted", "redated"
 
 # What a transaction does. OPEN, IMPORT, MARK and UNDO have no entries: they begin work that ledger/money/
 # booking.py does in the transactions BOOK, SETTLE and CANCEL.
@@ -45,6 +49,8 @@ APPROVE_PART, APPROVE_TOKEN = "approve part", "approve token"  # see ledger/mone
 ADJUST, MOVE = "adjust", "move"
 CONFIRM, TAKE_BACK, REVIVE = "confirm", "take back", "revive"  # by hand: paid, returned, and paid after all
 DEBIT, REJECT, RETURN = "debit", "reject", "return"  # from a bank's reply
+REDATE = "redate"  # several that add up to nothing precede the booking that has caused them
+UNMATCHED = "unmatched"  # a booking that only the user can settle; it has no entries
 WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
 
 # The transaction of ledger/money/doubts.py, and the kinds of its entries.
@@ -72,6 +78,26 @@ class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     name: str = ""
     address: Address | None = None
 
+    @property
+    def lowers_owed(self) -> bool:
+        """Whether the owner is owed less afterwards."""
+        return self.debit == OWED and self.credit != OWED
+
+
+class Booking(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, kw_only=True):
+    """A booking or a status, as one message of the bank reports it. What the bank omits is empty.
+
+    subject: the id of the payment or the file. number: among the payment's debits, or its returns, of that
+    day in one statement. is_duplicate: the transfer has come back because it was made twice."""
+
+    subject: Annotated[str, Meta(pattern=r"^[A-Za-z0-9-]{1,35}\Z")]
+    message: Annotated[str, Meta(pattern=r"^[a-z0-9.]{1,16}\Z")]
+    day: Annotated[str, Meta(pattern=r"^([0-9]{4}-[0-9]{2}-[0-9]{2})?\Z")] = ""
+    reference: Annotated[str, Meta(pattern=r"^[^\x00-\x1f\x7f-\x9f]{0,200}\Z")] = ""
+    amount: Annotated[str, Meta(pattern=r"^([0-9]{1,50}(\.[0-9]{1,36})?)?\Z")] = ""
+    number: Annotated[int, Meta(ge=1, le=1000)] = 1
+    is_duplicate: bool = False
+
 
 class PaymentFile(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
     """What a payment file depends on, apart from its payments. settings: JSON, which only pay/ reads."""
@@ -85,7 +111,7 @@ class PaymentFile(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=T
 class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="transaction", kw_only=True):
     """Entries that were made together: a document of `journal`.
 
-    date: the moment for which it counts; the end of the period for a period's credits, otherwise `at`.
+    date: the moment for which it counts: the period's end for its credits, noon of a booking's day, or `at`.
     key: the id of ADJUST and MOVE, the run of PREPARE and EXPORT, what APPROVE has approved, or WITH_DUE."""
 
     serial: Long
@@ -100,6 +126,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
     key: str = ""
     reason: str = ""
     file: PaymentFile | None = None
+    booking: Annotated[Booking | None, Rules.BANK_BOOKINGS] = None
     content: bytes  # the packed entries
     applied_index: Long
 
@@ -113,7 +140,9 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
 
     def head(self) -> dict[str, object]:
         """Return the fields that replies have besides the entries."""
-        hidden = "content", "applied_index"
+        hidden = ["content", "applied_index"]
+        if self.booking is None:  # as under rules 10
+            hidden.append("booking")
         return {name: getattr(self, name) for name in self.__struct_fields__ if name not in hidden}
 
 

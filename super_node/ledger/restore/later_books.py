@@ -8,7 +8,7 @@ from typing import TypeVar
 import msgspec
 
 from super_node.ledger.money import booking
-from super_node.ledger.money.journal import Transaction
+from super_node.ledger.money.journal import REDATE, Transaction
 from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.state import Context, InvariantError, Ledger
 from super_node.runtime.rules import Rules
@@ -22,7 +22,10 @@ def take_books(
     """Append the later rows, after the payouts have been taken over. Raises InvariantError."""
     books = ledger.books
     ledger.plans.changes += _continuation(ledger.plans.changes, plans)
-    for transaction in _continuation(books.journal, journal):
+    following = _continuation(books.journal, journal)
+    while following and following[-1].action == REDATE:  # its booking was not written
+        following.pop()
+    for transaction in following:
         record = ledger.payout_records.get(transaction.payout)
         if transaction.payout and (record is None or record.complete_at is None):
             raise InvariantError(f"the collection payouts lacks {transaction.payout}, which the journal has")

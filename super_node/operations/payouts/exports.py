@@ -56,6 +56,7 @@ class Draft(NamedTuple):
     request: FileRequest
     files: PaymentFiles
     unrecorded: list[PaymentFile]
+    issue: int  # of a new SEPA file
 
 
 def draft_files(
@@ -71,6 +72,7 @@ def draft_files(
     order = request.order(
         payout.name, payout.period.name, payout.plan.currency, recorded.begun_at or 0, settings
     )
+    order = order._replace(issue=_issue(cluster, payout, request, order))
     if books is None or books.is_imported:
         return _draft_as_0_9(cluster, payout, request, order, any_unit=safe.takes_any_unit(recorded.rules))
     latest = {
@@ -112,7 +114,26 @@ def draft_files(
             "file only if they have not"
         )
         files.risks.append(warning(Code.ALREADY_PAID, text))
-    return Draft(payout, request, files, unrecorded)
+    return Draft(payout, request, files, unrecorded, order.issue)
+
+
+def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Order) -> int:
+    """Return which message id a new SEPA file gets. The bank's duplicate check prevents a second execution,
+    so only an explicit reissue gets a new id, and a retry of that reissue does not."""
+    books = payout.books
+    if books is None or "sepa" not in request.names or (books.is_imported and not request.reissue):
+        return 1
+    exports = [each for each in books.exports if each.file and each.file.format == "sepa"]
+    if not exports:
+        return 2 if books.is_imported else 1
+    latest = max(reversed(exports), key=lambda each: each.issue)
+    if not request.reissue:
+        return latest.issue
+    is_retry = latest.file == _file(request, order, "sepa")
+    if is_retry:
+        transfers = _transfers(each for each in payout.payments if _is_in("sepa", each))
+        is_retry = transfers == _as_recorded(cluster, order, latest)[1]
+    return latest.issue if is_retry else latest.issue + 1
 
 
 def _left_out(payment: PaymentState) -> LeftOut:
@@ -245,7 +266,7 @@ def _as_recorded(cluster: Asker, order: Order, export: Transaction) -> tuple[Ord
             + worded("add --reissue", page="reissue the file")
         ) from problem
     entries = read_exported(cluster, export)
-    return order, [
+    return order._replace(issue=export.issue), [
         Transfer(each.owner, each.name, each.account, each.amount, each.address) for each in entries
     ]
 
@@ -305,7 +326,7 @@ def _draft_as_0_9(
     known = [
         msgspec.structs.replace(it.file, name="")
         for it in (payout.books.exports if payout.books else ())
-        if it.file
+        if it.file and (it.file.format != "sepa" or it.issue == order.issue)
     ]
     written = [_file(request, order, name) for name, its in files.transfers.items() if its and payout.books]
     return Draft(
@@ -313,6 +334,7 @@ def _draft_as_0_9(
         request,
         files,
         [each for each in written if msgspec.structs.replace(each, name="") not in known],
+        order.issue,
     )
 
 
@@ -327,9 +349,7 @@ def record_files(
             with suppress(NoPermissionError):
                 approvals.approve_token(cluster, payout.books, settings.token or "")
         try:
-            is_first = _export(
-                cluster, payout.books, done, file, draft.files.transfers[file.format], progress
-            )
+            is_first = _export(cluster, payout.books, done, file, draft, progress)
         except NoPermissionError:
             if draft.request.reissue and not payout.books.is_imported:
                 raise
@@ -354,12 +374,15 @@ def _export(
     books: PayoutState,
     done: int,
     file: PaymentFile,
-    transfers: Sequence[Transfer],
+    draft: Draft,
     progress: Progress,
 ) -> bool:
     """Record one file, after `done` others of this run. Return False if another run has recorded one
     first."""
+    transfers = draft.files.transfers[file.format]
     name, run, begins = books.opened.payout, secrets.token_hex(8), range(0, len(transfers), ENTRIES_A_PAGE)
+    if file.format == "sepa" and draft.issue > 1:
+        run += f"/issue-{draft.issue}"
     for page, begin in enumerate(begins):
         rows = [
             Recipient(it.owner, it.account, it.name, it.address)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from functools import partial
 from operator import attrgetter
 
 from flask import abort, request, url_for
@@ -11,10 +12,11 @@ from wtforms import FileField, HiddenField, RadioField, SelectChoice, SelectFiel
 from wtforms.validators import DataRequired, InputRequired, Regexp
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
-from super_node.ledger.money.journal import CANCELLED, DUE, OPEN_STATES, PAID, RETURNED
+from super_node.ledger.money.journal import CANCELLED, DEBIT, DUE, OPEN_STATES, PAID, RETURNED
 from super_node.operations import books
 from super_node.operations.payouts import downloads
 from super_node.operations.reconcile import reconcile
+from super_node.pay.bank_archives import MOST_BYTES_IN_NODE
 from super_node.pay.bank_replies import BankReplyError
 from super_node.pay.books import find_payments, read_currencies, read_entries, read_payout_state
 from super_node.pay.money import display
@@ -161,7 +163,7 @@ class BankForm(Form):
 
     file = FileField(
         "File from the bank",
-        description="A status report (pain.002), statement (camt.053) or notification (camt.054), as XML.",
+        description="A statement (camt.052, 053 or 054) or a status report (pain.002), as XML or in a zip.",
     )
     carried = CarriedFile()
     seen = HiddenField()
@@ -182,19 +184,22 @@ def bank() -> Response:
 
 
 def _reconcile(form: BankForm, name: str, content: bytes) -> Response:
+    read = partial(reconcile, visit.cluster, content, most_bytes=MOST_BYTES_IN_NODE, progress=visit.progress)
     if form.carried.data:
         with refusals(form):
-            found = reconcile(visit.cluster, content, reviewed=form.seen.data or "", progress=visit.progress)
-            states = Counter({each.id: each.state for each in found.changes}.values())
+            found = read(reviewed=form.seen.data or "")
+            states = Counter(
+                {it.id: PAID if it.action == DEBIT else RETURNED for it in found.changes}.values()
+            )
             recorded = f"{counted(states[PAID], 'payment')} paid, {states[RETURNED]:,} returned"
             return done(
                 f"The bank's reply is recorded: {recorded if states else 'nothing was new'}.",
                 url_for("payouts.index"),
             )
-    found = reconcile(visit.cluster, content, dry_run=True, progress=visit.progress)
+    found = read(dry_run=True)
     form.carried.put(name, content)
     form.seen.data = found.fingerprint
-    changes = sorted({each.id: each for each in found.changes}.values(), key=lambda each: each.state == PAID)
+    changes = sorted({each.id: each for each in found.changes}.values(), key=lambda each: each.kind == PAID)
     return show(
         "money/bank.html",
         form=form,

@@ -1,0 +1,56 @@
+"""Finds what a payer must know about the bank's bookings: overpayments, and bookings that are not settled."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+
+from super_node.ledger.money import journal
+from super_node.ledger.money.journal import Booking, Entry, hash_in
+from super_node.ledger.money.transfer_count import TransferCount
+from super_node.pay.books import PaymentState, Transaction, find_payments
+from super_node.runtime.asking import Asker
+
+
+def overpayments(transactions: Iterable[Transaction]) -> list[tuple[Transaction, Entry]]:
+    """Return the debits of payments that were already paid, returned or cancelled, unless they came back."""
+    found: dict[str, list[tuple[Transaction, Entry]]] = defaultdict(list)
+    for transaction in transactions:
+        for entry in transaction.entries:
+            if transaction.action == journal.DEBIT and entry.lowers_owed:
+                found[entry.payment].append((transaction, entry))
+            elif (entry.debit, entry.credit) == (journal.PAID, journal.OWED):
+                del found[entry.payment][-1:]
+    return [each for its in found.values() for each in its]
+
+
+def unsettled(cluster: Asker, transactions: Iterable[Transaction]) -> list[tuple[Transaction, Booking, str]]:
+    """Return the listed bookings that no later report or change by hand has settled, each with its owner,
+    or with "" for a file. The transaction's reason says why it was listed. Raises ClusterError."""
+    listed: dict[str, dict[str, tuple[Transaction, Booking]]] = defaultdict(dict)  # by subject and day
+    for transaction in transactions:
+        booking = transaction.booking
+        if booking and transaction.action == journal.UNMATCHED:
+            listed[booking.subject][booking.day] = transaction, booking
+        elif booking and booking.subject in listed:
+            _, earlier = listed[booking.subject].get(booking.day, (None, None))
+            if earlier and earlier.amount == booking.amount:
+                del listed[booking.subject][booking.day]
+        elif transaction.action in (journal.CONFIRM, journal.TAKE_BACK, journal.REVIVE):
+            for entry in transaction.entries:
+                listed.pop(entry.payment, None)
+    payments = {hash_in(each.id): each for each in find_payments(cluster, [*listed])}
+    found = []
+    for subject, by_day in listed.items():
+        payment = payments.get(hash_in(subject))
+        for transaction, booking in by_day.values():
+            if payment is None or not _is_explained(payment, booking):
+                found.append((transaction, booking, payment.owner if payment else ""))
+    return found
+
+
+def _is_explained(payment: PaymentState, booking: Booking) -> bool:
+    """Whether the payment has the booking, and other bookings have removed the difference."""
+    known = {(it.day, it.reference, it.number) for each in payment.events if (it := each.booking)}
+    has_it = (booking.day, booking.reference, booking.number) in known and booking.amount == payment.amount
+    return has_it and not TransferCount(payment.events).difference()

@@ -1015,7 +1015,8 @@ commands:
     reply: page
     fields:
       page: >-
-        (string) JSON as from `MONEY PAYMENTS`. Since rules version 11, each payment also has `takes_bookings` (true) and
+        (string) JSON as from `MONEY PAYMENTS`. Since rules version 11, each payment also has `takes_bookings` (true),
+        `may_be_repaid` (whether a balance from a restored list may contain its return) and
         `history`: the `action`, `date` and `booking` of each transaction that has settled it or reports on it
     errors:
       ERR: There are more than 500 ids.

@@ -243,6 +243,8 @@ class _Preview:
             event.action, payment.state, payment.events
         ):
             return f"is {payment.state}: read this file again when every node has release 0.11.0"
+        if payment.may_be_repaid and (event.action != DEBIT or _lowers_owed(payment, kind)):
+            return _why("restored")
         if _lowers_owed(payment, kind) and self._matcher.is_deducted(payment):
             return _why("deducted")
         return ""
@@ -283,7 +285,7 @@ def _overpayment(payment: PaymentState) -> str:
     )
 
 
-def _why(cause: Cause | Literal["repeated", "debited", "deducted"]) -> str:
+def _why(cause: Cause | Literal["repeated", "debited", "deducted", "restored"]) -> str:
     """Return the text that follows "payment ID"."""
     deduct = worded("deduct it with `money adjust`", page="add a deduction")
     correct = worded("use `money confirm --reason` or `money return`", page="mark it as paid or returned")
@@ -299,4 +301,6 @@ def _why(cause: Cause | Literal["repeated", "debited", "deducted"]) -> str:
         "debited": "has been debited, so this concerns another upload",
         "deducted": "is debited, and the same amount was deducted by hand: to record the debit instead, "
         "reverse the deduction and read this file again",
+        "restored": "is older than a list from which its owner's balance was restored: correct the balance "
+        "by hand only if it lacks this booking",
     }[cause]

@@ -102,7 +102,8 @@ class PaymentState(msgspec.Struct, frozen=True, gc=False):
     file: str | None
     exports: int
     recipient: Recipient | None
-    takes_bookings: bool = False  # only MONEY FIND has these two, since rules 11
+    takes_bookings: bool = False  # only MONEY FIND has these three, since rules 11
+    may_be_repaid: bool = False
     history: list[Event] | None = None
 
     @property

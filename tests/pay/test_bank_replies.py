@@ -1,16 +1,18 @@
-"""The parser of pain.002, camt.053 and camt.054."""
+"""The parser of pain.002 and camt, and the reader of zip archives."""
 
 from __future__ import annotations
 
 import gzip
+import io
 import random
 import re
+import zipfile
 from datetime import date
 
 import pytest
 from msgspec.structs import astuple, replace
 
-from super_node.pay import bank_replies, sepa
+from super_node.pay import bank_archives, bank_replies, sepa
 from super_node.pay.bank_replies import BankReplyError, Report, parse
 from super_node.pay.transfers import Order, Transfer
 from tests.pay.payments import BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN
@@ -74,6 +76,13 @@ def party(role: str, name: str, iban: str) -> str:
 
 def code(subfamily: str) -> str:
     return at("BkTxCd/Domn/Fmly/SubFmlyCd", subfamily)
+
+
+def zipped(files: dict[str, bytes], method: int = zipfile.ZIP_DEFLATED) -> bytes:
+    with zipfile.ZipFile(packed := io.BytesIO(), "w") as archive:
+        for name, content in files.items():
+            archive.writestr(zipfile.ZipInfo(name), content, method)
+    return packed.getvalue()
 
 
 def only(content: bytes) -> Report:
@@ -183,7 +192,8 @@ def test_a_rejected_file_that_counts_accepted_payments_is_unclear() -> None:
         (entry("DBIT", single(at("CdtDbtInd", "CRDT"))), "debited"),
         (entry("CRDT", code("ESCT"), at("RvslInd", "false"), single("<RtrInf/>")), "other"),
         (entry("CRDT", single(CLOSED)), "returned"),
-        (entry("CRDT", single(CLOSED), status=at("Cd", "INFO")), "pending"),
+        (entry("CRDT", single(CLOSED), status=at("Cd", "INFO")), "rejected"),
+        (entry("DBIT", single(), status=at("Cd", "INFO")), "pending"),
         (entry("CRDT", code("RRTN"), single(code("ESCT"))), "returned"),
         (entry("CRDT", single(code("RPCR"))), "returned"),
         (entry("CRDT", at("RvslInd", "1"), single()), "returned"),
@@ -299,6 +309,43 @@ def test_other_files_are_refused_with_their_cause(cause: str) -> None:
     for content in REFUSED[cause]:
         with pytest.raises(BankReplyError, match=cause):
             parse(content)
+
+
+def test_a_verification_of_payee_lists_only_the_mismatches() -> None:
+    report = status_report(at("GrpSts", "RVCM") + why("", "notice"), listed("a", "RCVC"), listed("b", "RVNM"))
+    assert outcomes(report) == {"a": "pending", "b": "unverified"}
+    assert outcomes(status_report(at("GrpSts", "RCVC"))) == {"*": "pending"}
+
+
+def test_a_booking_has_its_reference_and_an_id_from_a_wrapped_text() -> None:
+    text = at("RmtInf", at("Ustrd", "Refund of May-7BF3E8"), at("Ustrd", "54918A31B5, thanks"))
+    report = only(statement(entry("CRDT", at("AcctSvcrRef", "B1"), single(text))))
+    assert (report.reference, report.mentioned) == ("B1", "-7BF3E854918A31B5")
+
+
+def test_an_archive_is_read_without_its_extras() -> None:
+    files = {"may/": b"", "may/1.xml": DEBIT, "may/2": DEBIT, "may.PDF": b"%PDF", "__MACOSX/._1.xml": b"\0"}
+    assert bank_archives.read_replies(zipped(files)) == [parse(DEBIT)] * 2
+
+
+REFUSED_ARCHIVES = {
+    "'2.xml', which is damaged": zipped({"1.xml": DEBIT, "2.xml": DEBIT[:-5]}),
+    "outer archive": zipped({"inner.zip": zipped({"1.xml": DEBIT})}),
+    "without XML": zipped({}),
+    "damaged zip": zipped({"1.xml": DEBIT}, zipfile.ZIP_STORED).replace(b"30.00", b"31.00"),
+    "Deflate": zipped({"1.xml": DEBIT}, zipfile.ZIP_BZIP2),
+    "when unpacked": zipped(dict.fromkeys("ab", DEBIT + b" " * 600_000)),
+    "more than 3 files": zipped(dict.fromkeys("abcd", DEBIT)),
+    "more than 2 transfers": zipped(dict.fromkeys("abc", DEBIT)),
+}
+
+
+@pytest.mark.parametrize("cause", REFUSED_ARCHIVES)
+def test_an_archive_is_refused_whole(cause: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(bank_archives, "MOST_FILES", 3)
+    monkeypatch.setattr(bank_archives, "MOST_REPORTS", 2)
+    with pytest.raises(BankReplyError, match=cause):
+        bank_archives.read_replies(REFUSED_ARCHIVES[cause], 1 << 20)
 
 
 def test_an_oversized_file_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -95,6 +95,7 @@ def find_payments(ledger: Ledger, context: Context, words: Words) -> Reply:
     if context.rules >= Rules.BANK_BOOKINGS:
         for row, payment in zip(shown, found, strict=True):
             row |= {"takes_bookings": True, "history": payment.events()}
+            row["may_be_repaid"] = ledger.books.may_be_repaid(payment)
     return msgspec.json.encode({"cursor": None, "payments": shown})
 
 

@@ -6,11 +6,15 @@ from itertools import permutations
 from pathlib import Path
 from typing import Any
 from unittest import mock
+from xml.etree import ElementTree
 
 import pytest
+from msgspec.structs import replace
 
 from super_node.ledger.money.journal import ID_LENGTH, identifier
+from super_node.operations.bank_findings import overpayments, unsettled
 from super_node.pay.bank_replies import BankReply, Report
+from super_node.pay.books import read_journal
 from tests.cli.fleet.fleet_support import OTHER_IBAN
 from tests.cli.payouts.test_books import balances, payments, shown
 from tests.cli.payouts.test_period_payout import Office
@@ -31,9 +35,22 @@ def exported(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
     office.pay("first", "--period", office.day(), "--sepa", "first.xml")
 
 
-def read(office: Office, *reports: Report, options: tuple[str, ...] = ()) -> Any:
-    with mock.patch("super_node.pay.bank_replies.parse", return_value=BankReply("camt.053", [*reports])):
+def read(office: Office, *reports: Report, options: tuple[str, ...] = (), kind: str = "camt.053") -> Any:
+    with mock.patch("super_node.pay.bank_replies.parse", return_value=BankReply(kind, [*reports])):
         return shown(office, "money", "reconcile", "first.xml", *options)
+
+
+def on(day: str, report: Report = DEBIT_BOB, reference: str = "") -> Report:
+    return replace(report, date=day, reference=reference)
+
+
+def differences(found: Any) -> list[str]:
+    return [each["difference"] for each in found["unmatched"]]
+
+
+def paid_to_bob(office: Office, *options: str) -> str:
+    owners = shown(office, "money", "balances", "bob", *options)["owners"]
+    return str(owners[0]["paid"]) if owners else "0.00"
 
 
 @pytest.mark.parametrize("replies", [*permutations((DEBIT_FILE, DEBIT_BOB, RETURN_BOB))])
@@ -61,7 +78,8 @@ def test_a_rejected_file_is_owed_again_even_after_the_mark(office: Office) -> No
     office.pay("first", "--paid")
     read(office, REJECT_FILE)
     assert office.amounts("again", "--owed") == {"ann": "100.00", "bob": "200.00"}
-    assert "money confirm" in read(office, DEBIT_BOB)["unmatched"][0]["why"]
+    assert read(office, DEBIT_BOB)["warnings"]
+    assert balances(office)["bob"] == ("200.00", "-200.00", "200.00", "200.00")
 
 
 @pytest.mark.parametrize(
@@ -75,6 +93,10 @@ def test_a_rejected_file_is_owed_again_even_after_the_mark(office: Office) -> No
         Report(outcome="debited", payment_id="rent", amount="200.00"),
         Report(outcome="debited", file_id=FILE, whole_file=True),
         Report(outcome="other", payment_id=BOB, amount="200.00"),
+        Report(outcome="other", payment_id="own", mentioned=BOB[-17:], amount="200.00"),
+        Report(outcome="other", file_id=FILE, amount="200.00"),
+        Report(outcome="unverified", payment_id=BOB),
+        replace(DEBIT_BOB, account="BE68539007547034"),
     ],
 )
 def test_what_is_not_certain_is_listed(office: Office, report: Report) -> None:
@@ -97,7 +119,7 @@ def test_a_reply_neither_reverses_a_correction_nor_hides_a_second_payment(office
     assert not read(office, DEBIT_BOB, RETURN_BOB)["unmatched"]
     shown(office, "money", "confirm", BOB, "--reason", "it has arrived")
     for _ in range(2):
-        assert len(read(office, DEBIT_BOB, REJECT_BOB, RETURN_BOB)["unmatched"]) == 2
+        assert "-200.00" in differences(read(office, DEBIT_BOB, REJECT_BOB, RETURN_BOB))
     assert payments(office, "first")["bob"] == "paid"
 
 
@@ -109,12 +131,70 @@ def test_the_export_warns_of_an_owner_who_has_the_money_already(office: Office) 
     assert "bob -200.00" in office.pay("second", "--sepa", "second.xml")["warnings"][-1]
 
 
-def test_a_debit_of_an_undone_payout_is_listed_and_can_be_recorded(office: Office) -> None:
+def test_a_debit_of_an_undone_payout_is_withheld_from_the_next(office: Office) -> None:
     period = office.pay("first")["period"]
     office.pay("first", "--undo")
-    assert read(office, DEBIT_BOB)["unmatched"]
-    shown(office, "money", "confirm", BOB, "--reason", "the file was uploaded")
+    assert read(office, DEBIT_BOB)["warnings"]
     assert office.amounts("second", "--period", period) == {"ann": "100.00", "bob": "0.00"}
+
+
+def test_an_overpayment_comes_back_by_hand_once(office: Office) -> None:
+    read(office, on("2020-01-02"), on("2020-01-03"))
+    assert paid_to_bob(office) == "400.00" and len(overpayments(read_journal(office))) == 1
+    assert office.ask("MONEY", "RECONCILE", "RETURN", "an old program", BOB) == 0
+    for _ in range(2):
+        shown(office, "money", "return", BOB, "--reason", "refunded")
+    assert not read(office, on("2020-01-06", RETURN_BOB))["unmatched"]
+    assert paid_to_bob(office) == "200.00" and not overpayments(read_journal(office))
+
+
+def test_an_overpayment_that_was_deducted_by_hand_does_not_count_twice(office: Office) -> None:
+    twice = on("2020-01-02"), on("2020-01-03")
+    shown(office, "money", "adjust", "bob", "-200", "--reason", "debited twice", "--id", "1")
+    assert (differences(read(office, *twice)), balances(office)["bob"][1]) == (["200.00"], "-200.00")
+    shown(office, "money", "adjust", "bob", "200", "--reason", "reversed", "--id", "2")
+    assert (differences(read(office, *twice)), balances(office)["bob"][1]) == ([], "-200.00")
+
+
+def test_another_reference_is_listed_until_a_statement_decides(office: Office) -> None:
+    read(office, on("2020-01-02", reference="A"), kind="camt.054")
+    assert differences(read(office, on("2020-01-02", reference="B"), kind="camt.054")) == ["200.00"]
+    assert [owner for *_, owner in unsettled(office, read_journal(office))] == ["bob"]
+    assert read(office, on("2020-01-02", DEBIT_FILE, "C"))["known"] == 1
+    assert paid_to_bob(office) == "200.00" and not unsettled(office, read_journal(office))
+
+
+def test_two_messages_may_disagree_about_the_day(office: Office) -> None:
+    read(office, on("2020-01-02", reference="A"), kind="camt.054")
+    assert read(office, on("2020-01-03", reference="A"))["known"] == 1
+
+
+def test_a_debit_after_a_reconciliation_without_dates_is_listed(office: Office) -> None:
+    office.ask("MONEY", "RECONCILE", "DEBIT", "read by 0.10.0", BOB)
+    assert differences(read(office, on("2100-01-04"))) == ["200.00"]
+    assert (differences(read(office, on("2020-01-02"))), paid_to_bob(office)) == ([], "400.00")
+
+
+def test_a_marked_payment_moves_into_the_years_of_the_bank(office: Office) -> None:
+    office.pay("first", "--paid")
+    shown(office, "money", "return", BOB, "--reason", "closed")
+    read(office, on("2020-01-02", RETURN_BOB))
+    read(office, on("2019-12-31"))
+    assert [paid_to_bob(office, "--year", each) for each in ("2019", "2020")] == ["200.00", "-200.00"]
+
+
+def test_only_a_reissue_has_a_new_message_id(office: Office) -> None:
+    def export(file: str, *options: str) -> str:
+        office.pay("first", "--sepa", file, *options)
+        return ElementTree.parse(file).findtext(".//{*}MsgId", "")
+
+    assert export("later.xml", "--execute-on", "2030-01-02") == FILE
+    second = export("second.xml", "--reissue")
+    assert export("second.xml", "--reissue") == export("copy.xml") == second
+    assert Path("copy.xml").read_bytes() == Path("second.xml").read_bytes()
+    assert len({FILE, second, export("third.xml", "--reissue")}) == 3
+    assert read(office, REJECT_FILE)["unmatched"]
+    assert len(read(office, replace(DEBIT_FILE, file_id=second))["changes"]) == 2
 
 
 @pytest.mark.parametrize("content", [None, "owner,amount", '<!DOCTYPE a [<!ENTITY b "c">]><Document/>'])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import zipfile
 from collections.abc import Iterator
 from functools import cache
 
@@ -10,11 +11,12 @@ import msgspec
 
 from super_node.commands import READ, Command, Error, lookup
 from super_node.ledger.money import journal
+from super_node.ledger.money.bank_commands import BankLine
 from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.payments import Page, Share
 from super_node.ledger.money.plans import Plan, PlanFile
 from super_node.machine.machine import Machine
-from super_node.pay import bank_replies, record
+from super_node.pay import bank_archives, bank_replies, record
 from super_node.pay.compute import Payee, compute
 from super_node.pay.plan import file_of, in_words, plan_of
 from super_node.raft.worker.forwarding import may_be_logged
@@ -41,13 +43,14 @@ SHARE = Share(
     points=5,
     payable_points=5,
 )
+BOOKING = journal.Booking(subject="p", message="camt.053", day="1970-01-02", reference="r", amount="1.00")
 PAYEES = {"ann": Payee("ann", "Ann", IBAN, 0)}
 RESULT = compute(PLAN, 5000, [SHARE], PAYEES, [])
 
 
 def bank_reply(data: bytes) -> None:
     """A bank's file is refused, or gives short printable texts and plain amounts."""
-    for report in bank_replies.parse(data).reports:
+    for report in (each for reply in bank_archives.read_replies(data) for each in reply.reports):
         texts = [each for each in msgspec.structs.astuple(report) if isinstance(each, str)]
         check(all(each.isprintable() and len(each.encode()) <= 200 for each in texts), f"{report}")
         check(re.fullmatch(r"([0-9]+(\.[0-9]+)?)?", report.amount), f"the amount {report.amount!r}")
@@ -59,6 +62,11 @@ def _bank_seeds() -> Iterator[bytes]:
     yield bank.statement(bank.entry("CRDT", bank.code("RRTN"), details))
     rejected = bank.listed("a", "RJCT", bank.why("AC04", "x"))
     yield bank.status_report(bank.FILE_REJECTED + bank.why("DU01"), bank.counted("RJCT", 1), rejected)
+
+
+def _archive_seeds() -> Iterator[bytes]:
+    yield bank.zipped({f"{at}.xml": each for at, each in enumerate(_bank_seeds())})
+    yield bank.zipped({"é/": b"", "é/1.xml": b"<BkToCstmrAcctRpt/>", "1.pdf": b"%PDF"}, zipfile.ZIP_STORED)
 
 
 def pay_plan(data: bytes) -> None:
@@ -97,6 +105,7 @@ MONEY EXPORT p run 1 0 {_json(journal.PaymentFile("sepa", "p.xml", "2026-02-01",
 MONEY RECONCILE DEBIT booked {_PAYMENT}
 MONEY RETURN {_PAYMENT} closed
 MONEY CONFIRM {_PAYMENT} mistake
+MONEY BANK {_json([BankLine("debit", "p", [_PAYMENT], BOOKING, "booked", 86_400_000)])}
 MONEY PAYMENTS 0 PAYOUT p OWNER ann
 MONEY FIND {_PAYMENT}
 MONEY PAGE p 0
@@ -191,6 +200,7 @@ def _command_seeds() -> Iterator[bytes]:
 
 TARGETS = (
     Target("bank-reply", bank_reply, (bank_replies.BankReplyError,), _bank_seeds),
+    Target("bank-archive", bank_reply, (bank_replies.BankReplyError,), _archive_seeds),
     Target(
         "pay-plan",
         pay_plan,

@@ -7,6 +7,18 @@
   now:
     reissue what has come back: {exit: 1}
 
+- why: The bank refused the corrected file, because it had the first file's message id.
+  scenario: books
+  releases: [0.10.0]
+  now:
+    reissue:
+      exit: 0
+      reissued.xml:
+      - '2027-01-02'
+      - DE89370400440532013000
+      - Dec-F8C40E97587DC61F 444.44 Muller GmbH Bonn DE DE02120300000000202051 Payout Dec for 2026-12
+      - sha256 1351a0c6524593e6
+
 - why: Asked to pay Pia, it wrote a second file that pays Bob.
   scenario: books
   releases: [0.10.0]

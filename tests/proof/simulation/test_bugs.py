@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from super_node.fleet import shared_settings
-from super_node.ledger.money import book_commands, booking, budget, period_payouts
+from super_node.ledger.money import approval, book_commands, booking, budget, period_payouts
 from super_node.ledger.money.books import Books
 from super_node.ledger.settings import SettingsFile, SharedSettings, Values
 from super_node.ledger.state import Ledger
@@ -30,7 +30,7 @@ BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
     "more than its pool": (is_for_checks, budget, "check_totals", lambda *_: None),
     "in two live payments": (is_for_checks, Books, "owed", lambda *_: 10**40),
     "is booked twice": (is_for_checks, book_commands, "_is_repeated", lambda *_: False),
-    "without an approval": (is_for_checks, booking, "lacks_approval", lambda *_: False),
+    "without an approval": (is_for_checks, approval, "lacks_approval", lambda *_: False),
     "the books lag": (is_for_checks, booking, "_cancel_page", lambda *_: False),
     "a minority's files": (is_for_checks, shared_settings, "_agreed", _any_file),
     "after a restore the settings": (is_for_checks, SharedSettings, "recover", lambda *_: None),

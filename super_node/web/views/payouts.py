@@ -238,7 +238,7 @@ def _made(known: Payout) -> Response:
     found, books = booked(known)
     step = reviews.next_step(known, books)
     token = downloads.token_to_approve(visit.cluster, visit.settings.payouts, found)
-    shown = concerns(visit.cluster, found, visit.progress) if step else ()
+    shown = concerns(visit.cluster, found, visit.progress) if step or not found.payments else ()
     if form.confirms(approvals.version_of(found, token), shown):
         with money_refusals(form):
             if token and "only_token" in request.form:

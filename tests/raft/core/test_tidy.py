@@ -175,6 +175,19 @@ def test_an_operation_uses_neither_the_terminal_nor_the_environment(path: Path) 
     assert used & {"argparse", "rich", "print", "input", *PROCESS_STATE} == set()
 
 
+def test_the_interfaces_only_render_a_payouts_concerns() -> None:
+    deciding = {"Concern", "warning", "uploaded_files", "undone_payouts", "overdrawn", "all_open_requests"}
+    graph = import_graph()
+    for path in (each for each in SOURCES if part_of(name_of(each)) in ("cli", "web")):
+        imported = graph[name_of(path)]
+        assert not [each for each in imported if each.startswith("operations.payouts.concerns.")], path
+        if any(each.startswith("operations.payouts") for each in imported):
+            calls = (ast.unparse(node.func) for node in ast.walk(parse(path)) if isinstance(node, ast.Call))
+            assert not deciding & {each.rpartition(".")[2] for each in calls if each != "logger.warning"}, (
+                path
+            )
+
+
 APPLICATION = {"machine", "ledger", "clients", "checks", "database", "operations", "web"}
 
 

@@ -32,6 +32,7 @@ from super_node.settings import PayoutSettings
 # What is looked up, the permission that it requires, and the function.
 _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
     ("bonuses, moves and returns", "+period|page", changes.in_books),
+    ("the approvals of earlier payouts", "+period|page", changes.unapproved_credits),
     ("changes of the plan", "+period|shares", changes.of_plan),
     ("excuses and changes of services and owners", "+fleet|audit", changes.in_audit_trail),
     ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),

@@ -7,20 +7,22 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from itertools import takewhile
 
 from msgspec.structs import replace
 
 from super_node.commands import MOST
 from super_node.ledger.money import journal
+from super_node.ledger.money.plans import read_plan
 from super_node.operations.payouts.concern import Code, Concern
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.money_list import some
-from super_node.pay.books import Change, Transaction, read_journal, read_period_plan
+from super_node.pay.books import Change, Transaction, read_journal, read_payout_state, read_period_plan
 from super_node.pay.facts import read_audit
 from super_node.pay.history import Entry
 from super_node.pay.money import display
 from super_node.pay.plan import Plan, in_words
-from super_node.pay.reading import frozen_plan
+from super_node.pay.reading import Period, frozen_plan
 from super_node.runtime.formatting import duration
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
@@ -77,6 +79,18 @@ def _entered(transaction: Transaction) -> tuple[Code, str]:
     )
 
 
+def unapproved_credits(scope: Scope) -> Iterator[Concern]:
+    """Yield the earlier payouts that have credited balances although only their maker has seen them."""
+    if journal.is_zero(scope.payout.result.totals.carried_in):
+        return
+    for each in takewhile(lambda each: each is not scope.previous, scope.earlier):
+        books = read_payout_state(scope.cluster, each.name)
+        # A payout that carries everything requires no approval.
+        if books and (books.lacks_approval or not any(books.states.values())):
+            text = f"the balances may come from payout {each.name}, which was made {_by(books.opened)}"
+            yield Concern(Code.EARLIER_PERIODS, f"{text} and is not approved: review that payout too")
+
+
 # --- The plan
 
 
@@ -98,10 +112,12 @@ def of_plan(scope: Scope) -> Iterator[Concern]:
         text = f"{subject} overrides the period's plan: {_difference(plan, payout.plan, period.kind)}"
         yield Concern(Code.OVERRIDDEN_PLAN, text)
     if before and before != plan:
-        text = f"the plan was changed {_by(planned.change)}: {_difference(before, plan, period.kind)}"
-        yield Concern(Code.CHANGED_PLAN, text)
-    elif planned.change.at >= period.until:
-        yield Concern(Code.CHANGED_PLAN, f"the plan was set {_by(planned.change)}, after the period's end")
+        yield _changed_plan(planned.change, before, plan, period)
+
+
+def _changed_plan(change: Change | Entry, before: Plan, after: Plan, period: Period) -> Concern:
+    text = f"the plan was changed {_by(change)}: {_difference(before, after, period.kind)}"
+    return Concern(Code.CHANGED_PLAN, text)
 
 
 def _previous_plan(scope: Scope) -> Plan | None:
@@ -143,12 +159,22 @@ def in_audit_trail(scope: Scope) -> Iterator[Concern]:
     made_at = (payout.recorded.complete_at or MOST) if payout.recorded else MOST
     entries = [each for each in entries if since <= each.at <= made_at]
     yield from _excuses(scope, entries, previous_at)
+    if scope.previous is None:  # so `of_plan` has nothing to compare with
+        yield from _replaced_plans(payout.period, entries)
     services = {line.follower for line in payout.result.lines}
     for each in entries:
         is_first_owner = each.action == "owner" and not each.old  # who also gets the time before
         counts = payout.period.begins_at <= each.at and (each.at < payout.period.until or is_first_owner)
         if counts and each.follower in services and (concern := _of_service(scope, each)):
             yield concern
+
+
+def _replaced_plans(period: Period, entries: Sequence[Entry]) -> Iterator[Concern]:
+    for each in entries:
+        if each.action == "plan" and each.old and each.new["period"] == period.name:
+            before, after = (read_plan(side["plan"] or "") for side in (each.old, each.new))
+            if before and after and before != after:
+                yield _changed_plan(each, before, after, period)
 
 
 def _from_to(entry: Entry) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from super_node.ledger.enrollment import requests
+from super_node.ledger.enrollment.owner_commands import OTHER
 from super_node.ledger.money.doubts import EXPLANATIONS
 from super_node.ledger.money.journal import DUE, EXPORTED, PAID, RETURNED, exact, is_zero
 from super_node.ledger.money.payments import UNOWNED
@@ -98,7 +99,7 @@ def _latest_transfers(scope: Scope) -> dict[str, PaymentState]:
     The previous payout has nearly all of them, so the cost seldom grows with the age of the books."""
 
     def transfers(payments: Iterable[PaymentState]) -> dict[str, PaymentState]:
-        sent = (it for it in payments if it.state in (EXPORTED, PAID) or (it.state == RETURNED and it.file))
+        sent = filter(_was_sent, payments)
         return {each.owner: each for each in sent if scope.unsent.get(each.owner) == each.account}
 
     if not scope.unsent:
@@ -112,6 +113,13 @@ def _latest_transfers(scope: Scope) -> dict[str, PaymentState]:
     for owner in missing:
         found |= transfers(read_payments(scope.cluster, "OWNER", owner))
     return found
+
+
+def _was_sent(payment: PaymentState) -> bool:
+    """A payment that was returned before it got into its file was only held back."""
+    if payment.state == RETURNED:
+        return payment.file is not None or payment.account.startswith(OTHER)
+    return payment.state in (EXPORTED, PAID)
 
 
 def negative_balances(scope: Scope) -> Iterator[Concern]:

@@ -1,0 +1,346 @@
+"""What a payer must know: the command line and the pages show the same concerns about one ledger."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import pytest
+from playwright.sync_api import Page
+
+import super_node
+from super_node.ledger.enrollment import audit
+from super_node.ledger.measurement.unmeasured import Unmeasured
+from super_node.ledger.money import doubts, journal
+from super_node.ledger.state import Context
+from super_node.operations.payouts.concern import Code
+from super_node.operations.payouts.concerns import payees
+from super_node.pay.books import read_payments
+from super_node.pay.reading import list_periods
+from super_node.runtime.asking import NoPermissionError
+from super_node.runtime.rules import NEWEST
+from tests.cli.fleet.fleet_support import IBAN
+from tests.web.browsing import Document, Network, Visitor, assert_accessible, log_in
+from tests.web.test_money_pages import BOB, DOWNLOAD, MAKE, NEW_IBAN, PAYER, WALLET, Club, click
+from tests.web.test_money_pages import club as club
+from tests.web.test_money_pages import net as net
+from tests.web.test_money_pages import otto as otto
+from tests.web.test_money_pages import tess as tess
+
+PAYOUT, FILE = "/payouts/payout?name=second", "/payouts/file?name=second&format="
+
+
+@dataclass
+class Desk:
+    """A club with a command line. Its period `first` is paid, and `second` is the payout under review."""
+
+    club: Club
+    capsys: pytest.CaptureFixture[str]
+    printed: str = ""
+
+    def configure(self, **keys: Any) -> None:
+        Path("config.yaml").write_text(json.dumps({"payouts": {"period": "day", **PAYER, **keys}}))
+
+    def pay(self, *words: str) -> Any:
+        self.club.user = "mia"
+        with mock.patch("super_node.cli.payouts.payout.connect", return_value=self.club):
+            code = super_node.main(["payout", *words, "--json", "--config", "config.yaml"])
+        out, self.printed = self.capsys.readouterr()
+        assert code == 0, self.printed
+        self.club.do.now_ms += 1
+        return json.loads(out)
+
+    def make(self, *options: str, name: str = "second") -> Any:
+        return self.pay(name, "--period", list_periods(self.club)[1].name, *options)
+
+    def review(self) -> str:
+        return f"/payouts/periods/{list_periods(self.club)[1].name}"
+
+    def do(self, *steps: Step) -> None:
+        """Run functions, and commands of the user Eve. Bob's latest payment and the latest period have
+        placeholders."""
+        for step in steps:
+            self.club.user = "eve"
+            if callable(step):
+                step(self)
+            else:
+                values = {"payment": read_payments(self.club)[-1].id, "period": list_periods(self.club)[1]}
+                self.club.ask(*(each.format(**values) for each in step.split(" ")))
+            self.club.do.now_ms += 1
+
+
+Step = str | Callable[[Desk], object]
+
+
+@pytest.fixture
+def desk(
+    club: Club, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> Desk:
+    monkeypatch.chdir(tmp_path)
+    made = Desk(club, capsys)
+    made.configure()
+    made.make("--sepa", "first.xml", name="first")
+    made.pay("first", "--paid")
+    return made
+
+
+def codes(shown: Document | dict[str, Any]) -> list[str]:
+    if isinstance(shown, Document):
+        return re.findall(r'data-code="(\w+)"', shown.body.decode())
+    return [each["code"] for each in shown["concerns"]]
+
+
+def day(**misses: int) -> Step:
+    return lambda desk: desk.club.day(**misses)
+
+
+def plan(**keys: Any) -> Step:
+    return lambda desk: desk.club.set_plan(**keys)
+
+
+def make(*options: str, name: str = "second") -> Step:
+    return lambda desk: desk.make(*options, name=name)
+
+
+def pay(*words: str) -> Step:
+    return lambda desk: desk.pay(*words)
+
+
+def overflow_audit_trail(desk: Desk) -> None:
+    with mock.patch.multiple(audit, MAX_AUDIT_ENTRIES=1, _DROPPED_AT_ONCE=2):
+        desk.do(*(f"FOLLOWER SET s-1 NAME n{number}" for number in range(30)))
+
+
+def skip_checks(desk: Desk) -> None:
+    desk.club.do.machine.ledger.notices.unmeasured["partly_forbidden"] = Unmeasured(
+        turns=3, services=1, probed=2
+    )
+
+
+def restore_with_doubt(desk: Desk) -> None:
+    machine = desk.club.do.machine
+    context = Context(machine.applied_index, 1, desk.club.do.now_ms, NEWEST)
+    doubts.record(machine.ledger, context, journal.OTHER_BALANCE, ["o-2"], currency="EUR", decimals=2)
+
+
+def make_with_0_9(desk: Desk) -> None:
+    desk.club.do = Club(9).do
+    desk.club.ok("OWNER", "SET", "o-1", "ACCOUNT", WALLET)
+    desk.configure(currency="EUR", pool=300, token="native")
+    desk.make()
+    desk.club.ok("~RULES", NEWEST)
+
+
+BONUS = "MONEY ADJUST o-2 77.31 EUR travel id"
+EXCUSE = "FLEET EXCUSE id {period.begins_at} {period.until} storm"
+DISPUTE = "REQUEST DISPUTE id s-2 {period.begins_at} {period.until} uplink"
+RETURN = "MONEY RETURN {payment} closed"
+NEW_ACCOUNT = f"OWNER SET o-2 ACCOUNT {NEW_IBAN}"
+PROPOSAL = f"REQUEST ACCOUNT id o-2 {NEW_IBAN}  moved"
+SEND = make("--sepa", "sent.xml", name="sent")
+
+# For each code: the facts that its text must have, and the steps that cause it.
+Causes = dict[Code, tuple[str, Sequence[Step]]]
+BEFORE_THE_PAYOUT: Causes = {
+    Code.UNKNOWN: ("audit trail begins", [overflow_audit_trail, day()]),
+    Code.RESTORED: ("another balance", [day(), restore_with_doubt]),
+    Code.ADJUSTMENT: ("bonus of 77.31 EUR.* eve .*travel", [day(), BONUS]),
+    Code.MOVE: ("7.00 EUR.* eve .*heir", [day(), BONUS, "MONEY MOVE o-2 o-1 7 EUR heir move"]),
+    Code.CHANGED_PLAN: (" eve .*900.00 EUR instead of 300.00", [plan(pool="900"), day()]),
+    Code.EXCUSE: ("s-2.* eve .*storm", [day(s_2=2), EXCUSE]),
+    Code.POINTS: (
+        r"\+500 points.* eve .*gift",
+        [plan(basis="points"), "REWARD ADJUST s-2 500 gift id", day()],
+    ),
+    Code.WEIGHT: ("s-2.* 2 to 11 by eve", ["FOLLOWER SET s-2 WEIGHT 11", day()]),
+    Code.GROUP: ("s-2.* gold by eve", ["FOLLOWER SET s-2 GROUP gold", day()]),
+    Code.TRANSFER: ("s-2.*transferred.* eve", ["FOLLOWER SET s-2 OWNER o-1", day()]),
+    Code.ENROLLMENT: ("s-3.*weight 9 by eve", ["FOLLOWER SET s-3 ENROLL OWNER o-2 WEIGHT 9", day()]),
+    Code.PAYEE: ("holder.*Mallory by eve", [day(), "OWNER SET o-2 HOLDER Mallory"]),
+    Code.SETTLED_BY_HAND: ("200.00 EUR.* eve .*closed", [RETURN, day()]),
+    Code.FAILED_ACCOUNT: (f"{BOB} .closed", [RETURN, day()]),
+    Code.CHANGED_ACCOUNT: (f"confirm {NEW_IBAN}", [NEW_ACCOUNT, day(s_2=3), SEND, day()]),
+    Code.NEW_ACCOUNT: (
+        f"never.*{NEW_IBAN}",
+        [f"OWNER SET cy ACCOUNT {NEW_IBAN}", "FOLLOWER SET s-2 OWNER cy", day()],
+    ),
+    Code.NO_ACCOUNT: ("1 owner without", [day(), "OWNER SET o-2 ACCOUNT "]),
+    Code.EARNS_NOTHING: (r"s-2.* 66\.\d+% uptime", [plan(steps={"90%": 1}), day(s_2=1)]),
+    Code.FLAGGED: ("2 services flagged", ["FLEET ANNOUNCE id now 80000 works", day()]),
+    Code.NO_BUDGET: ("s-1, s-2", [plan(pool=None, budgets={"gold": {"pool": "9"}}), day()]),
+    Code.NO_OWNER: ("carried: s-3", ["FOLLOWER SET s-3 ENROLL", day()]),
+    Code.SKIPPED_CHECKS: ("1 of 2 services", [day(), skip_checks]),
+    Code.PROPOSED_ACCOUNT: (f"{NEW_IBAN}.*moved", [day(), PROPOSAL]),
+    Code.DISPUTE: (f"{BOB}.*uplink", [day(s_2=2), DISPUTE, SEND, day()]),
+    Code.PROPOSED_URL: (
+        "URL for s-2.*moved",
+        [
+            "FOLLOWER SET s-2 CHECK https://a.example/",
+            "REQUEST URL id s-2 https://b.example/ moved",
+            "FOLLOWER SET s-2 CHECK OFF",
+            day(),
+        ],
+    ),
+    Code.PLAN: ("step at 0.9%", [plan(steps={"0.9%": 1}), day()]),
+    Code.BACK_PAY: (" eve .*storm.* EUR of back pay", [day(s_2=2), SEND, EXCUSE, day()]),
+    Code.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
+    Code.CLAIMED_POINTS: ("s-1, s-2", [day(), pay("points")]),
+    Code.UNDONE_EXPORT: ("sent.xml", [day(), SEND, pay("sent", "--undo")]),
+}
+ONLY_IN_A_PREVIEW: Causes = {
+    Code.EARLIER_PERIODS: ("a payout in CHF", [day(), "MONEY ADJUST o-2 5 CHF gift id"]),
+}
+AFTER_THE_PAYOUT: Causes = {
+    Code.OVERRIDDEN_PLAN: (" mia .*900.00 EUR instead of 300.00", [day(), make("--pool", "900")]),
+    Code.REPLACED_ACCOUNT: (f" eve .*confirm {NEW_IBAN}", [day(), make(), NEW_ACCOUNT]),
+    Code.LATE_EXCUSE: ("excused after", [day(s_2=2), make(), EXCUSE]),
+    Code.OVERDRAWN: ("-5.00", [day(), make(), "MONEY ADJUST o-2 -5 EUR fee id"]),
+    Code.STILL_DUE: (
+        f"still due: {BOB}",
+        [f"OWNER SET o-2 ACCOUNT {WALLET}", day(), make("--sepa", "a.xml"), pay("second", "--paid")],
+    ),
+}
+OF_A_FILE: Causes = {
+    Code.ALREADY_PAID: (
+        "already marked as paid",
+        [BONUS, pay("second", "--owed", "--sepa", "a.xml"), pay("second", "--paid")],
+    ),
+    Code.IMPORTED: ("sent already", [make_with_0_9]),
+    Code.PAST_DATE: ("2001-02-03", [day(), make()]),
+    Code.FILE: (" mia ", [day(), make("--sepa", "a.xml")]),
+}
+# The pages pay no points, and refuse a token in another unit.
+ONLY_ON_THE_COMMAND_LINE: Causes = {
+    Code.NO_PERIOD: ("--period", []),
+    Code.TOKEN: ("WRONG UNIT", [make_with_0_9]),
+}
+CAUSES = BEFORE_THE_PAYOUT | ONLY_IN_A_PREVIEW | AFTER_THE_PAYOUT | OF_A_FILE | ONLY_ON_THE_COMMAND_LINE
+
+
+@pytest.mark.parametrize("code", Code)
+def test_both_interfaces_show_each_concern(desk: Desk, tess: Visitor, otto: Visitor, code: Code) -> None:
+    facts, steps = CAUSES[code]
+    desk.do(*steps)
+
+    def check(page: Document | None, shown: dict[str, Any]) -> None:
+        assert code in codes(shown) and re.search(facts, desk.printed, re.DOTALL), desk.printed
+        assert set(shown.get("warnings", ())) <= {each["text"] for each in shown["concerns"]}
+        if page:
+            assert code in codes(page) and re.search(facts, page.text), page.text
+            assert code in OF_A_FILE or codes(page) == codes(shown)
+
+    if code in BEFORE_THE_PAYOUT | ONLY_IN_A_PREVIEW:
+        review = tess.get(desk.review())
+        check(review, desk.make("--dry-run"))
+        check(review, desk.make())
+    if code in BEFORE_THE_PAYOUT | AFTER_THE_PAYOUT:
+        check(otto.get(PAYOUT), desk.pay("second"))
+    if code in OF_A_FILE:
+        page = tess.send(FILE + "sepa", DOWNLOAD, **PAYER, execute_on="2001-02-03")
+        assert page.invalid == ["understood"]
+        check(page, desk.pay("second", "--sepa", "b.xml", "--execute-on", "2001-02-03"))
+    if code in ONLY_ON_THE_COMMAND_LINE:
+        check(None, desk.pay("second", *(["--safe", "b.csv"] if steps else [])))
+
+
+def test_an_ordinary_period_has_no_concerns_even_after_an_eventful_one(desk: Desk, tess: Visitor) -> None:
+    desk.do(RETURN, NEW_ACCOUNT, plan(pool="900"), "FOLLOWER SET s-2 WEIGHT 3", day(s_2=2), EXCUSE, BONUS)
+    desk.do(make("--pool", "50", "--sepa", "sent.xml", name="sent"), "FOLLOWER SET s-1 NAME Hill", day(s_1=1))
+    review = desk.review()
+    desk.do("FOLLOWER SET s-2 WEIGHT 4", day(s_2=1), DISPUTE)  # these belong to the next period
+    page = tess.get(review)
+    assert codes(page) == codes(tess.send(page, MAKE)) == []
+    shown = desk.pay(review.rpartition("/")[2], "--sepa", "a.xml", "--execute-on", "2999-01-01")
+    assert shown["concerns"] == [] and "warning" not in desk.printed
+
+
+def test_the_first_payout_has_its_accounts_and_a_replaced_plan(club: Club, tess: Visitor) -> None:
+    club.set_plan(club.period, pool="900")
+    assert codes(click(tess, "/payouts", "Review")) == ["changed_plan", "new_account"]
+
+
+def test_a_bonus_is_shown_until_a_payout_with_it_is_sent(desk: Desk, tess: Visitor) -> None:
+    desk.do(day(), BONUS, make(name="never-approved"), RETURN, "MONEY ADJUST o-1 1 EUR cable other")
+    desk.do(overflow_audit_trail)
+    page = tess.get("/payouts/owed?owner=o-2")
+    shown = desk.pay("rest", "--owed", "--owner", "o-2", "--sepa", "a.xml", "--execute-on", "2999-01-01")
+    assert codes(page) == codes(shown) == ["unknown", "adjustment", "settled_by_hand"]
+    assert (shown["concerns"][1]["owners"], shown["warnings"]) == (["o-2"], [])
+    desk.do(day(), make())
+    assert "cable" in desk.printed and "travel" not in desk.printed
+
+
+def test_a_balance_from_an_unapproved_payout_names_that_payout(desk: Desk) -> None:
+    desk.do(plan(approval=True), day(), "OWNER SET o-2 ACCOUNT ", make("--pool", "9000", name="inflated"))
+    desk.do(NEW_ACCOUNT, pay("rest", "--owed"))
+    assert "payout inflated" in desk.printed
+
+
+@pytest.mark.parametrize("most_asked", [0, 10])
+def test_an_account_is_remembered_across_a_payout_without_it(desk: Desk, most_asked: int) -> None:
+    desk.do(day(s_2=3), SEND, day())
+    with mock.patch.object(payees, "_MOST_ASKED", most_asked):
+        assert codes(desk.make()) == []
+
+
+@pytest.mark.parametrize("command", ["FLEET AUDIT", "MONEY JOURNAL", "REQUEST LIST"])
+def test_a_forbidden_lookup_is_named_and_does_not_fail_the_payout(desk: Desk, command: str) -> None:
+    def refuse(words: Sequence[str]) -> None:
+        if " ".join(words[:2]) == command:
+            raise NoPermissionError("NOPERM")
+
+    desk.do(day())
+    desk.club.before = refuse
+    shown = desk.make()
+    assert (shown["state"], codes(shown), shown["warnings"]) == ("new", ["unknown"], [])
+
+
+def test_a_ticked_box_accepts_only_the_concerns_that_were_shown(desk: Desk, tess: Visitor) -> None:
+    desk.do(day(s_2=1), PROPOSAL)
+    stale = tess.get(desk.review())
+    desk.do(DISPUTE.replace(" id ", " other "))
+    fresh = tess.send(stale, MAKE, understood="y")
+    assert fresh.invalid == ["understood"]
+    stale = click(tess, tess.send(fresh, MAKE, understood="y"), "Get the SEPA")
+    desk.do("MONEY ADJUST o-2 -5 EUR fee id")
+    fresh = tess.send(stale, DOWNLOAD, **PAYER, understood="y")
+    assert fresh.invalid == ["understood"] and desk.club.states()[2:] == ["due", "due"]
+    desk.do("REQUEST WITHDRAW other")
+    assert tess.send(fresh, DOWNLOAD, understood="y").body.startswith(b"<?xml")
+
+
+@pytest.mark.parametrize("change", [PROPOSAL, "OWNER SET o-1 NAME Mallory"])
+def test_an_approval_covers_only_the_concerns_and_holders_shown(
+    desk: Desk, otto: Visitor, change: str
+) -> None:
+    desk.do("OWNER SET o-2 HOLDER Trust", day(), SEND, plan(approval=True), day(), make())
+    stale = otto.get(PAYOUT)
+    assert f"{IBAN} Holder: Trust" in stale.text
+    desk.do(change)
+    fresh = otto.send(stale, "Approve")
+    assert fresh.code == 422 and desk.pay("second")["needs_approval"]
+    otto.send(fresh, "Approve")
+    assert not desk.pay("second")["needs_approval"]
+
+
+def test_small_bonuses_hide_neither_a_large_one_nor_another_kind(desk: Desk, tess: Visitor) -> None:
+    desk.do(*(f"MONEY ADJUST o-1 0.01 EUR cable {number}" for number in range(110)), BONUS, RETURN, day())
+    page = tess.get(desk.review() + "?pool=50")
+    assert len(codes(page)) == 13 and "travel" in page.text
+    last = click(tess, page, "101 more", "Next")
+    assert last.text.count("cable") == 11 and click(tess, last, "Back to the payout").url == page.url
+    assert len(codes(desk.make())) == 113 and "travel" in desk.printed and "91 more" in desk.printed
+
+
+def test_the_page_fits_a_phone(net: Network, desk: Desk, page: Page) -> None:
+    desk.do(RETURN, f"OWNER SET o-1 ACCOUNT {WALLET} HOLDER Trust", plan(approval=True), day(s_2=3))
+    desk.do(BONUS, DISPUTE, make("--pool", "900"))
+    page.set_viewport_size({"width": 390, "height": 800})
+    log_in(page, net.link("operator", user="olga"))
+    page.goto(net.url + PAYOUT)
+    assert_accessible(page)

@@ -148,7 +148,7 @@ class _Preview:
         self._seen: set[object] = set()
         self._latest: dict[str, tuple[Report, Booking, TransferCount]] = {}  # by payment
         self._warnings: dict[str, list[str]] = defaultdict(list)  # likewise
-        self._explained: set[str] = set()  # the payments that are returned, and whose return is listed
+        self._taken_back: set[str] = set()  # payments returned by hand, whose return is listed
 
     def run(self) -> Reconciliation:
         """Take all reports, and then compare the payments that they name with the bank."""
@@ -160,7 +160,11 @@ class _Preview:
                 self._found.ignored += 1
         for payment_id, (report, booking, count) in self._latest.items():
             payment = self._matcher.payment(payment_id)
-            if (difference := count.difference()) and payment_id not in self._explained:
+            difference = count.difference()
+            if difference == (1, "by hand") and payment_id in self._taken_back:
+                why = f"payment {payment_id} was returned by hand, as the other listed report suggests"
+                self._found.unmatched.append(Unmatched(report, why, payment.amount))
+            elif difference:
                 self._list_payment(report, booking, payment, _why(difference.cause), difference.transfers)
         self._found.warnings = [each for its in self._warnings.values() for each in its]
         return self._found
@@ -253,9 +257,8 @@ class _Preview:
         """List a report that does not fit. The books keep it if it is a booking that names a payout."""
         sign = {"debited": "", "returned": "-"}.get(report.outcome)
         difference = sign + report.amount if match.payout and report.amount and sign is not None else ""
-        if report.outcome != "debited" and match.payments and match.payments[0].state == RETURNED:
-            self._explained.add(match.subject)
-            difference = ""
+        if report.outcome != "debited" and any(each.action == journal.TAKE_BACK for each in match.payments):
+            self._taken_back.add(match.subject)
         elif match.payout and report.date:
             self._keep(match.payout, booking, match.why)
         self._found.unmatched.append(Unmatched(report, match.why, difference))

@@ -96,13 +96,50 @@ def action(weight: int, *, is_old: bool = False) -> Callable[[Method], Method]:
     return add
 
 
-class Office(RuleBasedStateMachine):
-    """Hypothesis draws a seed for each step. Its own choice of rules has no weights, and leaves many rules
-    out of an example, but most cases here require a chain of several operations."""
+class FaultyOffice(RuleBasedStateMachine):
+    """Runs operations that a fault may interrupt."""
+
+    rng: Random
+    cluster: FragileCluster
 
     def __init__(self, uri: str, client: Any, cases: Counter[str]) -> None:
         super().__init__()
         self._database, self.cases, self._numbers = (uri, client), cases, count()
+
+    def _run(self, operation: Callable[[], Any], *, is_allowed: bool = True) -> Any:
+        """Return the operation's result, perhaps after an attempt that ended in a fault."""
+        cluster = self.cluster
+        if not is_allowed:
+            with pytest.raises(REFUSALS):
+                operation()
+            self.cases["refusals"] += 1
+            return None
+        if fault := self.rng.choices([*FAULTS], [*FAULTS.values()])[0]:
+            note(f"  #   fault: {fault}")
+            if fault == "restore cut short":
+                cluster.project()
+            writes = iter(range(self.rng.choice((1, 2, 3, 5, 8, 11, 13, 99)), -1, -1))
+            self.cases["interrupted operations"] += cluster.interrupt(operation, lambda _: not next(writes))
+            self.cases["faults while booking"] += bool(cluster.do.machine.ledger.books.queue)
+            if fault == "restart":
+                cluster.restart()
+            elif fault != "client":
+                cluster.project() if fault == "restore" else cluster.project(self.rng.randrange(16))
+                cluster.restore()
+            cluster.finish_booking()
+            self.cases[f"fault: {fault}"] += 1
+        return operation()
+
+    def _new_name(self) -> str:
+        return f"n{next(self._numbers)}"
+
+
+class Office(FaultyOffice):
+    """Hypothesis draws a seed for each step. Its own choice of rules has no weights, and leaves many rules
+    out of an example, but most cases here require a chain of several operations."""
+
+    def __init__(self, uri: str, client: Any, cases: Counter[str]) -> None:
+        super().__init__(uri, client, cases)
         self.model, self.owners = Model(dict(ACCOUNTS), {"": PLAN}), dict(SERVICES)
         self.adjustments: dict[str, Decimal] = {}  # by id
 
@@ -166,34 +203,7 @@ class Office(RuleBasedStateMachine):
         }
         assert found == {owner: amounts for owner, amounts in wanted.items() if any(amounts)}
 
-    # --- Running an operation
-
-    def _run(self, operation: Callable[[], Any], *, is_allowed: bool = True) -> Any:
-        """Return the operation's result, perhaps after an attempt that ended in a fault."""
-        cluster = self.cluster
-        if not is_allowed:
-            with pytest.raises(REFUSALS):
-                operation()
-            self.cases["refusals"] += 1
-            return None
-        if fault := self.rng.choices([*FAULTS], [*FAULTS.values()])[0]:
-            note(f"  #   fault: {fault}")
-            if fault == "restore cut short":
-                cluster.project()
-            writes = iter(range(self.rng.choice((1, 2, 3, 5, 8, 11, 13, 99)), -1, -1))
-            self.cases["interrupted operations"] += cluster.interrupt(operation, lambda _: not next(writes))
-            self.cases["faults while booking"] += bool(cluster.do.machine.ledger.books.queue)
-            if fault == "restart":
-                cluster.restart()
-            elif fault != "client":
-                cluster.project() if fault == "restore" else cluster.project(self.rng.randrange(16))
-                cluster.restore()
-            cluster.finish_booking()
-            self.cases[f"fault: {fault}"] += 1
-        return operation()
-
-    def _new_name(self) -> str:
-        return f"n{next(self._numbers)}"
+    # --- Choosing what to work on
 
     def _recent(self, items: Sequence[Any]) -> Any:
         """Return one of the last items, or seldom any; None if there is none."""
@@ -540,7 +550,7 @@ def small_pages(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(book_queries, "ROWS_A_PAGE", 4)
 
 
-def run_examples(server: EmbeddedServer, number: int) -> Counter[str]:
+def run_examples(server: EmbeddedServer, number: int, office: type[FaultyOffice] = Office) -> Counter[str]:
     """Return how often each case has occurred. A seed cannot be shrunk, so the report names each step."""
     cases: Counter[str] = Counter()
     options = settings(
@@ -551,7 +561,7 @@ def run_examples(server: EmbeddedServer, number: int) -> Counter[str]:
         report_multiple_bugs=False,
     )
     with new_client(server.uri) as client:
-        run_state_machine_as_test(lambda: Office(server.uri, client, cases), settings=options)
+        run_state_machine_as_test(lambda: office(server.uri, client, cases), settings=options)
     return cases
 
 

@@ -47,6 +47,8 @@ class Code(StrEnum):
     BACK_PAY = auto()
     EARLIER_PERIODS = auto()
     LATE_EXCUSE = auto()
+    OVERPAID = auto()
+    UNMATCHED_BOOKING = auto()
     DEBT = auto()
     OVERDRAWN = auto()
     CLAIMED_POINTS = auto()
@@ -76,6 +78,7 @@ _NEED_CONSENT = {
     Code.REPLACED_ACCOUNT,
     Code.PROPOSED_ACCOUNT,
     Code.DISPUTE,
+    Code.UNMATCHED_BOOKING,
     Code.OVERDRAWN,
     Code.UNDONE_EXPORT,
     Code.ALREADY_PAID,

@@ -4,15 +4,20 @@ from __future__ import annotations
 
 from itertools import permutations
 from pathlib import Path
+from random import Random
 from typing import Any
 from unittest import mock
 from xml.etree import ElementTree
 
 import pytest
+from msgspec.json import encode
 from msgspec.structs import replace
 
-from super_node.ledger.money.journal import ID_LENGTH, identifier
-from super_node.operations.bank_findings import overpayments, unsettled
+from super_node.ledger.money.bank_commands import BankLine
+from super_node.ledger.money.journal import ID_LENGTH, Booking, identifier
+from super_node.ledger.money.transfer_count import TransferCount
+from super_node.machine.machine import Machine
+from super_node.operations.payouts.concerns.bank import overpayments, unsettled
 from super_node.pay.bank_replies import BankReply, Report
 from super_node.pay.books import read_journal
 from tests.cli.fleet.fleet_support import OTHER_IBAN
@@ -140,12 +145,12 @@ def test_a_debit_of_an_undone_payout_is_withheld_from_the_next(office: Office) -
 
 def test_an_overpayment_comes_back_by_hand_once(office: Office) -> None:
     read(office, on("2020-01-02"), on("2020-01-03"))
-    assert paid_to_bob(office) == "400.00" and len(overpayments(read_journal(office))) == 1
-    assert office.ask("MONEY", "RECONCILE", "RETURN", "an old program", BOB) == 0
+    assert paid_to_bob(office) == "400.00" and len(overpayments(read_journal(office.cluster))) == 1
+    assert office.cluster.ask("MONEY", "RECONCILE", "RETURN", "an old program", BOB) == 0
     for _ in range(2):
         shown(office, "money", "return", BOB, "--reason", "refunded")
     assert not read(office, on("2020-01-06", RETURN_BOB))["unmatched"]
-    assert paid_to_bob(office) == "200.00" and not overpayments(read_journal(office))
+    assert paid_to_bob(office) == "200.00" and not overpayments(read_journal(office.cluster))
 
 
 def test_an_overpayment_that_was_deducted_by_hand_does_not_count_twice(office: Office) -> None:
@@ -159,9 +164,9 @@ def test_an_overpayment_that_was_deducted_by_hand_does_not_count_twice(office: O
 def test_another_reference_is_listed_until_a_statement_decides(office: Office) -> None:
     read(office, on("2020-01-02", reference="A"), kind="camt.054")
     assert differences(read(office, on("2020-01-02", reference="B"), kind="camt.054")) == ["200.00"]
-    assert [owner for *_, owner in unsettled(office, read_journal(office))] == ["bob"]
+    assert [owner for *_, owner in unsettled(office.cluster, read_journal(office.cluster))] == ["bob"]
     assert read(office, on("2020-01-02", DEBIT_FILE, "C"))["known"] == 1
-    assert paid_to_bob(office) == "200.00" and not unsettled(office, read_journal(office))
+    assert paid_to_bob(office) == "200.00" and not unsettled(office.cluster, read_journal(office.cluster))
 
 
 def test_two_messages_may_disagree_about_the_day(office: Office) -> None:
@@ -170,7 +175,7 @@ def test_two_messages_may_disagree_about_the_day(office: Office) -> None:
 
 
 def test_a_debit_after_a_reconciliation_without_dates_is_listed(office: Office) -> None:
-    office.ask("MONEY", "RECONCILE", "DEBIT", "read by 0.10.0", BOB)
+    office.cluster.ask("MONEY", "RECONCILE", "DEBIT", "read by 0.10.0", BOB)
     assert differences(read(office, on("2100-01-04"))) == ["200.00"]
     assert (differences(read(office, on("2020-01-02"))), paid_to_bob(office)) == ([], "400.00")
 
@@ -181,6 +186,39 @@ def test_a_marked_payment_moves_into_the_years_of_the_bank(office: Office) -> No
     read(office, on("2020-01-02", RETURN_BOB))
     read(office, on("2019-12-31"))
     assert [paid_to_bob(office, "--year", each) for each in ("2019", "2020")] == ["200.00", "-200.00"]
+
+
+def test_a_return_less_a_fee_is_settled_by_hand(office: Office) -> None:
+    statement = on("2020-01-02"), on("2020-01-06", replace(RETURN_BOB, amount="195.00"))
+    assert differences(read(office, *statement)) == ["-195.00"]
+    assert unsettled(office.cluster, read_journal(office.cluster))
+    shown(office, "money", "return", BOB, "--reason", "closed")
+    assert differences(read(office, *statement)) == ["-195.00", "200.00"]
+    assert not unsettled(office.cluster, read_journal(office.cluster))
+
+
+def test_any_commands_keep_the_count_and_the_balance_equal(office: Office) -> None:
+    rng, snapshot = Random(1), [*office.cluster.do.machine.dump()]
+    for _ in range(60):
+        office.cluster.do.machine = Machine.load("test", snapshot)
+        for step in range(16):
+            action: Any = rng.choice(("debit", "debit", "return", "return", "reject"))
+            year = rng.randrange(4)
+            booking = Booking(
+                subject=BOB,
+                message=rng.choice(("camt.052", "camt.053")),
+                day=f"197{year}-01-02" if year else "",
+                reference=rng.choice(("", "A", "B")),
+                number=rng.randint(1, 2),
+                is_duplicate=rng.random() < 0.3,
+            )
+            line = encode([BankLine(action, "first", [BOB], booking, "bank", year * 366 * 86_400_000)])
+            others = ("CONFIRM", BOB, "why"), ("RETURN", BOB, str(step)), ("RECONCILE", action, "why", BOB)
+            office.cluster.ask("MONEY", *rng.choice([("BANK", line.decode())] * 7 + [*others]))
+            books = office.cluster.do.machine.ledger.books
+            payment = books.payouts["first"].payments["bob"]
+            assert TransferCount(payment.events()).transfers == (payment.state == "paid") + payment.overpaid
+            assert not books.contradiction()
 
 
 def test_only_a_reissue_has_a_new_message_id(office: Office) -> None:

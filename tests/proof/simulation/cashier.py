@@ -152,10 +152,28 @@ class Cashier:
             owners
         )
 
+    def _booking(self, rng: random.Random, payment: str) -> str:
+        day = rng.randint(1, 3)
+        line = {
+            "action": rng.choice(("debit", "debit", "return")),
+            "payout": self._money.payments[payment].payout,
+            "payments": [payment],
+            "booking": {
+                "subject": payment,
+                "message": f"camt.05{rng.randint(2, 3)}",
+                "day": f"1970-01-0{day}",
+            },
+            "reason": "bank",
+            "date": day * 86_400_000 - 43_200_000,
+        }
+        return f"MONEY BANK {_json([line])}"
+
     def _settle(self, rng: random.Random) -> list[str]:
         ids = [*self._money.payments][-3:]
         if not ids:
             return []
+        if self._money.office.terms.rules >= Rules.BANK_BOOKINGS and rng.random() < 0.25:
+            return [self._booking(rng, rng.choice(ids)) for _ in range(3)]
         if rng.random() < 0.5:
             some = " ".join(rng.sample(ids, rng.randint(1, len(ids))))
             return [f"MONEY RECONCILE {rng.choice(('DEBIT', 'REJECT', 'RETURN'))} bank {some}"]

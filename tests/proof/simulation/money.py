@@ -40,7 +40,8 @@ Row = dict[str, Any]  # of a page's payments
 
 @dataclass(slots=True)
 class Payment:
-    """account: as it was exported. changed_by: the latest action of _CHANGES."""
+    """account: as it was exported. changed_by: the latest action of _CHANGES.
+    bookings: the day and action of each. extra: how many times it is overpaid."""
 
     id: str
     payout: str
@@ -49,6 +50,8 @@ class Payment:
     state: str = "due"
     account: str = ""
     changed_by: str = ""
+    bookings: set[tuple[str, str]] = field(default_factory=set)
+    extra: int = 0
 
 
 @dataclass(slots=True)
@@ -89,7 +92,11 @@ class Money:
 
     def total(self, owner: str, *states: str) -> Decimal:
         """Return the sum of an owner's payments in these states."""
-        amounts = (it.amount for it in self.payments.values() if it.owner == owner and it.state in states)
+        amounts = (
+            it.amount * (1 + it.extra)
+            for it in self.payments.values()
+            if it.owner == owner and it.state in states
+        )
         return sum(amounts, Decimal(0))
 
     def owed(self, owner: str) -> Decimal:
@@ -173,6 +180,10 @@ class Money:
             self._mark(payout, transaction)
         elif action in ("undo", "cancel"):
             self._undo(payout, transaction)
+        elif transaction.booking:
+            self._booking(transaction, transaction.booking.day)
+        elif action == "redate":
+            self._command(transaction, "BANK")
         elif action != "prepare":
             self._change(transaction)
 
@@ -259,7 +270,29 @@ class Money:
             self._command(transaction, *words, payment.id)
             if payment.state not in before or action in _OVERRULED.get(payment.changed_by, ()):
                 violated(f"{action} changes {payment}")
-            payment.state, payment.changed_by = after, action
+            payment.changed_by = action
+            if payment.extra and action == "take back":
+                payment.extra -= 1
+            else:
+                payment.state = after
+
+    def _booking(self, transaction: Transaction, day: str) -> None:
+        """A known booking moves nothing. Unless another command changed a payment, its bookings decide."""
+        self._command(transaction, "BANK")
+        (entry,) = transaction.entries()
+        payment, key = self.payments[entry.payment], (day, transaction.action)
+        moved = (entry.credit == "paid") - (entry.debit == "paid")
+        allowed = {0} if key in payment.bookings else {0, 1 if transaction.action == "debit" else -1}
+        payment.bookings.add(key)
+        transfers, wanted = (payment.state == "paid") + payment.extra + moved, 0
+        for _, action in sorted(payment.bookings):
+            wanted = wanted + 1 if action == "debit" else max(wanted - 1, 0)
+        if moved not in allowed or (not payment.changed_by and transfers != wanted):
+            violated(f"{transaction} leaves {payment} with {transfers} transfers")
+        payment.extra = max(transfers - 1, 0)
+        if transfers or payment.state != "cancelled":
+            payment.state = "paid" if transfers else "returned"
+        self.cases["bookings of the bank"] += 1
 
     def compare(self, ledger: Ledger, when: str) -> None:
         """The ledger has these balances and payments, and has left nothing half done."""

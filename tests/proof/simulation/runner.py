@@ -43,7 +43,7 @@ LEAST = {  # in 100 schedules: they prove nothing if nothing goes wrong, or if c
     "payouts of what is owed": 20, "entries that leave booking to the leader": 60, "books restored": 1.5,
     "money: adjust": 70, "money: move": 12, "money: approve": 12, "money: export": 7, "money: settle": 3,
     "money: cancel": 10, "money: confirm": 6, "money: return": 8, "money: debit": 8, "money: reject": 8,
-    "money: take back": 10, "money: revive": 3, "changes of the plan": 20,
+    "money: take back": 10, "money: revive": 3, "bookings of the bank": 8, "changes of the plan": 20,
     "settings set": 10, "settings changed by the files": 1.5, "settings restored": 0.4,
     "upgrades from rules 10": 0.2,
     "distant clusters that settled": 4, "distant clusters with leases": 1.2,

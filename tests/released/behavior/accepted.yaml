@@ -12,7 +12,6 @@
   releases: [0.10.0]
   now:
     reissue:
-      exit: 0
       reissued.xml:
       - '2027-01-02'
       - DE89370400440532013000

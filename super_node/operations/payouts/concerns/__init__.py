@@ -3,6 +3,7 @@
     scope.py      the payout under review, and the payouts before it
     changes.py    what people have changed, from the journal, the plans and the audit trail
     payees.py     the owners' accounts, balances and open requests
+    bank.py       overpayments, and the bank's bookings that are in no balance
     amounts.py    what follows from the plan and the result
 
 Everything is read from the ledger, so nothing depends on MongoDB. An ordinary month has no concerns.
@@ -16,7 +17,7 @@ from datetime import date, datetime
 from super_node.ledger.money.journal import PAID
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.concern import Code, Concern, warning
-from super_node.operations.payouts.concerns import amounts, changes, payees
+from super_node.operations.payouts.concerns import amounts, bank, changes, payees
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
 from super_node.operations.payouts.money_list import some
@@ -38,6 +39,7 @@ _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
     ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),
     ("negative balances", "+period|page", payees.negative_balances),
     ("the doubts of a restore", "+period|page", payees.restored_books),
+    ("the bank's bookings", "+period|page", bank.in_books),
     ("open requests", "+owner|list", payees.open_requests),
     ("skipped health checks", "+raft|info", amounts.skipped_checks),
 ]

@@ -3,13 +3,46 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from super_node.ledger.money import journal
 from super_node.ledger.money.journal import Booking, Entry, hash_in
 from super_node.ledger.money.transfer_count import TransferCount
-from super_node.pay.books import PaymentState, Transaction, find_payments
+from super_node.operations.payouts.concern import Code, Concern
+from super_node.operations.payouts.concerns.scope import Scope
+from super_node.pay.books import PaymentState, Transaction, find_payments, read_journal
+from super_node.pay.money import display
 from super_node.runtime.asking import Asker
+from super_node.runtime.wording import owner_label
+
+_ACTIONS = (
+    journal.DEBIT,
+    journal.RETURN,
+    journal.UNMATCHED,
+    journal.CONFIRM,
+    journal.TAKE_BACK,
+    journal.REVIVE,
+)
+
+
+def in_books(scope: Scope) -> Iterator[Concern]:
+    """Yield what reconciliations have found since the previous period's payout."""
+    after = next((books.opened.serial for each, books in scope.sent if each.period), 0)
+    currency = scope.payout.plan.currency
+    read = [
+        it for it in read_journal(scope.cluster, after) if it.action in _ACTIONS and it.currency == currency
+    ]
+    for each, entry in overpayments(read):
+        text = (
+            f"{owner_label(entry.owner)} is owed {display(entry.amount, currency)} less: the bank has "
+            f"executed a payment of payout {each.payout} that was already paid, returned or cancelled"
+        )
+        yield Concern(Code.OVERPAID, text, [entry.owner])
+    for each, booking, owner in unsettled(scope.cluster, read):
+        amount = display(booking.amount, currency) if booking.amount else "an unknown amount"
+        day = booking.day or "an unknown day"
+        text = f"the bank's booking of {amount} on {day} is in no balance: {each.reason}"
+        yield Concern(Code.UNMATCHED_BOOKING, text, [owner] if owner else [])
 
 
 def overpayments(transactions: Iterable[Transaction]) -> list[tuple[Transaction, Entry]]:

@@ -2184,10 +2184,11 @@ collections:
       user: (string) Who made it; `(ledger)` if the ledger has completed the books by itself
       action: >-
         (`open`, `import`, `book`, `approve`, `approve part`, `approve token`, `prepare`, `export`, `mark`, `settle`, `undo`, `cancel`, `confirm`, `take back`,
-        `revive`, `debit`, `reject`, `return`, `unmatched`, `redate`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release
+        `revive`, `debit`, `reject`, `return`, `unmatched`, `redate`, `doubt`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release
         0.9.0 or from a list; `book` has its entries. `mark` is `payout --paid`, with its entries in `settle`. `undo` has its
         entries in `cancel`. `prepare` has the recipients of an `export`. `take back` is `money return`, and `revive` is
         `money confirm` of a returned or cancelled payment. `debit`, `reject` and `return` come from a bank's reply.
+        `doubt` has a restore's [owners to check](../operating/backup.md#owners-to-check), and moves no money.
         `unmatched` keeps a booking that is in no balance. `redate` moves a payment into the year of the bank's date
       currency: (string) The currency of all entries
       decimals: (int32) The currency's decimals
@@ -2211,7 +2212,7 @@ collections:
       entries: (array) The entries; may be empty
       entries[].kind: >-
         (`earned`, `back pay`, `reversed`, `adjustment`, `moved`, `carried`, `prepared`, `overpaid`, `refunded`, `noted`, `redated`,
-        `due`, `paid`, `returned` or
+        `other balance`, `unknown balance`, `other account`, `maybe sent`, `missing entries`, `due`, `paid`, `returned` or
         `cancelled`) The last four are a payment's new state. `reversed` takes back a credit of an undone payout.
         `carried` takes over a balance from an imported payout. `overpaid` is a further debit of a paid payment, and
         `refunded` its return. A payment's `redated` entries add up to zero. `prepared` and `noted` move no money

@@ -17,11 +17,13 @@ from super_node.cli.backup.roll_forward import _add_lists
 from super_node.cli.payouts import payout
 from super_node.commands import Error, RefusedError
 from super_node.ledger.restore.listed_payouts import PeriodList
+from super_node.operations.reconcile import reconcile
 from super_node.pay.books import read_doubts
 from super_node.remote.cluster import ClusterError
 from super_node.runtime.rules import Rules
 from super_node.settings import PayoutSettings, load_settings
 from tests.ledger.ledger_driver import Driver
+from tests.pay import test_bank_replies as replies
 from tests.support.cluster import ROOT
 
 PLAN = PayoutSettings(currency="EUR", pool="3000.30")
@@ -67,6 +69,8 @@ class Book(Driver):
                 self.ok("~FINISH", period.number)
 
     def ask(self, *words: str) -> Any:
+        if words == ("RAFT", "INFO"):  # only a node has it
+            return ""
         reply = self.do(*words)
         if isinstance(reply, Error):
             raise ClusterError(str(reply))
@@ -187,6 +191,8 @@ def test_a_list_keeps_what_is_not_paid(tmp_path: Path, suffix: str, then: str) -
     restored.restore(*lists, *lists)
     assert read_doubts(restored) == ([("other balance", ["0042"])] if then == "paid again" else [])
     if then == "paid again":  # it may also have been a bonus, so the operator decides
+        found = reconcile(restored, replies.status_report("", replies.listed(payments["0042"].id, "RJCT")))
+        assert (found.changes, len(found.unmatched)) == ([], 1)
         restored.ok("MONEY RETURN", payments["0042"].id, "closed")
         restored.do("MONEY ADJUST", "0042", "-1000.10", "EUR", "already paid again", "id")
     assert restored.json("MONEY BALANCES", 0) == lost.json("MONEY BALANCES", 0)

@@ -20,11 +20,13 @@ from super_node.ledger.money import doubts, journal
 from super_node.ledger.state import Context
 from super_node.operations.payouts.concern import Code
 from super_node.operations.payouts.concerns import payees
+from super_node.operations.reconcile import reconcile
 from super_node.pay.books import read_payments
 from super_node.pay.reading import list_periods
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST
 from tests.cli.fleet.fleet_support import IBAN
+from tests.pay import test_bank_replies as bank
 from tests.web.browsing import Document, Network, Visitor, assert_accessible, log_in
 from tests.web.test_money_pages import BOB, DOWNLOAD, MAKE, NEW_IBAN, PAYER, WALLET, Club, click
 from tests.web.test_money_pages import club as club
@@ -128,6 +130,16 @@ def restore_with_doubt(desk: Desk) -> None:
     doubts.record(machine.ledger, context, journal.OTHER_BALANCE, ["o-2"], currency="EUR", decimals=2)
 
 
+def debit(amount: str, times: int) -> Step:
+    def read(desk: Desk) -> None:
+        booking = bank.entry(
+            "DBIT", bank.at("NtryDtls", bank.transfer(read_payments(desk.club)[-1].id)), amount=amount
+        )
+        reconcile(desk.club, bank.statement(booking * times))
+
+    return read
+
+
 def make_with_0_9(desk: Desk) -> None:
     desk.club.do = Club(9).do
     desk.club.ok("OWNER", "SET", "o-1", "ACCOUNT", WALLET)
@@ -188,6 +200,8 @@ BEFORE_THE_PAYOUT: Causes = {
     ),
     Code.PLAN: ("step at 0.9%", [plan(steps={"0.9%": 1}), day()]),
     Code.BACK_PAY: (" eve .*storm.* EUR of back pay", [day(s_2=2), SEND, EXCUSE, day()]),
+    Code.OVERPAID: (f"{BOB} is owed 200.00 EUR less", [debit("200", 2), day()]),
+    Code.UNMATCHED_BOOKING: ("900.* EUR on 2027-01-04", [debit("900", 1), day()]),
     Code.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
     Code.CLAIMED_POINTS: ("s-1, s-2", [day(), pay("points")]),
     Code.UNDONE_EXPORT: ("sent.xml", [day(), SEND, pay("sent", "--undo")]),

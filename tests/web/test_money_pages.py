@@ -33,7 +33,7 @@ from super_node.settings import PayoutSettings, settings_from
 from super_node.web.visit import Visit
 from tests.cli.fleet.fleet_support import IBAN
 from tests.operations.books_cluster import FragileCluster
-from tests.pay.test_bank_replies import listed, status_report, why
+from tests.pay.test_bank_replies import listed, status_report, why, zipped
 from tests.support.waiting import eventually
 from tests.web.browsing import Document, Network, Visitor, assert_accessible, log_in, network
 
@@ -171,7 +171,7 @@ def test_a_month_with_a_bonus_and_a_returned_transfer(club: Club, tess: Visitor)
     payout = tess.send(tess.send(form, "Add", **bonus), MAKE).url
     assert transfers(export(tess, payout)) == [("112.50", IBAN), ("200.00", IBAN)]
 
-    preview = tess.send("/payouts/bank", "Show", file=reply(club))
+    preview = tess.send("/payouts/bank", "Show", file=("replies.zip", zipped(dict([reply(club)]))))
     assert "closed account" in preview.text and club.states() == ["exported"] * 2
     index = tess.send(preview, "Record")
     assert club.states() == ["paid", "returned"]

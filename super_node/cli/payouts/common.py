@@ -102,4 +102,5 @@ def payment_as_json(payment: PaymentState) -> dict[str, Any]:
     """Return a payment as --json prints it."""
     shown = msgspec.structs.asdict(payment)
     del shown["recipient"], shown["action"], shown["exports"]
+    del shown["takes_bookings"], shown["may_be_repaid"], shown["history"]
     return shown | {"at": to_date(payment.at)}

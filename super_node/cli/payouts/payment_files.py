@@ -46,7 +46,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         default=None,
         help="write an exported file with the current payer details and addresses, if the bank has refused "
-        "it; the payments keep their ids",
+        "it; the payments keep their ids, and a SEPA file gets a new message id",
     )
 
 

@@ -137,24 +137,41 @@ class TransferCount:
                 self._anticipated[RETURN].append(event.date)
 
     def _recount(self, date: int) -> None:
-        """Go through the bookings by day. A return without an earlier debit proves that there was one."""
-        booked: dict[str, list[int]] = {DEBIT: [], RETURN: []}
-        sent = self._held = 0
-        for (day, action, _number), reports in sorted(self._bookings().items()):
-            if action == RETURN and sent < 2 and any(each.is_duplicate for _, each in reports):
-                self._held += 1
-            elif day:
-                booked[action].append(reports[0][0])
-                sent = sent + 1 if action == DEBIT else max(sent - 1, 0)
-        undated = {it.action for it in self.history if not (it.booking and it.booking.is_duplicate)}
-        returns = max(len(booked[RETURN]), RETURN in undated and not self._held)
-        self._reported = {DEBIT: max(sent + len(booked[RETURN]), returns, DEBIT in undated), RETURN: returns}
-        for action, dates in booked.items():
+        """Let the bookings replace what has anticipated them. One report adds at most one transfer."""
+        before = self.transfers
+        for action, dates in self._walk().items():
             lacking = max(self._count(action), self._reported[action]) - len(dates)
             anticipated = self._anticipated[action]
             anticipated += [date] * (lacking - len(anticipated))
             del anticipated[: len(anticipated) - lacking]
             self._booked[action] = dates
+        self._anticipated[RETURN] += [date] * (self.transfers - before - 1)
+
+    def _walk(self) -> dict[str, list[int]]:
+        """Return the dates of the bookings that count, and set `_reported` and `_held`.
+
+        A return without an earlier debit proves that there was one. The return of a duplicate does not undo
+        the only known debit."""
+        bookings = self._bookings()
+        failed_on = {
+            day
+            for (day, action, _number), reports in bookings.items()
+            if action == RETURN and not all(each.is_duplicate for _, each in reports)
+        }
+        booked: dict[str, list[int]] = {DEBIT: [], RETURN: []}
+        undated = {each.action for each in self._without_booking()}
+        sent = self._held = 0
+        for (day, action, _number), reports in sorted(bookings.items()):
+            if action == RETURN and sent < 2 and day not in failed_on:
+                self._held += 1
+            elif day:
+                booked[action].append(reports[0][0])
+                sent = sent + 1 if action == DEBIT else max(sent - 1, 0)
+            else:
+                undated.add(action)
+        self._reported[DEBIT] = max(sent + len(booked[RETURN]), bool(undated))
+        self._reported[RETURN] = max(len(booked[RETURN]), RETURN in undated)
+        return booked
 
     def _bookings(self) -> dict[tuple[str, str, int], list[tuple[int, Booking]]]:
         """Return the reports of each booking with their dates, by day, action and number."""

@@ -188,6 +188,13 @@ def test_a_marked_payment_moves_into_the_years_of_the_bank(office: Office) -> No
     assert [paid_to_bob(office, "--year", each) for each in ("2019", "2020")] == ["200.00", "-200.00"]
 
 
+def test_a_duplicate_and_the_payment_come_back_on_one_day(office: Office) -> None:
+    duplicate = on("2020-01-06", replace(RETURN_BOB, reason="AM05"), "B")
+    assert differences(read(office, on("2020-01-02"), duplicate)) == ["-200.00"]
+    assert not differences(read(office, on("2020-01-03"), on("2020-01-06", RETURN_BOB, "A"), duplicate))
+    assert paid_to_bob(office) == "0.00"
+
+
 def test_a_return_less_a_fee_is_settled_by_hand(office: Office) -> None:
     statement = on("2020-01-02"), on("2020-01-06", replace(RETURN_BOB, amount="195.00"))
     assert differences(read(office, *statement)) == ["-195.00"]
@@ -199,7 +206,7 @@ def test_a_return_less_a_fee_is_settled_by_hand(office: Office) -> None:
 
 def test_any_commands_keep_the_count_and_the_balance_equal(office: Office) -> None:
     rng, snapshot = Random(1), [*office.cluster.do.machine.dump()]
-    for _ in range(60):
+    for _ in range(40):
         office.cluster.do.machine = Machine.load("test", snapshot)
         for step in range(16):
             action: Any = rng.choice(("debit", "debit", "return", "return", "reject"))

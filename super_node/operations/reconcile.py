@@ -30,6 +30,7 @@ from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
 
+_LINES_A_PAGE = 100  # each becomes a transaction, and a command must not block the worker
 _ACTIONS: dict[str, Any] = {"debited": DEBIT, "rejected": REJECT, "returned": RETURN}
 
 
@@ -110,7 +111,8 @@ def _pages(lines: Sequence[BankLine]) -> Iterator[list[BankLine]]:
     for line in lines:
         for begin in range(0, len(line.payments) or 1, ENTRIES_A_PAGE):
             ids = line.payments[begin : begin + ENTRIES_A_PAGE]
-            if size + (len(ids) or 1) > ENTRIES_A_PAGE or not named.isdisjoint(ids):
+            is_full = size + (len(ids) or 1) > ENTRIES_A_PAGE or len(page) == _LINES_A_PAGE
+            if is_full or not named.isdisjoint(ids):
                 yield page
                 page, named, size = [], set(), 0
             page.append(replace(line, payments=ids))

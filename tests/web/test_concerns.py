@@ -200,7 +200,7 @@ BEFORE_THE_PAYOUT: Causes = {
     ),
     Code.PLAN: ("step at 0.9%", [plan(steps={"0.9%": 1}), day()]),
     Code.BACK_PAY: (" eve .*storm.* EUR of back pay", [day(s_2=2), SEND, EXCUSE, day()]),
-    Code.OVERPAID: (f"{BOB} is owed 200.00 EUR less", [debit("200", 2), day()]),
+    Code.OVERPAID: ("is owed 200.00 EUR less", [debit("200", 2), day()]),
     Code.UNMATCHED_BOOKING: ("900.* EUR on 2027-01-04", [debit("900", 1), day()]),
     Code.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
     Code.CLAIMED_POINTS: ("s-1, s-2", [day(), pay("points")]),

@@ -172,8 +172,12 @@ class Cashier:
         ids = [*self._money.payments][-3:]
         if not ids:
             return []
+        lines = self._change_state(rng, ids)
         if self._money.office.terms.rules >= Rules.BANK_BOOKINGS and rng.random() < 0.25:
-            return [self._booking(rng, rng.choice(ids)) for _ in range(3)]
+            lines += [self._booking(rng, rng.choice(ids)) for _ in range(3)]
+        return lines
+
+    def _change_state(self, rng: random.Random, ids: list[str]) -> list[str]:
         if rng.random() < 0.5:
             some = " ".join(rng.sample(ids, rng.randint(1, len(ids))))
             return [f"MONEY RECONCILE {rng.choice(('DEBIT', 'REJECT', 'RETURN'))} bank {some}"]

@@ -30,16 +30,20 @@ from super_node.runtime.wording import owner_label, worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
+
+def _in_books(scope: Scope) -> list[Concern]:
+    return [*changes.in_books(scope), *bank.in_books(scope)]
+
+
 # What is looked up, the permission that it requires, and the function.
 _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
-    ("bonuses, moves and returns", "+period|page", changes.in_books),
+    ("bonuses, moves, returns and the bank's bookings", "+period|page", _in_books),
     ("the approvals of earlier payouts", "+period|page", changes.unapproved_credits),
     ("changes of the plan", "+period|shares", changes.of_plan),
     ("excuses and changes of services and owners", "+fleet|audit", changes.in_audit_trail),
     ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),
     ("negative balances", "+period|page", payees.negative_balances),
     ("the doubts of a restore", "+period|page", payees.restored_books),
-    ("the bank's bookings", "+period|page", bank.in_books),
     ("open requests", "+owner|list", payees.open_requests),
     ("skipped health checks", "+raft|info", amounts.skipped_checks),
 ]

@@ -23,7 +23,7 @@ _approver = partial(
     rules=Rules.TWO_PEOPLE,
     group="fleet",
     admin=True,
-    granted_with="period|commit",
+    granted_with="money|approve",
 )
 
 

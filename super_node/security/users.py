@@ -79,8 +79,6 @@ _AMOUNTS_TO = {
     b"FLEET TESTALL": (b"FLEET TEST",),
     b"SETTINGS SECRETS": (b"RAFT BACKUP",),
 }
-# A rule about MONEY APPROVE also applies to these commands.
-_OF_APPROVERS = (b"MONEY TOKEN", b"LOGIN PROPOSALS", b"LOGIN DECIDE")
 
 
 class UsersError(ValueError):
@@ -311,8 +309,6 @@ def _may_say(rules: Sequence[str], each: Command) -> bool:
     for rule in reversed(rules):
         gives, what = rule[0] == "+", rule[1:]
         if what == name or _is_granted_with(each, what):
-            return gives
-        if what == "money|approve" and each.name in _OF_APPROVERS:
             return gives
         for_admins = gives and each.admin and what not in ("@admin", "@dangerous")
         if what == "@all" or ((what == container or what in belongs_to) and not for_admins):

@@ -3245,6 +3245,7 @@ state in a snapshot 13:
   ledger.announcements.by_id: dict[str, Announcement]
   ledger.logins.by_user: dict[str, Login]
   ledger.logins.in_use: bool
+  ledger.logins.proposals: dict[str, Proposal]
   ledger.pushes.jobs: dict[str, Job]
   ledger.pushes.received_at: int
   ledger.pushes.interrupted_at: int
@@ -3334,6 +3335,14 @@ state in a snapshot 13:
   - reason str
   - ended_by str | None
   - applied_index int
+  Booking:
+    subject: str
+    message: str
+    day: str
+    reference: str
+    amount: str
+    number: int
+    is_duplicate: bool
   Check:
   - url str
   - status int | None
@@ -3774,6 +3783,14 @@ state in a snapshot 13:
     excuse_above_percent: int
     outcomes: str
     turn_every: int
+  Proposal:
+    serial: int
+    by: str
+    until: int
+    user: str
+    role: str
+    email: str
+    rules: tuple[str, ...]
   Request:
     id: str
     kind: str
@@ -3862,6 +3879,7 @@ state in a snapshot 13:
   - key str
   - reason str
   - file PaymentFile | None
+  - booking Booking | None
   - content bytes
   - applied_index int
   Unmeasured:

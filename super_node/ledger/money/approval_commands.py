@@ -19,7 +19,7 @@ from super_node.runtime.rules import Rules
 
 _MAX_TOKEN_BYTES = 128
 
-_approver = partial(command, kind=WRITE, on=Ledger, group="rewards", admin=True, granted_with="period|commit")
+_approver = partial(command, kind=WRITE, on=Ledger, group="rewards", admin=True)
 
 
 class _SafeSettings(msgspec.Struct):
@@ -30,6 +30,7 @@ class _SafeSettings(msgspec.Struct):
     "MONEY APPROVE name fingerprint",
     words=4,
     rules=Rules.BOOKS,
+    granted_with="period|commit",
     help="Approves the amounts and accounts of a payout",
 )
 def approve(ledger: Ledger, context: Context, words: Words) -> Reply:
@@ -58,6 +59,7 @@ def approve(ledger: Ledger, context: Context, words: Words) -> Reply:
     "MONEY TOKEN name token",
     words=4,
     rules=Rules.TWO_PEOPLE,
+    granted_with="money|approve",
     help="Approves the token of a payout's Safe file",
 )
 def approve_token(ledger: Ledger, context: Context, words: Words) -> Reply:

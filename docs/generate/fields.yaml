@@ -211,6 +211,7 @@ outputs:
       at: (string) When the payment entered that state
       user: (string) Who has set that state
       reason: (string) The reason for that state
+      overpaid: (array) When the bank has debited the payment again. The ledger omits an empty array
       file: (string or null) The latest payment file that has the payment
   money reconcile:
     notes: "`--json` prints one object. The exit code is 0 even if reports are not matched."
@@ -703,7 +704,7 @@ commands:
     fields:
       proposals: >-
         (string) JSON with `proposals`: the invitations that [wait for a second user](../guides/approval.md). Each has `serial`,
-        `by`, `until`, `user`, `role`, `email` and `rules`
+        `by`, `until`, `user`, `role`, `email`, `former_email` and `rules`
   LOGIN DECIDE:
     notes: A confirmation restores or creates the user, sets the address, and mails the invitation.
     arguments:

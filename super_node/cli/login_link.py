@@ -6,7 +6,7 @@ import argparse
 import os
 import sys
 
-from super_node.cli.options import Between, add_config, add_json
+from super_node.cli.options import Between, add_config, add_json, command_line
 from super_node.cli.output import failed, print_json
 from super_node.ledger.enrollment.logins import OPERATOR
 from super_node.machine.logins import LINK_S, LONGEST_LINK_S
@@ -75,6 +75,9 @@ def _user(cluster: Asker, settings: Settings, options: argparse.Namespace) -> st
     if options.owner is not None:
         return people.add_owner(cluster, read_roster(cluster).owner(options.owner).id)
     user, role = str(options.user), options.role
+    if role and any((it.user, it.state) == (user, "revoked") for it in people.read_people(cluster).persons):
+        fix = command_line(options.config, "cli", "LOGIN", "RESTORE", user)
+        raise ClusterError(f"the access of {user} was revoked: restore it first, with `{fix}`")
     if not role and not people.has_user(cluster, user):
         if settings.security.users_file or settings.security.login.user:
             raise ClusterError(f"there is no user {user}: add --role to create one, or use --owner")

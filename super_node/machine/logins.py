@@ -225,6 +225,7 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Word
         user=user,
         role=role,
         email=email,
+        former_email=directory.login(user).email,
         rules=tuple(each.decode() for each in rules),
     )
     ledger.logins.proposals = waiting

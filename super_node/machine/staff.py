@@ -35,7 +35,8 @@ _approver = partial(
     help="Returns the staff logins that wait for a second user as JSON",
 )
 def list_proposals(directory: Directory, _words: Words) -> Reply:
-    return msgspec.json.encode({"proposals": directory.ledger.logins.open_proposals(directory.context.at_ms)})
+    proposals = directory.ledger.logins.open_proposals(directory.context.at_ms)
+    return msgspec.json.encode({"proposals": proposals})
 
 
 @_approver(

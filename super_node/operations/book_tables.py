@@ -100,10 +100,15 @@ def _opening_rows(entries: Iterable[tuple[Transaction, Entry]], year: Year) -> I
 
 
 def payments_table(payments: Iterable[PaymentState], year: Year) -> Table:
-    """Return the payments that got their current state in the year."""
+    """Return the payments that got their current state in the year. A further debit has its own row."""
     rows = []
     for it in payments:
         if year.has(it.at):
             shared = year.cells(year.day(it.at), it.owner, it.amount, it.currency)
             rows.append((*shared, it.state, it.account, it.payout, it.id, it.file, it.user, it.reason))
+        for at in filter(year.has, it.overpaid):
+            shared = year.cells(year.day(at), it.owner, it.amount, it.currency)
+            rows.append(
+                (*shared, it.state, it.account, it.payout, it.id, it.file, "", "debited again by the bank")
+            )
     return Table(year.title("payments"), _OF_PAYMENTS, rows)

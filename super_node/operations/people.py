@@ -12,7 +12,16 @@ import msgspec
 
 from super_node.ledger.enrollment.logins import OPERATOR, OTHER, OWNER, OWNER_PREFIX, TREASURER, Proposal
 from super_node.machine.logins import LINK_S, PROPOSED
-from super_node.runtime.asking import Asker, BatchAsker, ClusterError, Paged, ask_pages, fields
+from super_node.runtime.asking import (
+    Asker,
+    BatchAsker,
+    ClusterError,
+    NoPermissionError,
+    OldRulesError,
+    Paged,
+    ask_pages,
+    fields,
+)
 from super_node.runtime.formatting import shown_address
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.security.users import hash_of
@@ -77,8 +86,11 @@ def read_people(cluster: Asker, *, owners: bool = False) -> People:
 
 
 def read_proposals(cluster: Asker) -> list[Proposal]:
-    """Return the staff logins that wait for a second user."""
-    return msgspec.json.decode(cluster.ask("LOGIN", "PROPOSALS"), type=_Proposals).proposals
+    """Return the staff logins that wait for a second user; none for a user who may not decide them."""
+    try:
+        return msgspec.json.decode(cluster.ask("LOGIN", "PROPOSALS"), type=_Proposals).proposals
+    except (NoPermissionError, OldRulesError):
+        return []
 
 
 def owner_rules(owner: str) -> list[str]:

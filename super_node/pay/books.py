@@ -102,6 +102,7 @@ class PaymentState(msgspec.Struct, frozen=True, gc=False):
     file: str | None
     exports: int
     recipient: Recipient | None
+    overpaid: tuple[int, ...] = ()  # the dates of further debits
     takes_bookings: bool = False  # only MONEY FIND has these three, since rules 11
     may_be_repaid: bool = False
     history: list[Event] | None = None

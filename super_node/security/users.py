@@ -322,8 +322,8 @@ def _is_granted_with(each: Command, name: str) -> bool:
     """Whether a name stands for a newer command, directly or through a command in between."""
     if not each.granted_with:
         return False
-    older = COMMANDS[each.granted_with.upper().replace("|", " ").encode()]
-    return name == each.granted_with or _is_granted_with(older, name)
+    older = COMMANDS.get(each.granted_with.upper().replace("|", " ").encode())
+    return name == each.granted_with or (older is not None and _is_granted_with(older, name))
 
 
 @lru_cache(maxsize=128)  # many users have the same rules

@@ -3790,6 +3790,7 @@ state in a snapshot 13:
     user: str
     role: str
     email: str
+    former_email: str
     rules: tuple[str, ...]
   Request:
     id: str

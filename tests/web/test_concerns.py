@@ -204,6 +204,7 @@ BEFORE_THE_PAYOUT: Causes = {
     Code.UNMATCHED_BOOKING: ("900.* EUR on 2027-01-04", [debit("900", 1), day()]),
     Code.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
     Code.CLAIMED_POINTS: ("s-1, s-2", [day(), pay("points")]),
+    Code.FORGOTTEN: ("unsent is still due", [day(), make(name="unsent"), day()]),
     Code.UNDONE_EXPORT: ("sent.xml", [day(), SEND, pay("sent", "--undo")]),
 }
 ONLY_IN_A_PREVIEW: Causes = {
@@ -287,6 +288,13 @@ def test_a_bonus_is_shown_until_a_payout_with_it_is_sent(desk: Desk, tess: Visit
     assert (shown["concerns"][1]["owners"], shown["warnings"]) == (["o-2"], [])
     desk.do(day(), make())
     assert "cable" in desk.printed and "travel" not in desk.printed
+
+
+def test_an_invented_debit_does_not_make_an_unapproved_payout_count_as_sent(desk: Desk) -> None:
+    desk.do(plan(approval=True), BONUS, pay("unapproved", "--owed"), debit("77.31", 1))
+    assert desk.club.states()[-1] == "due"
+    desk.do(RETURN)
+    assert "adjustment" in codes(desk.pay("rest", "--owed"))
 
 
 def test_a_balance_from_an_unapproved_payout_names_that_payout(desk: Desk) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -9,6 +10,7 @@ from unittest import mock
 
 import pytest
 
+from super_node import main
 from super_node.operations import people
 from super_node.operations.plans import find_plan
 from super_node.web import gate
@@ -101,11 +103,22 @@ def test_another_token_is_proposed_by_a_download_and_approved_on_the_page(net: N
     assert f"{OWN_TOKEN},{WALLET}".encode() in safe_file(tina, payout, OWN_TOKEN).body
 
 
+def test_the_command_line_readmits_the_only_colleague(
+    net: Network, capsys: pytest.CaptureFixture[str]
+) -> None:
+    net.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
+    net.visitor("operator").send("/people/treasurer/revoke", "Revoke")
+    link = ["login-link", "treasurer", "--role", "treasurer", "--config", str(net.nodes.cluster.config)]
+    assert main(link) == 1
+    fix = shlex.split(capsys.readouterr().err.split("`")[1])
+    assert main(fix[fix.index("cli") :]) == main(link) == 0
+
+
 def test_a_treasurer_hands_over_in_the_browser(net: Network) -> None:
     otto, tina = net.visitor("operator"), net.visitor("treasurer")
     net.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
     waiting = otto.send("/people", "Send invitation", user="zoe", email="zoe@example.org")
     assert not people.has_user(net.cluster, "zoe")
-    assert "zoe@example.org" in tina.get(waiting.url).text
+    assert "zoe@example.org" in tina.get(tina.get("/payouts").links["1 invitation"]).text
     tina.send(waiting.url, "Confirm: zoe")
     assert people.read_people(net.cluster).persons[-1].invited

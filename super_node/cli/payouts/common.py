@@ -103,4 +103,4 @@ def payment_as_json(payment: PaymentState) -> dict[str, Any]:
     shown = msgspec.structs.asdict(payment)
     del shown["recipient"], shown["action"], shown["exports"]
     del shown["takes_bookings"], shown["may_be_repaid"], shown["history"]
-    return shown | {"at": to_date(payment.at)}
+    return shown | {"at": to_date(payment.at), "overpaid": [*map(to_date, payment.overpaid)]}

@@ -69,7 +69,7 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
     found = books.list_payments(cluster, options.payout, options.owner, only_open=options.open)
     if options.year or options.csv or options.xlsx:
         year = book_tables.read_year(cluster, options.year)
-        found = [each for each in found if year.has(each.at)]
+        found = [each for each in found if any(map(year.has, (each.at, *each.overpaid)))]
         if _export(book_tables.payments_table(found, year), options):
             return
     if options.json:

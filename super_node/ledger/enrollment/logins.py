@@ -45,6 +45,7 @@ class Proposal(msgspec.Struct, frozen=True, gc=False):
     user: str
     role: str
     email: str
+    former_email: str
     rules: tuple[str, ...]
 
 

@@ -122,6 +122,7 @@ def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[st
                 "file": file and file.name,
                 "exports": each.exports,
                 "recipient": recipient_of(ledger, book, each),
+                **({"overpaid": each.overpaid} if each.overpaid else {}),
             }
         )
     return shown

@@ -54,7 +54,7 @@ class Balance(msgspec.Struct, gc=False):
 class BookedPayment(msgspec.Struct, gc=False):
     """One transfer to an owner. changed: the transaction that has set its state. name: the owner's when
     it was booked. export: the latest of the `exports` that have it. history: the transactions that have
-    paid or returned it, or report on it. overpaid: how many times its owner has it more than once."""
+    paid or returned it, or report on it. overpaid: the date of each further debit that has not come back."""
 
     id: str
     payout: str
@@ -67,7 +67,7 @@ class BookedPayment(msgspec.Struct, gc=False):
     export: Transaction | None = None
     exports: int = 0
     history: tuple[Transaction, ...] = ()
-    overpaid: int = 0
+    overpaid: tuple[int, ...] = ()
 
     def events(self) -> list[Event]:
         """Return the history, as TransferCount takes it."""
@@ -130,9 +130,9 @@ class PayoutBook:
             payment.account = entry.account
             self.set_state(payment, entry.kind, by)
         elif entry.kind == journal.OVERPAID:
-            payment.overpaid += 1
+            payment.overpaid += (by.date,)
         elif entry.kind == journal.REFUNDED:
-            payment.overpaid -= 1
+            payment.overpaid = payment.overpaid[:-1]
 
     def to_mark(self, mark: Transaction) -> dict[str, BookedPayment]:
         """Return what REWARD PAID confirms: the exported payments, or all if the books lack the files."""
@@ -273,7 +273,7 @@ class Books:
         for book in self.payouts.values():
             for each in book.payments.values():
                 if each.state in (*OPEN_STATES, journal.PAID):
-                    units = exact(each.amount) * (1 + each.overpaid)
+                    units = exact(each.amount) * (1 + len(each.overpaid))
                     sums[each.owner, book.opened.currency, each.state == journal.PAID] += units
         for balance in self.in_order:
             pending, paid = (sums[balance.owner, balance.currency, is_paid] for is_paid in (False, True))

@@ -57,6 +57,7 @@ class Code(StrEnum):
     ALREADY_PAID = auto()
     IMPORTED = auto()
     STILL_DUE = auto()
+    FORGOTTEN = auto()
     PAST_DATE = auto()
     TOKEN = auto()
     FILE = auto()

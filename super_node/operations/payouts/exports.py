@@ -100,14 +100,7 @@ def draft_files(
             approvals.check_amounts(cluster, payout, progress)
         in_files = {each.owner for its in files.transfers.values() for each in its}
         files.risks.extend(overdrawn(read_balances(cluster, "OWED"), payout, in_files))
-    for name, each in (latest | repeated).items():
-        files.export.warnings.extend(
-            _repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated)
-        )
-        if each is not latest[name]:
-            files.export.warnings.append(
-                f"a later export has replaced {request.names[name]}: do not upload both"
-            )
+    files.export.warnings.extend(_earlier_files(payout, request, order, latest, repeated))
     if recorded.paid_at and any(each.format not in latest for each in unrecorded):
         text = (
             f"payout {payout.name} is marked as paid, so its owners may have been paid by hand: upload the "
@@ -115,6 +108,23 @@ def draft_files(
         )
         files.risks.append(warning(Code.ALREADY_PAID, text))
     return Draft(payout, request, files, unrecorded, order.issue)
+
+
+def _earlier_files(
+    payout: PeriodPayout,
+    request: FileRequest,
+    order: Order,
+    latest: dict[str, Transaction],
+    repeated: dict[str, Transaction],
+) -> Iterator[str]:
+    """Warn of the formats that were exported before. Both tables are by format."""
+    for name, each in (latest | repeated).items():
+        yield from _repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated)
+        if each is not latest[name]:
+            yield f"a later export has replaced {request.names[name]}: do not upload both"
+        if name == "sepa" and name not in repeated and order.issue == each.issue:
+            fix = worded("write a file with a new name and --reissue", page="reissue it with another date")
+            yield f"the file keeps its message id: if the bank refuses it as a duplicate, {fix}"
 
 
 def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Order) -> int:
@@ -129,7 +139,8 @@ def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Or
     latest = max(reversed(exports), key=lambda each: each.issue)
     if not request.reissue:
         return latest.issue
-    is_retry = latest.file == _file(request, order, "sepa")
+    has_own_id = all(each.file == latest.file for each in exports if each.issue == latest.issue)
+    is_retry = has_own_id and latest.file == _file(request, order, "sepa")
     if is_retry:
         transfers = _transfers(each for each in payout.payments if _is_in("sepa", each))
         is_retry = transfers == _as_recorded(cluster, order, latest)[1]

@@ -19,6 +19,7 @@ from super_node.operations.payouts.concerns import concerns, of_undoing
 from super_node.operations.payouts.overview import read_overview
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
+from super_node.operations.people import read_proposals
 from super_node.pay.books import read_payments, read_payout_state
 from super_node.pay.compute import PlanError
 from super_node.pay.plan import in_words
@@ -84,6 +85,7 @@ def index() -> Response:
         paged=paged,
         periods=[each for each in paged.rows if isinstance(each, Period)],
         payouts=payouts,
+        proposals=read_proposals(visit.cluster),
         back_pay=waiting_back_pay(visit.cluster, visit.progress),
         owed=Counter(each.currency for each in overview.owed if exact(each.owed) > 0),
     )

@@ -224,8 +224,24 @@ def test_any_commands_keep_the_count_and_the_balance_equal(office: Office) -> No
             office.cluster.ask("MONEY", *rng.choice([("BANK", line.decode())] * 7 + [*others]))
             books = office.cluster.do.machine.ledger.books
             payment = books.payouts["first"].payments["bob"]
-            assert TransferCount(payment.events()).transfers == (payment.state == "paid") + payment.overpaid
+            assert TransferCount(payment.events()).transfers == (payment.state == "paid") + len(
+                payment.overpaid
+            )
             assert not books.contradiction()
+
+
+def test_the_payments_file_has_each_debit_in_its_year(office: Office) -> None:
+    read(office, on("2030-12-30"), on("2031-01-02"))
+    for year in ("2030", "2031"):
+        assert office.run("money", "payments", "--year", year, "--csv").out.count("200.00,EUR,paid") == 1
+
+
+def test_a_correction_says_how_to_get_a_new_message_id(office: Office) -> None:
+    words = "payout", "first", "--sepa", "later.xml", "--execute-on", "2030-01-02"
+    assert "--reissue" in office.run(*words).out
+    Path("later.xml").unlink()
+    assert office.run(*words, "--reissue").code == 0
+    assert ElementTree.parse("later.xml").findtext(".//{*}MsgId") != FILE
 
 
 def test_only_a_reissue_has_a_new_message_id(office: Office) -> None:

@@ -54,6 +54,8 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
                 f"the account of {rows[each.owner].name} has changed since the payout was made: confirm "
                 f"{each.account or 'a new account'} with the owner"
             )
+            if (former := rows[each.owner].account).startswith(OTHER):
+                text += f". If you have already paid {former}, enter it again until the payment is confirmed"
             yield warning(Code.REPLACED_ACCOUNT, text, [each.owner])
     if due and payout.recorded and payout.recorded.paid_at:
         named = [f"{rows[it.owner].name} {display(it.amount, it.currency)} ({it.id})" for it in due]
@@ -66,6 +68,19 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
             )
         )
         yield warning(Code.STILL_DUE, text, (each.owner for each in due))
+
+
+def forgotten_payments(scope: Scope) -> Iterator[Concern]:
+    """Yield the earlier payouts' payments that were never sent. No later payout includes them."""
+    due: dict[str, list[str]] = {each.name: [] for each in scope.earlier}
+    for each in read_payments(scope.cluster, "OPEN") if due else ():
+        is_relevant = scope.payout.period.name or each.owner in scope.owners
+        if each.state == DUE and each.payout in due and is_relevant:
+            due[each.payout].append(each.owner)
+    for name, owners in due.items():
+        if owners:
+            text = f"payout {name} is still due to {some(owners, owner_label)}: send or confirm it there"
+            yield Concern(Code.FORGOTTEN, text, owners)
 
 
 def unproven_accounts(scope: Scope) -> Iterator[Concern]:
@@ -89,7 +104,7 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
             text = f"the account of {row.name} has never been paid: confirm {row.account} with the owner"
             yield Concern(Code.NEW_ACCOUNT, text, [row.owner])
     if new and not scope.sent:
-        text = f"no earlier payout was sent, so check the {counted(len(new), 'account')} for the first time"
+        text = f"no earlier payout was sent, so check {counted(len(new), 'account')} for the first time"
         yield Concern(Code.NEW_ACCOUNT, text, [row.owner for row in new])
 
 

@@ -214,7 +214,24 @@ outputs:
       overpaid: (array) When the bank has debited the payment again. The ledger omits an empty array
       file: (string or null) The latest payment file that has the payment
   money reconcile:
-    notes: "`--json` prints one object. The exit code is 0 even if reports are not matched."
+    notes: |-
+      | Case | Result |
+      | --- | --- |
+      | Several messages report a payment's debit on the same day | They are one booking. Two such entries in one statement are two bookings |
+      | Two messages of one kind have different references for that day | The amount is listed until you read a camt.053 of that day, or a statement with both |
+      | A batch lacks the payments that the bank rejected | It is listed. Read the pain.002, and then the statement again |
+      | The bank rejects a duplicate upload, or one of several files of a payout | It is listed, and changes nothing |
+      | A transfer comes back as a duplicate | It counts once both debits are known |
+      | Only a booking's text has the payment's id, or its payout was never approved | It is listed |
+      | You have confirmed or returned the payment by hand | The booking does not count again. If it is in another year, `redated` entries move the payment there. A contradiction is listed |
+      | You have deducted a second debit by hand | The debit is listed until you reverse the deduction |
+      | An overpayment comes back without its id | `money return` returns one overpayment for each new reason, and only then the payment |
+      | Release 0.10.0 has reconciled the payment | The same booking is known, and the payment keeps its year. A later debit is listed until you read the earlier statement again |
+      | A zip archive has an unreadable file | Nothing is recorded. PDF files are skipped |
+
+      The next payout's review repeats overpayments, and the listed bookings that name a payment or a file.
+
+      `--json` prints one object. The exit code is 0 even if reports are not matched.
     fields:
       kind: (string) The ISO 20022 message; for an archive, all kinds with commas between them
       changes: (array) The `id`, `payout`, `owner`, `amount`, `currency`, `state`, `action`, `reason` and entry's `kind` of each change

@@ -7,6 +7,8 @@ from collections.abc import Callable, Sequence
 from typing import Any
 from unittest import mock
 
+import hiredis
+
 from super_node.cli.backup import roll_forward
 from super_node.database.later import Backup, read_later
 from super_node.database.writer import InterruptedWriteError, LedgerWriter
@@ -14,6 +16,7 @@ from super_node.fleet.calendar import due_plan
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.period_commands import due_closing
 from super_node.machine.machine import Machine
+from super_node.runtime.rules import Rules
 from super_node.settings import DatabaseSettings, PayoutSettings, Settings
 from tests.cli.fleet.fleet_support import LocalCluster, is_read
 from tests.support.policy import policy_json
@@ -40,6 +43,8 @@ class FragileCluster(LocalCluster):
 
     def _answer(self, *words: str) -> Any:
         """A real client retries after BUSY, and the leader books meanwhile."""
+        if words[:2] == ("MONEY", "BANK") and self.do.machine.rules < Rules.BANK_BOOKINGS:
+            return hiredis.ReplyError("ERR the cluster does not know a command yet")  # as the leader replies
         by = ("~BY", self.user, "admin") if self.user and words[0] != "RAFT" and not is_read(words) else ()
         reply = super()._answer(*by, *words)
         if isinstance(reply, Exception) and str(reply).startswith("BUSY"):

@@ -264,7 +264,9 @@ def test_a_second_download_is_a_confirmed_copy_or_a_reissue(club: Club, tess: Vi
     assert tess.send(twice, DOWNLOAD).invalid == ["understood"]
     assert tess.send(twice, DOWNLOAD, understood="y").body == first.body
     reissued = tess.send(click(tess, twice, "reissue"), DOWNLOAD, payer_name="Other", understood="y")
-    assert reissued.body == first.body.replace(b"Net e.V.", b"Other")
+    old_id, new_id = (re.findall(rb"<MsgId>(.*?)<", each.body)[0] for each in (first, reissued))
+    assert old_id != new_id
+    assert reissued.body == first.body.replace(b"Net e.V.", b"Other").replace(old_id, new_id)
 
 
 def test_safe_files_in_parts_paypal_and_a_payment_by_hand(

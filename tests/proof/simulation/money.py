@@ -282,11 +282,14 @@ class Money:
         (entry,) = transaction.entries()
         payment, key = self.payments[entry.payment], (day, transaction.action)
         moved = (entry.credit == "paid") - (entry.debit == "paid")
-        allowed = {0} if key in payment.bookings else {0, 1 if transaction.action == "debit" else -1}
+        is_known = key in payment.bookings
+        allowed = {0} if is_known else {0, 1 if transaction.action == "debit" else -1}
         payment.bookings.add(key)
         transfers, wanted = (payment.state == "paid") + payment.extra + moved, 0
         for _, action in sorted(payment.bookings):
             wanted = wanted + 1 if action == "debit" else max(wanted - 1, 0)
+        if transfers == wanted and not is_known:  # a return's day can show that a later debit stands
+            allowed.add(1)
         if moved not in allowed or (not payment.changed_by and transfers != wanted):
             violated(f"{transaction} leaves {payment} with {transfers} transfers")
         payment.extra = max(transfers - 1, 0)

@@ -50,7 +50,7 @@ def overpayments(transactions: Iterable[Transaction]) -> list[tuple[Transaction,
     found: dict[str, list[tuple[Transaction, Entry]]] = defaultdict(list)
     for transaction in transactions:
         for entry in transaction.entries:
-            if transaction.action == journal.DEBIT and entry.lowers_owed:
+            if transaction.booking and entry.lowers_owed:
                 found[entry.payment].append((transaction, entry))
             elif (entry.debit, entry.credit) == (journal.PAID, journal.OWED):
                 del found[entry.payment][-1:]

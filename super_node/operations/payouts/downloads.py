@@ -143,7 +143,10 @@ def with_details(
 def file_request(payout: PeriodPayout, form: str, execute_on: date | None, *, reissue: bool) -> FileRequest:
     """Return the request for one format."""
     return FileRequest(
-        {form: file_name(payout, f"{form}.{'xml' if form == 'sepa' else 'csv'}")}, execute_on, reissue
+        {form: file_name(payout, f"{form}.{'xml' if form == 'sepa' else 'csv'}")},
+        execute_on,
+        reissue,
+        may_be_retry=False,
     )
 
 

@@ -123,7 +123,7 @@ def _earlier_files(
         if each is not latest[name]:
             yield f"a later export has replaced {request.names[name]}: do not upload both"
         if name == "sepa" and name not in repeated and order.issue == each.issue:
-            fix = worded("write a file with a new name and --reissue", page="reissue it with another date")
+            fix = "write a file with a new name and --reissue"
             yield f"the file keeps its message id: if the bank refuses it as a duplicate, {fix}"
 
 
@@ -140,7 +140,7 @@ def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Or
     if not request.reissue:
         return latest.issue
     has_own_id = all(each.file == latest.file for each in exports if each.issue == latest.issue)
-    is_retry = has_own_id and latest.file == _file(request, order, "sepa")
+    is_retry = request.may_be_retry and has_own_id and latest.file == _file(request, order, "sepa")
     if is_retry:
         transfers = _transfers(each for each in payout.payments if _is_in("sepa", each))
         is_retry = transfers == _as_recorded(cluster, order, latest)[1]

@@ -34,6 +34,7 @@ class FileRequest(NamedTuple):
     execute_on: date | None = None  # for SEPA; by default the day on which the payout began
     reissue: bool = False  # write an exported file again under the current settings
     inherited: Collection[str] = ()  # keys that the user has not given, and that therefore correct no file
+    may_be_retry: bool = True  # a command can be repeated, but a form applies only once
 
     def order(
         self, payout: str, period: str, currency: str, begun_at_ms: int, settings: PayoutSettings

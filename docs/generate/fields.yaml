@@ -2230,7 +2230,8 @@ collections:
       entries: (array) The entries; may be empty
       entries[].kind: >-
         (`earned`, `back pay`, `reversed`, `adjustment`, `moved`, `carried`, `prepared`, `overpaid`, `refunded`, `noted`, `redated`,
-        `other balance`, `unknown balance`, `other account`, `maybe sent`, `missing entries`, `due`, `paid`, `returned` or
+        `other balance`, `unknown balance`, `other account`, `maybe sent`, `maybe unsent`,
+        `missing entries`, `due`, `paid`, `returned` or
         `cancelled`) The last four are a payment's new state. `reversed` takes back a credit of an undone payout.
         `carried` takes over a balance from an imported payout. `overpaid` is a further debit of a paid payment, and
         `refunded` its return. A payment's `redated` entries add up to zero. `prepared` and `noted` move no money

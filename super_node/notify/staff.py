@@ -21,7 +21,7 @@ _TEXTS: dict[str, tuple[str, str]] = {
         "Only one of the files may be executed.",
     ),
     StaffNews.OWN_TOKEN: (
-        "exported payout {subject} with a token that no other user has approved",
+        "exported a token that no other user has approved, in payout {subject}",
         "Check the token in Safe. With `settings set payouts.token`, every approval includes it.",
     ),
 }

@@ -179,11 +179,16 @@ class Settlement:
             if period.state == "expired" and period.corrected_at < (earlier[0].begun_at or 0):
                 continue
             if period.state == "expired" or not all(each.sha256 for each in earlier[: at + 1]):
-                self.warnings.append(
-                    f"period {period.name} was corrected, but it has expired or was restored: no back pay; "
-                    + worded(
-                        "`money adjust` can credit the difference", page="a bonus can make up the difference"
+                fix = worded(
+                    "`money adjust` can credit the difference", page="a bonus can make up the difference"
+                )
+                if restored := [each.name for each in earlier[:at] if not each.sha256]:
+                    fix += (
+                        f". First check the list of payout {' and '.join(restored)}, which may have paid it"
                     )
+                self.warnings.append(
+                    f"period {period.name} was corrected, but it has expired or was restored: "
+                    f"no back pay; {fix}"
                 )
                 continue
             paid, its_plan = self.recorded(payout), frozen_plan(payout)

@@ -297,6 +297,26 @@ def test_an_invented_debit_does_not_make_an_unapproved_payout_count_as_sent(desk
     assert "adjustment" in codes(desk.pay("rest", "--owed"))
 
 
+def test_returning_an_overpayment_says_that_the_payment_stays_paid(desk: Desk, tess: Visitor) -> None:
+    desk.do(debit("200", 2))
+    assert "Debited again" in tess.get("/payouts/payout?name=first").text
+    form = tess.get(f"/payouts/payment?id={read_payments(desk.club)[-1].id}")
+    assert "stays paid" in tess.send(form, "Save", outcome="returned", reason="refund").text
+    assert tess.send(form, "Save", outcome="returned", reason="reworded").code == 422
+    assert desk.club.states() == ["paid", "paid"] and desk.club.owed() == {}
+
+
+def test_an_undo_names_those_who_may_have_been_paid_by_hand(desk: Desk) -> None:
+    desk.do("OWNER SET o-2 ACCOUNT other:UPI-bob", day(), make(name="listed"))
+    assert codes(desk.pay("listed", "--undo")) == ["undone_export"]
+    assert "undone_export" in codes(desk.make())
+
+
+def test_an_imported_payout_names_the_former_account_that_it_keeps(desk: Desk) -> None:
+    desk.do(make_with_0_9, NEW_ACCOUNT, pay("second"))
+    assert f"keeps {IBAN}" in desk.printed and f"confirm {IBAN}" not in desk.printed
+
+
 def test_a_balance_from_an_unapproved_payout_names_that_payout(desk: Desk) -> None:
     desk.do(plan(approval=True), day(), "OWNER SET o-2 ACCOUNT ", make("--pool", "9000", name="inflated"))
     desk.do(NEW_ACCOUNT, pay("rest", "--owed"))

@@ -313,16 +313,15 @@ def _period_list(table: Table, name: str, known: Known) -> PeriodList:
     plan = msgspec.json.encode(Plan(currency=currency, decimals=decimals, pool=totals.budget)).decode()
     serial = int(_amounts(table, rows[:1], "serial")[0]) if "serial" in rows[0].cells else 0
     payments.sort(key=lambda each: each.owner)
-    return PeriodList(_payout(name, told), period, plan, payments, totals, serial, _unpaid(rows))
+    return _with_states(PeriodList(_payout(name, told), period, plan, payments, totals, serial), rows)
 
 
-def _unpaid(rows: Sequence[Row]) -> dict[str, str]:
-    """Return the states other than paid, by owner. If all payments are due, the list is from before the
-    export."""
+def _with_states(listed: PeriodList, rows: Sequence[Row]) -> PeriodList:
+    """Add the states other than paid. If all payments are due, the list is from before the export."""
     states = {_owner(row): state for row in rows if (state := row.cells.get("state", "").lower())}
     if {*states.values()} == {DUE}:
-        return {}
-    return {owner: state for owner, state in states.items() if state in (DUE, RETURNED)}
+        return listed._replace(precedes_export=True)
+    return listed._replace(unpaid={owner: it for owner, it in states.items() if it in (DUE, RETURNED)})
 
 
 def _check_period(row: Row, known: Collection[str], *, is_csv: bool) -> None:

@@ -16,7 +16,7 @@ from super_node.cli.output import failed, print_json, print_table, printable, st
 from super_node.cli.payouts import money_reports
 from super_node.cli.payouts.common import RETRY_S, payment_as_json, warn, warn_if_empty, with_advice
 from super_node.cli.payouts.spreadsheet import SpreadsheetError
-from super_node.ledger.money.journal import RETURNED, exact
+from super_node.ledger.money.journal import PAID, RETURNED, exact
 from super_node.operations import books
 from super_node.operations.reconcile import Reconciliation, reconcile
 from super_node.operations.settings import in_force
@@ -144,6 +144,8 @@ def _settle(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
     if options.json:
         print_json(payment_as_json(payment) | {"owed": owed})
     else:
+        if options.subcommand == "return" and payment.state == PAID:
+            print("the overpayment is returned, and the payment itself stays paid")
         print(
             f"payment {payment.id} of {display(payment.amount, payment.currency)} to {payment.owner} is "
             f"{payment.state}"

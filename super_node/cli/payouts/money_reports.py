@@ -83,7 +83,7 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
             it.owner,
             it.account,
             display(it.amount, it.currency),
-            it.state,
+            f"paid {1 + len(it.overpaid)} times" if it.overpaid else it.state,
             utc_minute(it.at),
             it.file or "",
             it.reason,

@@ -96,7 +96,7 @@ def _require_token(ledger: Ledger, context: Context, book: PayoutBook, token: st
             f"ERR payout '{name}' has a new token: a user other than {user} must approve it {how}"
         )
     if token != str(ledger.settings.get(TOKEN)).lower():
-        ledger.notify_staff(context, StaffNews.OWN_TOKEN, name)
+        ledger.notify_staff(context, StaffNews.OWN_TOKEN, f"{name} {token}")
 
 
 def book_of(ledger: Ledger, raw_name: bytes) -> PayoutBook:

@@ -57,6 +57,7 @@ WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no r
 DOUBT = "doubt"
 OTHER_BALANCE, UNKNOWN_BALANCE, OTHER_ACCOUNT = "other balance", "unknown balance", "other account"
 MAYBE_SENT, MISSING_ENTRIES = "maybe sent", "missing entries"
+MAYBE_UNSENT = "maybe unsent"
 
 ENTRIES_A_PAGE = 500
 MOST_DECIMALS = 36

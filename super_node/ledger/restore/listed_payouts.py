@@ -36,6 +36,7 @@ class PeriodList(NamedTuple):
     unpaid: Mapping[str, str] = {}  # the state of each payment that is due or returned, by owner
     openings: Mapping[str, int] | None = None  # only JSON: each balance before the payout, as journal.exact
     carried_in: str | None = None  # only xlsx: the sum of those balances that are above zero
+    precedes_export: bool = False  # all of its payments are due
 
     @property
     def needs_books(self) -> bool:
@@ -96,6 +97,10 @@ def _mark_paid(ledger: Ledger, context: Context, listed: PeriodList) -> None:
         _take_back(ledger, context, returned, f"the list of payout {name} has it as returned")
     if ledger.payout_records[name].paid_at is not None:
         return
+    if book is not None and listed.precedes_export and not book.exports:
+        due = (each.owner for each in book.in_order if each.state == DUE)
+        unit = {"currency": book.opened.currency, "decimals": book.opened.decimals}
+        doubts.record(ledger, context, journal.MAYBE_UNSENT, due, **unit)
     if book is not None and listed.unpaid:
         _export_list(
             ledger,

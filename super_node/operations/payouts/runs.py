@@ -10,16 +10,18 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
+from super_node.ledger.enrollment.owner_commands import OTHER
 from super_node.ledger.money.journal import CANCELLED, DUE, EXPORTED
+from super_node.operations.payouts.money_list import some
 from super_node.operations.payouts.periods import period_name
-from super_node.pay.books import finish_booking, read_payout_state
+from super_node.pay.books import PayoutState, finish_booking, read_payments, read_payout_state
 from super_node.pay.compute import Result
 from super_node.pay.money import display
 from super_node.pay.reading import Payout, as_payout, find_payout, list_payouts, totals_of
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted, utc_minute
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import moment_label, worded
+from super_node.runtime.wording import moment_label, owner_label, worded
 
 Claim = tuple[str, int]  # follower, points
 _Decoded = TypeVar("_Decoded")
@@ -114,6 +116,14 @@ def undone_payouts(cluster: Asker, period: str, name: str) -> list[Payout]:
     return [each for each in payouts if each.period == period and each.undone is not None]
 
 
+def _payable_by_hand(cluster: Asker, books: PayoutState) -> list[str]:
+    """Return the owners of the unconfirmed payments to `other:` accounts, which no export records."""
+    if books.lacks_approval and not books.approved:
+        return []
+    payments = read_payments(cluster, "PAYOUT", books.opened.payout)
+    return [it.owner for it in payments if it.account.startswith(OTHER) and it.state in (DUE, CANCELLED)]
+
+
 def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
     """Return a warning for each file of these payouts that a bank may execute although the payout is
     undone."""
@@ -129,6 +139,11 @@ def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
             continue
         if books is None or not books.states[DUE] + books.states[EXPORTED] + books.states[CANCELLED]:
             continue
+        if by_hand := _payable_by_hand(cluster, books):
+            warnings.append(
+                f"these owners may have been paid by hand from the list of payout {payout.name}: "
+                f"{some(by_hand, owner_label)}. Confirm such payments, or a new payout pays them twice"
+            )
         files = [
             f"{each.file.name} (written by {each.user} on {moment_label(each.at)})"
             for each in books.exports

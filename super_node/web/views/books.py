@@ -139,17 +139,23 @@ def payment() -> Response:
     choices = {}
     if found.state != PAID and not (state and state.lacks_approval):
         choices[PAID] = "Paid: the owner has the money"
-    if found.state not in (RETURNED, CANCELLED):
+    if found.overpaid:
+        choices[RETURNED] = "Returned: one overpayment came back, and the payment stays paid"
+    elif found.state not in (RETURNED, CANCELLED):
         choices[RETURNED] = "Returned: the money came back, or was never sent"
     form = PaymentForm()
     form.outcome.choices = [SelectChoice(*each) for each in choices.items()]
-    if form.confirms(f"{found.state} {found.at} {found.account}"):
+    if form.confirms(f"{found.state} {found.at} {found.account} {found.overpaid}"):
         is_paid, reason = form.outcome.data == PAID, form.reason.data or None
         if reason is None and not (is_paid and found.state in OPEN_STATES):
             refuse(form, form.reason, "Enter a reason.")
         else:
             with refusals(form):
-                books.settle(visit.cluster, found.id, is_paid=is_paid, reason=reason)
+                after, _ = books.settle(visit.cluster, found.id, is_paid=is_paid, reason=reason)
+                if not is_paid and after.state == PAID:
+                    return done(
+                        "The overpayment is returned. The payment stays paid.", payout_url(found.payout)
+                    )
                 outcome = "paid" if is_paid else "returned, and is owed again"
                 return done(
                     f"The payment to {owner_label(found.owner)} is marked as {outcome}.",

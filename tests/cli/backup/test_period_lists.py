@@ -189,7 +189,7 @@ def test_a_list_keeps_what_is_not_paid(tmp_path: Path, suffix: str, then: str) -
         lists.append(lost.write(tmp_path / f"late.{suffix}", "late", "--owed"))
         lost.payout("late", "--paid")
     restored.restore(*lists, *lists)
-    assert read_doubts(restored) == ([("other balance", ["0042"])] if then == "paid again" else [])
+    assert other_doubts(restored) == ([("other balance", ["0042"])] if then == "paid again" else [])
     if then == "paid again":  # it may also have been a bonus, so the operator decides
         found = reconcile(restored, replies.status_report("", replies.listed(payments["0042"].id, "RJCT")))
         assert (found.changes, len(found.unmatched)) == ([], 1)
@@ -221,9 +221,24 @@ def test_a_list_that_may_hide_a_return_names_the_owner_until_their_next_payment(
     books, expected = restored.ledger.books, [(kind, ["ann"])] if kind else []
     assert [books.may_be_repaid(each) for each in books.payments] == [bool(kind), False]
     restored.payout("jan", "--period", "2027-01")
-    assert (read_doubts(restored, "jan"), read_doubts(restored)) == (expected, [])
+    assert (other_doubts(restored, "jan"), other_doubts(restored)) == (expected, [])
     restored.payout("jan", "--undo")
-    assert read_doubts(restored) == expected
+    assert other_doubts(restored) == expected
+
+
+def other_doubts(book: Book, *payout: str) -> list[tuple[str, list[str]]]:
+    """Return the doubts apart from the one that every list from before the export causes."""
+    return [each for each in read_doubts(book, *payout) if each.kind != "maybe unsent"]
+
+
+@pytest.mark.parametrize("is_paid", [True, False])
+def test_a_list_from_before_the_export_names_its_owners(tmp_path: Path, is_paid: bool) -> None:
+    lost, restored = Book(6), Book(6)
+    lost.payout("nov", "--period", "2026-11")
+    if is_paid:
+        lost.payout("nov", "--paid")
+    restored.restore(lost.write(tmp_path / "list.xlsx", "nov"))
+    assert read_doubts(restored) == ([] if is_paid else [("maybe unsent", ["ann"])])
 
 
 @pytest.mark.parametrize("is_newer", [True, False])
@@ -234,7 +249,7 @@ def test_only_a_newer_list_replaces_an_account_of_a_known_payout(tmp_path: Path,
     (lost if is_newer else restored).ok("OWNER SET", "ann", "ACCOUNT", account)
     restored.restore(lost.write(tmp_path / "list.csv", "nov"))
     assert restored.ledger.owners["ann"].account == account
-    assert read_doubts(restored) == ([] if is_newer else [("other account", ["ann"])])
+    assert other_doubts(restored) == ([] if is_newer else [("other account", ["ann"])])
 
 
 def test_a_complete_payout_is_only_marked_as_paid(tmp_path: Path) -> None:

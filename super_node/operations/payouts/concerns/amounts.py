@@ -100,7 +100,10 @@ def corrections(payout: PeriodPayout) -> Iterator[Concern]:
         owners = _owners(result.back_pay)
         periods = sorted({each.period for each in result.back_pay})
         amount = display(result.totals.back_pay, result.totals.currency)
-        yield Concern(Code.BACK_PAY, f"the payout includes {amount} of back pay for {some(periods)}", owners)
+        text = f"the payout includes {amount} of back pay for {some(periods)}"
+        if not payout.period.name:
+            text += ". No later pool bears it, so that time may cost more than its own pool"
+        yield Concern(Code.BACK_PAY, text, owners)
     if payout.recorded is None or payout.books is None or payout.books.is_imported:
         return
     is_unsent = all(each.state == DUE for each in payout.payments)

@@ -73,6 +73,8 @@ def _entered(transaction: Transaction) -> tuple[Code, str]:
             f"a {'debt' if is_credit else 'balance'} of {amount} was moved from {owner} to {target}",
         )
     state = "returned" if transaction.action == journal.TAKE_BACK else "paid after all"
+    if entry.kind == journal.REFUNDED:
+        amount = f"overpaid {amount}"
     return (
         Code.SETTLED_BY_HAND,
         f"the {amount} for {owner} in payout {transaction.payout} were marked as {state}",

@@ -70,6 +70,18 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
         yield warning(Code.STILL_DUE, text, (each.owner for each in due))
 
 
+def former_accounts(scope: Scope) -> Iterator[Concern]:
+    """Yield the due payments of an imported payout whose owners have replaced the account that it keeps."""
+    books = scope.payout.books
+    for owner in read_owners(scope.cluster) if books and books.is_imported else ():
+        if (kept := scope.unsent.get(owner.id)) and kept != owner.account:
+            text = (
+                f"this payout keeps {kept}, the former account of {owner.name}: if the payment is not sent "
+                "yet, return it, and pay what is owed"
+            )
+            yield Concern(Code.REPLACED_ACCOUNT, text, [owner.id])
+
+
 def forgotten_payments(scope: Scope) -> Iterator[Concern]:
     """Yield the earlier payouts' payments that were never sent. No later payout includes them."""
     due: dict[str, list[str]] = {each.name: [] for each in scope.earlier}
@@ -92,14 +104,13 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
             if payment.state == RETURNED:
                 text = "the last payment came back, but the account is still the same"
                 yield Concern(Code.FAILED_ACCOUNT, f"{text}: {row.name} ({payment.reason})", [row.owner])
-        elif (
-            scope.unsent.get(row.owner) == row.account and not row.account_changed_at
-        ):  # else it has a warning
-            new.append(row)
-    changed_at = {each.id: each.account_changed_at for each in read_owners(scope.cluster)} if new else {}
+        elif scope.unsent.get(row.owner) == row.account and not row.account_changed_at:
+            new.append(row)  # any other row has a warning already
+    owners = {each.id: each for each in read_owners(scope.cluster)} if new else {}
     for row in new:
-        if at_ms := changed_at.get(row.owner):
-            yield _changed(row.owner, row.name, row.account, at_ms)
+        owner = owners.get(row.owner)
+        if owner and owner.account == row.account and owner.account_changed_at:
+            yield _changed(row.owner, row.name, row.account, owner.account_changed_at)
         elif scope.sent:
             text = f"the account of {row.name} has never been paid: confirm {row.account} with the owner"
             yield Concern(Code.NEW_ACCOUNT, text, [row.owner])

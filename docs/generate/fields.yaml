@@ -222,7 +222,7 @@ outputs:
       | A batch lacks the payments that the bank rejected | It is listed. Read the pain.002, and then the statement again |
       | The bank rejects a duplicate upload, or one of several files of a payout | It is listed, and changes nothing |
       | A transfer comes back as a duplicate | It counts once both debits are known |
-      | Only a booking's text has the payment's id, or its payout was never approved | It is listed |
+      | Only a booking's text has the payment's id | It is listed |
       | You have confirmed or returned the payment by hand | The booking does not count again. If it is in another year, `redated` entries move the payment there. A contradiction is listed |
       | You have deducted a second debit by hand | The debit is listed until you reverse the deduction |
       | An overpayment comes back without its id | `money return` returns one overpayment for each new reason, and only then the payment |

@@ -39,7 +39,6 @@ class Matcher:
         self._cluster = cluster
         self._payments: dict[str, PaymentState] = {}  # by the hash in the id
         self._deductions: dict[str, Counter[tuple[str, str, int]]] = {}  # by payout
-        self._unapproved: dict[str, bool] = {}  # likewise
         self._load(each for report in reports for each in (report.payment_id, report.mentioned) if each)
 
     def payment(self, payment_id: str) -> PaymentState:
@@ -84,15 +83,6 @@ class Matcher:
                 for entry in each.entries if each.action == journal.ADJUST else ():
                     found[entry.owner, each.currency, exact(entry.amount)] += 1 if entry.lowers_owed else -1
         return self._deductions[payment.payout][payment.owner, payment.currency, exact(payment.amount)] > 0
-
-    def was_never_approved(self, payment: PaymentState) -> bool:
-        """Whether the payment is in no file, and its payout has never had the approval that it requires."""
-        if payment.exports:
-            return False
-        if payment.payout not in self._unapproved:
-            state = books.read_payout_state(self._cluster, payment.payout)
-            self._unapproved[payment.payout] = bool(state and state.lacks_approval and not state.approved)
-        return self._unapproved[payment.payout]
 
     def _load(self, ids: Iterable[str]) -> None:
         for each in books.find_payments(self._cluster, sorted({*map(hash_in, ids)} - self._payments.keys())):

@@ -249,8 +249,6 @@ class _Preview:
             event.action, payment.state, payment.events
         ):
             return f"is {payment.state}: read this file again when every node has release 0.11.0"
-        if kind == PAID != payment.state and self._matcher.was_never_approved(payment):
-            return "is debited, but its payout is not approved: find out who has sent it"
         if payment.may_be_repaid and (event.action != DEBIT or _lowers_owed(payment, kind)):
             return _why("restored")
         if _lowers_owed(payment, kind) and self._matcher.is_deducted(payment):

@@ -291,9 +291,9 @@ def test_a_bonus_is_shown_until_a_payout_with_it_is_sent(desk: Desk, tess: Visit
 
 
 def test_an_invented_debit_does_not_make_an_unapproved_payout_count_as_sent(desk: Desk) -> None:
-    desk.do(plan(approval=True), BONUS, pay("unapproved", "--owed"), debit("77.31", 1))
-    assert desk.club.states()[-1] == "due"
-    desk.do(RETURN)
+    desk.do(plan(approval=True), BONUS, "MONEY ADJUST o-1 900 EUR mine other", pay("unapproved", "--owed"))
+    desk.do(debit("77.31", 1), f"MONEY RETURN {read_payments(desk.club)[-2].id} closed")
+    assert desk.club.states()[-2:] == ["returned", "paid"]
     assert "adjustment" in codes(desk.pay("rest", "--owed"))
 
 

@@ -317,9 +317,9 @@ def _period_list(table: Table, name: str, known: Known) -> PeriodList:
 
 
 def _with_states(listed: PeriodList, rows: Sequence[Row]) -> PeriodList:
-    """Add the states other than paid. If all payments are due, the list is from before the export."""
+    """Add the states other than paid. A list from before the export has no states, or only due."""
     states = {_owner(row): state for row in rows if (state := row.cells.get("state", "").lower())}
-    if {*states.values()} == {DUE}:
+    if {*states.values()} <= {DUE}:
         return listed._replace(precedes_export=True)
     return listed._replace(unpaid={owner: it for owner, it in states.items() if it in (DUE, RETURNED)})
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from datetime import UTC, datetime
 from functools import partial
 from itertools import groupby
 from operator import attrgetter
@@ -14,6 +13,7 @@ import msgspec
 
 from super_node.commands import ANY, WRITE, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money import booking, journal
 from super_node.ledger.money.approval_commands import book_of
 from super_node.ledger.money.book_commands import known_payment, post_changes
@@ -25,7 +25,8 @@ from super_node.runtime.rules import Rules
 
 MAX_HISTORY = 50  # transactions of one payment, after which it takes no further report
 LATEST_DATE = 32_503_680_000_000  # the year 3000
-_ZONES_S = 14 * 3600  # the largest offset of a time zone
+_MEAN_YEAR_MS = 146_097 * DAY_MS // 400  # of the Gregorian calendar
+_MARGIN_MS = 2 * DAY_MS  # a year begins within 1.25 days of its mean date, and a time zone adds 14 hours
 
 _bank = partial(command, kind=WRITE, on=Ledger, group="rewards", admin=True, bulk=True, nested=False)
 
@@ -120,9 +121,10 @@ def _redate(
 
 
 def _may_span_years(dates: Iterable[int]) -> bool:
-    """Whether the dates may be in different years in any time zone. The ledger has no time zone rules."""
-    moments = (each // 1000 + offset for each in dates for offset in (-_ZONES_S, _ZONES_S))
-    return len({datetime.fromtimestamp(each, UTC).year for each in moments}) > 1
+    """Whether the dates may be in different years in any time zone. The ledger has no calendar, so this is
+    also true of two dates near the turn of a year."""
+    moments = (each + margin for each in dates for margin in (-_MARGIN_MS, _MARGIN_MS))
+    return len({each // _MEAN_YEAR_MS for each in moments}) > 1
 
 
 # --- Release 0.10.0

@@ -31,8 +31,8 @@ EXPLANATIONS = {
     ),
     journal.MAYBE_SENT: "a due payment may have been sent after the backup: ask the bank before you send it",
     journal.MAYBE_UNSENT: (
-        "a list was saved before its payments were sent, and they now count as paid: compare them with the "
-        "bank's statements, and return those that were never sent"
+        "a list does not show that its payments were sent, but they now count as paid: compare them with "
+        "the bank's statements, and return those that were never sent"
     ),
     journal.MISSING_ENTRIES: (
         "MongoDB had only a part of the journal, so payouts, exports, returns and adjustments may be "

@@ -36,7 +36,7 @@ class PeriodList(NamedTuple):
     unpaid: Mapping[str, str] = {}  # the state of each payment that is due or returned, by owner
     openings: Mapping[str, int] | None = None  # only JSON: each balance before the payout, as journal.exact
     carried_in: str | None = None  # only xlsx: the sum of those balances that are above zero
-    precedes_export: bool = False  # all of its payments are due
+    precedes_export: bool = False  # it does not show that anything was sent
 
     @property
     def needs_books(self) -> bool:

@@ -9,10 +9,13 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
+from super_node.cli.backup.roll_forward import _add_lists
+from super_node.machine.machine import Machine
 from super_node.operations.payouts import owed_payout
 from super_node.pay import settlement
 from super_node.pay.record import verify
 from super_node.runtime.rules import Rules
+from super_node.settings import Settings
 from tests.cli.payouts.test_books import adjust, balances, set_plan, shown, transfers
 from tests.cli.payouts.test_period_payout import Office, amounts
 from tests.pay.test_statement import text_of
@@ -41,6 +44,16 @@ def test_after_a_change_of_currency_owed_pays_it(office: Office) -> None:
     assert [amount for _, amount in transfers("rest.xml")] == ["100.00", "200.00"]
     assert office.run("payout", "again", *NOW, "--currency", "EUR").code == 1
     assert "--currency EUR" not in str(office.pay("third", "--period", office.day())["warnings"])
+
+
+def test_a_restored_list_may_have_paid_it(office: Office) -> None:
+    backup = Machine.load("test", office.cluster.do.machine.dump())
+    office.pay("rest", *NOW, "--xlsx", "rest.xlsx")
+    office.cluster.do.machine = backup
+    office.ledger = backup.ledger
+    _add_lists(backup.ledger, backup.context(), Settings(), ["rest.xlsx"])
+    second = office.pay("second", "--period", office.day())
+    assert second["back_pay"] == "0.00" and "payout rest, which may have paid it" in str(second["warnings"])
 
 
 def test_the_next_period_pays_only_the_rest(office: Office) -> None:

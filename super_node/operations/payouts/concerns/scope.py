@@ -5,10 +5,10 @@ from __future__ import annotations
 from functools import cached_property
 from itertools import dropwhile
 
-from super_node.ledger.money.journal import DUE, PAID, is_zero
+from super_node.ledger.money.journal import DEBIT, DUE, PAID, is_zero
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import is_in_force
-from super_node.pay.books import PayoutState, read_payout_state
+from super_node.pay.books import PayoutState, read_payments, read_payout_state
 from super_node.pay.reading import Payout, list_payouts, totals_of
 from super_node.runtime.asking import Asker
 
@@ -57,11 +57,18 @@ class Scope:
         found = []
         for each in self.earlier:
             books = read_payout_state(self.cluster, each.name)
-            if books and (books.exports or books.states[PAID]):
+            if books and self._was_sent(books):
                 found.append((each, books))
                 if each.period:
                     break
         return found
+
+    def _was_sent(self, books: PayoutState) -> bool:
+        """A debit requires no approval, and one user could invent it. So it alone does not count."""
+        if books.exports or books.approved or not books.lacks_approval:
+            return bool(books.exports or books.states[PAID])
+        payments = read_payments(self.cluster, "PAYOUT", books.opened.payout)
+        return any(each.state == PAID and each.action != DEBIT for each in payments)
 
     @property
     def previous(self) -> Payout | None:

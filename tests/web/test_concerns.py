@@ -213,6 +213,14 @@ ONLY_IN_A_PREVIEW: Causes = {
 AFTER_THE_PAYOUT: Causes = {
     Code.OVERRIDDEN_PLAN: (" mia .*900.00 EUR instead of 300.00", [day(), make("--pool", "900")]),
     Code.REPLACED_ACCOUNT: (f" eve .*confirm {NEW_IBAN}", [day(), make(), NEW_ACCOUNT]),
+    Code.CHANGED_TOKEN: (
+        f"from {WALLET} to 0xBB by eve",
+        [
+            f"OWNER SET o-2 ACCOUNT {WALLET}",
+            lambda desk: desk.configure(currency="EUR", pool=300, token=WALLET),
+            *(day(), make("--safe", "a.csv", name="sent"), day(), make(), "MONEY TOKEN second 0xBB"),
+        ],
+    ),
     Code.LATE_EXCUSE: ("excused after", [day(s_2=2), make(), EXCUSE]),
     Code.OVERDRAWN: ("-5.00", [day(), make(), "MONEY ADJUST o-2 -5 EUR fee id"]),
     Code.STILL_DUE: (

@@ -24,6 +24,7 @@ class Code(StrEnum):
     TRANSFER = auto()
     ENROLLMENT = auto()
     PAYEE = auto()
+    CHANGED_TOKEN = auto()
     SETTLED_BY_HAND = auto()
 
     FAILED_ACCOUNT = auto()

@@ -39,6 +39,7 @@ def _in_books(scope: Scope) -> list[Concern]:
 _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
     ("bonuses, moves, returns and the bank's bookings", "+period|page", _in_books),
     ("the approvals of earlier payouts", "+period|page", changes.unapproved_credits),
+    ("the tokens of earlier payouts", "+period|page", changes.of_token),
     ("changes of the plan", "+period|shares", changes.of_plan),
     ("excuses and changes of services and owners", "+fleet|audit", changes.in_audit_trail),
     ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),

@@ -16,6 +16,7 @@ from super_node.ledger.money import journal
 from super_node.ledger.money.plans import read_plan
 from super_node.operations.payouts.concern import Code, Concern
 from super_node.operations.payouts.concerns.scope import Scope
+from super_node.operations.payouts.exports import recorded_details
 from super_node.operations.payouts.money_list import some
 from super_node.pay.books import Change, Transaction, read_journal, read_payout_state, read_period_plan
 from super_node.pay.facts import read_audit
@@ -91,6 +92,22 @@ def unapproved_credits(scope: Scope) -> Iterator[Concern]:
         if books and (books.lacks_approval or not any(books.states.values())):
             text = f"the balances may come from payout {each.name}, which was made {_by(books.opened)}"
             yield Concern(Code.EARLIER_PERIODS, f"{text} and is not approved: review that payout too")
+
+
+def of_token(scope: Scope) -> Iterator[Concern]:
+    """Yield a token that is not that of the previous Safe file, or not the first one named for the payout."""
+    books = scope.payout.books
+    named = books.approval.tokens if books and books.approval else []
+    if not named:
+        return
+    latest = named[-1].token.lower()
+    details = (recorded_details(each) for _, sent in scope.sent for each in reversed(sent.exports))
+    before = next((each.token for each in details if each and each.token), named[0].token)
+    if before.lower() != latest:
+        first = next(each for each in named if each.token.lower() == latest)
+        yield Concern(
+            Code.CHANGED_TOKEN, f"the token was changed from {before} to {first.token} by {first.user}"
+        )
 
 
 # --- The plan

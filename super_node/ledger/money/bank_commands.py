@@ -157,10 +157,7 @@ def reconcile(ledger: Ledger, context: Context, words: Words) -> Reply:
 def counts_without_booking(action: str, state: str, history: Iterable[Event]) -> bool:
     """Whether MONEY RECONCILE changes a payment. It cannot tell a further booking from a repeated report."""
     earlier = {each.action for each in history}
-    if state not in (*journal.OPEN_STATES, PAID) or earlier & {
-        journal.REVIVE,
-        journal.TAKE_BACK,
-        journal.RETURN,
-    }:
+    was_returned = earlier & {journal.REVIVE, journal.TAKE_BACK, journal.RETURN}
+    if state in (journal.RETURNED, journal.CANCELLED) or was_returned:
         return False
     return journal.DEBIT not in earlier or action == journal.RETURN

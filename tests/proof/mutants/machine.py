@@ -232,8 +232,8 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/money/book_commands.py",
-        "    if payment.state != RETURNED:\n",
-        "    if True:\n",
+        "    elif payment.state != RETURNED:\n",
+        "    else:\n",
         "a payment that is returned twice is booked twice",
     ),
     Mutant(
@@ -245,9 +245,9 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "ledger/money/book_commands.py",
-        "    if state not in (DUE, EXPORTED, PAID) or changed_by == journal.REVIVE:\n",
-        "    if changed_by == journal.REVIVE:\n",
+        "ledger/money/bank_commands.py",
+        "    if state in (journal.RETURNED, journal.CANCELLED) or was_returned:\n",
+        "    if journal.REVIVE in earlier:\n",
         "a bank's old reply revives a returned payment",
     ),
     Mutant(
@@ -259,7 +259,7 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "ledger/money/booking.py",
+        "ledger/money/approval.py",
         '    return owner.account if owner else ""\n',
         "    return payment.account\n",
         "a due payment keeps a replaced account",

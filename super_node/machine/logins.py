@@ -66,11 +66,6 @@ class Directory(NamedTuple):
         """Return the address that gets the user's links; "" if there is none, or the user is revoked."""
         return "" if self.is_revoked(user) else (self.owner(user) or self.login(user)).email
 
-    def is_staff(self, user: str, rules: str = "") -> bool:
-        """Whether a user reaches more than one owner or follower. rules: if not the current ones."""
-        keys = rights_of(rules or self.users.lines.get(user, "")).keys
-        return len(keys) != 1 or not _ONE_SUBJECT.fullmatch(keys[0])
-
     def is_colleague(self, user: str) -> bool:
         """Whether this is neither the acting user nor an owner's user."""
         return user != self.context.actor.user and not self.owner(user)
@@ -126,7 +121,7 @@ class Directory(NamedTuple):
         if self.context.rules < Rules.LOGINS:
             return
         logins.drop_proposals(user)
-        if self.is_staff(user, after or before or ""):
+        if _is_staff(after or before or ""):
             is_on = after is not None and not after.startswith("off")
             self.ledger.notify_staff(self.context, StaffNews.USER if is_on else StaffNews.REVOKED, user)
         if before is None or after is None:  # the next user of this name may be another person
@@ -155,6 +150,12 @@ class Directory(NamedTuple):
         """Whether a `notify` daemon is running that can mail links."""
         lease, turn = self.ledger.notices.lease, self.ledger.notices.marks.get(notices.LINKS_MARK)
         return lease is not None and self.context.at_ms < lease.until and turn == str(lease.turn)
+
+
+def _is_staff(rules: str) -> bool:
+    """Whether these ACL rules are not limited to one owner or one follower."""
+    keys = rights_of(rules).keys
+    return len(keys) != 1 or not _ONE_SUBJECT.fullmatch(keys[0])
 
 
 def _user(raw: bytes) -> str:

@@ -12,13 +12,14 @@ from typing import NamedTuple
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_commands import MAX_EXPORTS
 from super_node.ledger.money.journal import CANCELLED, DEBIT, REJECT, RETURNED, exact, hash_in
+from super_node.operations.books import zone_of_books
+from super_node.operations.payouts.review import total
 from super_node.pay import books, sepa
 from super_node.pay.bank_replies import Report
 from super_node.pay.books import PaymentState
-from super_node.pay.reading import list_payouts, list_periods
+from super_node.pay.reading import list_payouts
 from super_node.runtime.asking import Asker
 from super_node.runtime.wording import worded
-from super_node.runtime.zones import zone_named
 
 _NOT_OURS = "it names no payment or file of the books"
 
@@ -90,7 +91,7 @@ class Matcher:
 
     @cached_property
     def _zone(self) -> tzinfo:
-        return zone_named(next((each.zone for each in list_periods(self._cluster)), "UTC"))
+        return zone_of_books(self._cluster)
 
     @cached_property
     def _files(self) -> dict[str, tuple[str, int]]:
@@ -106,7 +107,11 @@ class Matcher:
         versions = [self._exported(each) for each in exports if each.issue == issue]
         if report.outcome == "debited":
             versions += [part for each in versions for part in _parts(each, report.date)]
-        fitting = [each for each in versions if each and _agrees(report, _total(each), each[0].currency)]
+        fitting = [
+            each
+            for each in versions
+            if each and _agrees(report, total([it.amount for it in each]), each[0].currency)
+        ]
         lacks_amount = report.outcome != "rejected" and not report.amount
         if not versions:
             why = f"the books do not know which payments of payout {name} the file had: " + worded(
@@ -196,10 +201,6 @@ def return_it() -> str:
 
 def _settle_it() -> str:
     return worded("use `money confirm` or `money return`", page="mark the payment as paid or returned")
-
-
-def _total(payments: Sequence[PaymentState]) -> str:
-    return journal.as_decimal(sum(exact(each.amount) for each in payments), 0)
 
 
 def _agrees(report: Report, amount: str, currency: str) -> bool:

@@ -139,7 +139,7 @@ class Transaction(msgspec.Struct, frozen=True):
 
 
 class ApprovedToken(msgspec.Struct, frozen=True):
-    """A token for a Safe file, and a user who has approved it."""
+    """One user's approval of the token that a Safe file transfers."""
 
     token: str
     user: str

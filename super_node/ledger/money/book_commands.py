@@ -192,11 +192,11 @@ def confirm(ledger: Ledger, context: Context, words: Words) -> Reply:
         booking.require_no_unfinished_payout(ledger)
         if context.rules >= Rules.TWO_PEOPLE and not payment.exports:
             approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
-        _settle(ledger, context, journal.REVIVE, [payment], reason)
+        _settle(ledger, context, journal.REVIVE, payment, reason)
     elif payment.state != PAID:
         if payment.state == DUE:
             approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
-        _settle(ledger, context, journal.CONFIRM, [payment], reason or "confirmed by hand")
+        _settle(ledger, context, journal.CONFIRM, payment, reason or "confirmed by hand")
     return OK
 
 
@@ -213,7 +213,7 @@ def return_payment(ledger: Ledger, context: Context, words: Words) -> Reply:
         entries = [payment.entry(journal.REFUNDED, PAID, journal.OWED)]
         post_changes(ledger, context, journal.TAKE_BACK, payment.payout, entries, reason=reason)
     elif payment.state != RETURNED:
-        _settle(ledger, context, journal.TAKE_BACK, [payment], reason)
+        _settle(ledger, context, journal.TAKE_BACK, payment, reason)
     return OK
 
 
@@ -225,13 +225,9 @@ def _repeats_refund(payment: BookedPayment, reason: str) -> bool:
     )
 
 
-def _settle(
-    ledger: Ledger, context: Context, action: str, payments: Sequence[BookedPayment], reason: str
-) -> None:
-    entries = [
-        booking.change(ledger, it, RETURNED if action == journal.TAKE_BACK else PAID) for it in payments
-    ]
-    post_changes(ledger, context, action, payments[0].payout, entries, reason=reason)
+def _settle(ledger: Ledger, context: Context, action: str, payment: BookedPayment, reason: str) -> None:
+    entry = booking.change(ledger, payment, RETURNED if action == journal.TAKE_BACK else PAID)
+    post_changes(ledger, context, action, payment.payout, [entry], reason=reason)
 
 
 def post_changes(

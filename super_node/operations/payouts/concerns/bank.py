@@ -27,7 +27,7 @@ _ACTIONS = (
 
 def in_books(scope: Scope) -> Iterator[Concern]:
     """Yield what reconciliations have found since the previous period's payout."""
-    after = next((books.opened.serial for each, books in scope.sent if each.period), 0)
+    after = scope.previous_serial
     currency = scope.payout.plan.currency
     read = [
         it for it in read_journal(scope.cluster, after) if it.action in _ACTIONS and it.currency == currency

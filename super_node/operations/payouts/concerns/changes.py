@@ -41,7 +41,7 @@ def in_books(scope: Scope) -> Iterator[Concern]:
     """Yield what was entered by hand and is in no payout that was sent, the largest amount first."""
     payout = scope.payout
     sent = {each.name for each, _ in scope.sent}
-    after = next((books.opened.serial for each, books in scope.sent if each.period), 0)
+    after = scope.previous_serial
     by_hand = []
     paid_up_to: dict[str, int] = {}  # a serial number for each owner
     for each in read_journal(scope.cluster, after, payout.books.opened.serial if payout.books else MOST):

@@ -1,4 +1,4 @@
-"""The concerns about who is paid: the owners' accounts, balances and open requests."""
+"""Finds the concerns about the owners' accounts, balances and open requests."""
 
 from __future__ import annotations
 

@@ -74,3 +74,8 @@ class Scope:
     def previous(self) -> Payout | None:
         """The latest of the sent payouts that paid a period."""
         return next((each for each, _ in self.sent if each.period), None)
+
+    @property
+    def previous_serial(self) -> int:
+        """The serial number at which `previous` begins in the journal; 0 if there is no such payout."""
+        return next((books.opened.serial for each, books in self.sent if each.period), 0)

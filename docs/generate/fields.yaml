@@ -703,7 +703,7 @@ commands:
       The `LOGIN` commands manage [logins to the pages](../guides/logins.md), and also work without a users file. Those that
       grant or revoke access also require the permission for `ACL SETUSER`.
     arguments:
-      role: "`operator`, `treasurer`, `owner` or `other`. It is only a label, but operators get the mails about requests."
+      role: "`operator`, `treasurer`, `auditor` (since 0.11.0), `owner` or `other`. It is only a label, but operators get the mails about requests."
       email: The address for login links. Empty for an owner, whose address `OWNER SET` changes.
     reply: OK
     errors: &login_errors

@@ -15,7 +15,7 @@ import msgspec
 
 from super_node.commands import ANY, OK, READ, WRITE, Error, RefusedError, Reply, Simple, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.logins import OWNER, OWNER_PREFIX, ROLES, Login, Proposal, Ticket
+from super_node.ledger.enrollment.logins import AUDITOR, OWNER, OWNER_PREFIX, ROLES, Login, Proposal, Ticket
 from super_node.ledger.enrollment.owner_commands import parse_email
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.request_commands import void_proposals
@@ -186,8 +186,9 @@ _internal = partial(_command, group="internal")
 )
 def add(directory: Directory, words: Words) -> Reply:
     user, role, email, rules = _user(words[2]), words[3].decode("latin-1"), parse_email(words[4]), words[5:]
-    if role not in ROLES:
-        raise RefusedError(f"ERR invalid role: give one of {', '.join(ROLES)}")
+    roles = (*ROLES, AUDITOR) if directory.context.rules >= Rules.AUDITORS else ROLES
+    if role not in roles:
+        raise RefusedError(f"ERR invalid role: give one of {', '.join(roles)}")
     if (role == OWNER) != user.startswith(OWNER_PREFIX):
         raise RefusedError(f"ERR the names of owners' users, and no others, begin with '{OWNER_PREFIX}'")
     if role != OWNER and directory.takes_two:
@@ -211,7 +212,8 @@ def _is_first_colleague(directory: Directory) -> bool:
     """Whether the acting user has turned approval on, and there has never been anybody to ask."""
     ledger = directory.ledger
     switch = ledger.settings.values.get(APPROVAL)
-    users = {*ledger.logins.staff(), switch.user if switch else ""}
+    users = {user for user, login in ledger.logins.staff().items() if login.role != AUDITOR}
+    users.add(switch.user if switch else "")
     for book in ledger.books.payouts.values():
         users.update(each.user for each in (book.opened, *book.approvals))
     if users != {directory.context.actor.user}:

@@ -10,7 +10,15 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from super_node.ledger.enrollment.logins import OPERATOR, OTHER, OWNER, OWNER_PREFIX, TREASURER, Proposal
+from super_node.ledger.enrollment.logins import (
+    AUDITOR,
+    OPERATOR,
+    OTHER,
+    OWNER,
+    OWNER_PREFIX,
+    TREASURER,
+    Proposal,
+)
 from super_node.machine.logins import LINK_S, PROPOSED
 from super_node.runtime.asking import (
     Asker,
@@ -32,6 +40,8 @@ STAFF_RULES = {
     TREASURER: "on ~* +@connection +@rewards +reward|adjust +raft|info +follower|list +follower|info "
     "+period|start +period|record +period|commit +period|page +owner|list +fleet|list +fleet|audit "
     "+money|adjust",
+    AUDITOR: "on ~* +@connection +@rewards +raft|info +follower|list +follower|info +follower|audit "
+    "+period|page +owner|list +fleet|list +fleet|audit -@write",
 }
 # No channels: a pattern cannot name an owner's followers.
 _OWNER_RULES = "+@connection +@followers +@rewards +once +fleet|list +fleet|audit +owner|list"

@@ -97,6 +97,10 @@ class Rules(IntEnum):
 
     TWO_PEOPLE = 11  # nobody approves their own change, and no page lets one user weaken the approval
 
+    AUDITORS = 11  # the role auditor
+    ERASURE = 11  # OWNER ERASE
+    REOPENED_PAYMENTS = 11  # MONEY REOPEN puts back a payment that was marked as paid by mistake
+
     SENDER_RANKS = 11  # a notifier takes the lease from a notifier that is less able to send
 
     DAILY_TOTALS = 11  # 90 days of uptime and response time for each service

@@ -11,8 +11,10 @@ from typing import Any
 import pytest
 
 from super_node.clients.request import Request
+from super_node.commands import COMMANDS, READ
 from super_node.operations import people
 from super_node.operations.requests import propose_account
+from super_node.security.users import User
 from super_node.settings import Settings, WebSettings
 from super_node.web import app
 from super_node.web.site import Site
@@ -23,7 +25,8 @@ from tests.web.test_site import basic
 from tests.web.web_support import answer, status
 
 OPERATOR, STAFF = {"operator"}, {"operator", "treasurer"}
-READERS = {*STAFF, "viewer"}
+BOOKS = {*STAFF, "auditor"}
+READERS = {*BOOKS, "viewer"}
 USERS = {*READERS, "ann", "bob"}
 ALL = {*USERS, "nobody"}
 # Who is admitted, by endpoint. It is written apart from the views' declarations. The URLs name Ann's things.
@@ -36,12 +39,15 @@ ADMITTED = {
     "api.overview api.problems api.members api.followers api.newest api.rewards": READERS,
     "monitoring.cluster monitoring.unknown": READERS,
     "monitoring.status monitoring.metrics": {"operator", "viewer"},
-    "api.follower_audit": {"operator", "viewer", "ann"},
-    "api.audit requests.index requests.one": {*STAFF, "ann", "bob"},
+    "api.follower_audit": {"operator", "auditor", "viewer", "ann"},
+    "api.audit requests.index requests.one": {*BOOKS, "ann", "bob"},
     "requests.withdraw": {"operator", "ann", "bob"},
-    "own_money.payments own_money.year": {*STAFF, "ann"},
+    "own_money.payments own_money.year": {*BOOKS, "ann"},
     "own_money.account own_service.*": {"operator", "ann"},
-    "payouts.* exports.* books.* book_files.* plan.edit sheet.export sheet.example": STAFF,
+    "payouts.index payouts.review payouts.payout exports.payment_list exports.statements": BOOKS,
+    "books.balances books.entries book_files.* plan.edit sheet.export sheet.example": BOOKS,
+    "payouts.make payouts.owed payouts.approve payouts.mark_paid payouts.undo exports.payment_file": STAFF,
+    "books.adjust books.payment books.bank": STAFF,
     "sheet.upload services.* requests.decide plan.change announcements.* settings.*": OPERATOR,
     "people.index people.invite* people.link people.revoke people.restore": OPERATOR,
     "people.proposals people.decide": STAFF,
@@ -88,14 +94,14 @@ def net(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Netwo
 
 def logged_in(net: Network, who: str) -> tuple[Visitor, dict[str, str]]:
     """Return a client, and the fields that pass the check for CSRF."""
-    visitor = net.visitor(who * (who in STAFF), owner=who * (who in ("ann", "bob")))
+    visitor = net.visitor(who * (who in BOOKS), owner=who * (who in ("ann", "bob")))
     if who == "viewer":
         visitor.send(people.make_link(net.cluster, "", "monitor"), "Log in")
     visitor.headers = {}
     return visitor, {"csrf_token": visitor.get("/logout").form("Log out").values["csrf_token"]}
 
 
-@pytest.mark.parametrize("who", ["nobody", "bob", "viewer", "treasurer", "ann", "operator"])
+@pytest.mark.parametrize("who", ["nobody", "bob", "viewer", "auditor", "treasurer", "ann", "operator"])
 def test_every_route_admits_only_its_roles(net: Network, who: str, request: pytest.FixtureRequest) -> None:
     (visitor, token), wrong = logged_in(net, who), []
     request.addfinalizer(visitor.keep_alive().close)
@@ -111,6 +117,13 @@ def test_every_route_admits_only_its_roles(net: Network, who: str, request: pyte
             assert not [each for each in PRIVATE if each.encode() in page.body], url
     assert wrong == []
     assert who in ("ann", "operator") or net.cluster.ask("FLEET", "AUDIT") == audited
+
+
+def test_an_auditor_may_run_no_command_that_changes_anything() -> None:
+    auditor = User(["audrey", *people.STAFF_RULES["auditor"].split()])
+    allowed = [each for each in COMMANDS.values() if auditor.may_run(each)]
+    others = [it.shown_name for it in allowed if it.kind is not READ and it.group != "connection"]
+    assert [each for each in others if not re.search(r"^command|\|help$", each)] == ["raft|info"]
 
 
 def test_without_users_only_the_dashboard_needs_no_login(tmp_path: Path) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 OPERATOR, TREASURER, OWNER, OTHER = ROLES = "operator", "treasurer", "owner", "other"
+AUDITOR = "auditor"  # a further role, since Rules.AUDITORS
 OWNER_PREFIX = "owner."  # of the name of an owner's user
 
 

@@ -1,4 +1,4 @@
-"""Who has access to the pages: the operator invites and revokes owners, treasurers and other operators."""
+"""Who has access to the pages: the operator invites and revokes owners and staff."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from wtforms.validators import DataRequired
 
 from super_node.clients.accounts import email_warning
 from super_node.commands import RefusedError
-from super_node.ledger.enrollment.logins import OPERATOR, OWNER, OWNER_PREFIX, TREASURER
+from super_node.ledger.enrollment.logins import AUDITOR, OPERATOR, OWNER, OWNER_PREFIX, TREASURER
 from super_node.ledger.enrollment.owner_commands import parse_email
 from super_node.machine.logins import LINK_S
 from super_node.operations import people
@@ -28,7 +28,7 @@ pages = Routes("people")
 
 
 class StaffForm(Form):
-    """Invites a treasurer or an operator."""
+    """Invites a treasurer, an operator or an auditor."""
 
     user = StringField(
         "User name", [DataRequired()], description="A short name for the audit trail, such as tina."
@@ -39,6 +39,7 @@ class StaffForm(Form):
         choices=[
             SelectChoice(TREASURER, "Treasurer: reviews and pays"),
             SelectChoice(OPERATOR, "Operator: may change everything"),
+            SelectChoice(AUDITOR, "Auditor: reads, and changes nothing"),
             SelectChoice("", "An existing user, whose permissions stay"),
         ],
     )

@@ -275,6 +275,10 @@ notify:
   # What else an owner is notified of during a reported outage. null: its first ban, and the end of that ban,
   # except for a probed service under `basis: time`. true: every warning and ban. false: neither.
   bans: null
+  # Whether operators and treasurers are mailed their pending work, such as a period to pay. A reminder follows
+  # after 3, 7, 14, 28 and 56 days. A download or a confirmation is no longer requested once two payouts in a row
+  # have gone without it for 28 days. If the staff have no email addresses, `alerts` receives the list.
+  pending_work: true
 
 # The backups that each node makes by itself.
 backup:

@@ -716,7 +716,7 @@ commands:
   LOGIN LINK:
     arguments:
       hash: &link_hash The SHA-256 of the secret in the link `/login/USER/SECRET`, in hexadecimal.
-      seconds: How long the link is valid, up to 86400.
+      seconds: How long the link is valid, up to 604800.
     reply: OK
     errors: *login_errors
   LOGIN REVOKE:
@@ -1242,6 +1242,8 @@ commands:
       | Kind | Event | `about` | `number` | `of` | `text` |
       | --- | --- | --- | --- | --- | --- |
       | `down`, `flapping` | A follower is down, or keeps going down and up; `last_miss` is the reason | follower | when the latest outage began | an internal code of the reason | its name, if it has one |
+      | `still down` | An outage has lasted 1, 3, 7 or 14 days, or a multiple of 30. Since 0.11.0 | follower | as for `down` | as for `down` | its name, if it has one |
+      | `retired`, `transferred`, `received` | A follower was retired, or transferred from or to the owner at `address`. Since 0.11.0 | follower | | | its name, if it has one |
       | `up` | A follower that was `down` is up again | follower | when the outage began | its length in milliseconds | its name, if it has one |
       | `stable` | A follower that was `flapping` stays up | follower | since when | | its name, if it has one |
       | `certificate` | A service's certificate expires soon | follower | whole days until it fails the check | | its name, if it has one |
@@ -1249,7 +1251,7 @@ commands:
       | `ban` | A ban began | follower | when its cooldown ends | 1 for misses while it is `down` or `flapping`; 2 if it was already banned in this outage | `misses` or `spam` |
       | `ban over` | A ban ended, or a self-reporting follower may join again | follower | | as for its `ban` | |
       | `pardon` | An admin lifted a ban | follower | | | the reason |
-      | `payout`, `paid`, `undone` | A payout was completed, paid or undone | payout | | | its period; `none` for a payout of what is owed; empty for a payout of points |
+      | `payout`, `paid`, `undone` | A payout was completed and has any approval that it requires; or it was paid or undone after that | payout | | | its period; `none` for a payout of what is owed; empty for a payout of points |
       | `sent`, `returned` | One payment was paid after its payout was marked as paid, or was returned; `address` is the recipient | the owner's name | | | the amount, the currency and the payout, separated by spaces |
       | `request` | A request was made or closed; `address` is the owner's | the owner's name | | | the request as JSON, with an abbreviated account |
       | `login`, `invited` | A login link is to be mailed; `address` is the recipient | the user | | | the person's name |
@@ -1269,7 +1271,8 @@ commands:
       serial: (integer) The notice's serial number, from 1 and without gaps
       at: (integer) When the event happened
       kind: >-
-        (`down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `request`, `login`, `invited`, `payout`, `paid`,
+        (`still down`, `retired`, `transferred`, `received`,
+        `down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `request`, `login`, `invited`, `payout`, `paid`,
         `undone`, `sent`, `returned`, `excused`, `counted`, `unmeasured`, `measured`, `outbox`, `expiring`, `expired`, `account` or
         `email`) The kind of event
       about: (string) The follower, payout, owner or cause; otherwise empty
@@ -1437,6 +1440,22 @@ commands:
     fields:
       stored: (integer) 1 if the link is valid; 0 if none was requested, or the user or the address has changed since
     errors: *invalid
+  NOTICE INVITE:
+    notes: The permission for `NOTICE LINK` includes this command.
+    arguments:
+      hash: *link_hash
+    reply: stored
+    fields:
+      stored: (integer) As for `NOTICE LINK`
+    errors: *invalid
+  NOTICE WORK:
+    notes: The start page and the notifier derive each person's tasks from the reply. The permission for `NOTICE LIST` includes this command.
+    reply: json
+    fields:
+      json: >-
+        (string) JSON with the `staff`, the latest 12 `unpaid` periods, the latest 100 `payouts`, the `totals` of the books, the number of open
+        `requests`, and up to 5 owners each in `returned`, `without_account` and `uninvited`. Other fields are internal.
+        `null` while a payout is being booked, and until every node has 0.11.0
   NOTICE MARKS:
     arguments:
       cursor: *cursor
@@ -2438,6 +2457,7 @@ since:
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]
-  0.11.0: [SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
+  0.11.0: [NOTICE INVITE, NOTICE WORK,
+    SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]

@@ -37,6 +37,7 @@ from super_node.ledger.enrollment import (
     services,
     terms,
 )
+from super_node.ledger.enrollment.logins import PROPOSAL_MS
 from super_node.ledger.measurement import (
     away,
     check_options,
@@ -460,6 +461,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             _time(logins.LINK_S),
             "Request another. `login-link --valid` extends it",
         ),
+        ("Validity of an invitation", _time(logins.INVITATION_S), "Request a login link"),
         ("Validity of a join token", _time(invite.VALID_S), "Run `invite-node` again; `--valid` extends it"),
         ("Length of a session", _time(logins.SESSION_S), "Log in again"),
         (
@@ -471,7 +473,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         (f"Mailed links for a user in {_time(logins.LINK_S)}", logins.MOST_MAILS, "No mail is sent"),
         (
             "Invitations that wait for a second user",
-            f"{logins.MOST_PROPOSALS}, for {_time(logins.PROPOSAL_MS // 1000)} each",
+            f"{logins.MOST_PROPOSALS}, for {_time(PROPOSAL_MS // 1000)} each",
             "The form is refused; the invitation expires",
         ),
         (

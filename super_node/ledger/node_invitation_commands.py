@@ -9,6 +9,7 @@ import msgspec
 from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
 from super_node.ledger.node_invitations import LONGEST_S, MOST_INVITATIONS, NodeInvitation
+from super_node.ledger.notification.notices import StaffNews
 from super_node.ledger.sites import parse_site, set_site
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -68,6 +69,7 @@ def join(ledger: Ledger, context: Context, words: Words) -> Reply:
     if not invitation.claim:
         invitation.claim = words[2].decode()
         invitation.node_id = max([highest_id, *ledger.sites]) + 1
+        ledger.notify_staff(context.by(site), StaffNews.JOINED, str(invitation.node_id))
     set_site(ledger, context.by("(join)"), invitation.node_id, site)
     return invitation.node_id
 

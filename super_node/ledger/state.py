@@ -139,6 +139,7 @@ REPLICATED: dict[str, Any] = {
     "terms.at_open": dict[str, Terms],
     "terms.away_rules": Annotated[AwayRules | None, Rules.HEALTH_CHECKS],
     "trails": dict[str, Trail],
+    "notices.held_payouts": list[str],
     "notices.watched": dict[str, Watch],
     "notices.unmeasured": dict[str, Unmeasured],
     "notices.rank": Annotated[int, Rules.SENDER_RANKS],
@@ -627,11 +628,20 @@ class Ledger:
             self.notify_staff(context, StaffNews.APPROVAL_OFF)
 
     def notify_staff(self, context: Context, news: StaffNews, subject: str = "") -> None:
-        """Add a notice for each address of the staff, if payouts require approval."""
-        is_relevant = news is StaffNews.APPROVAL_OFF or self.requires_approval(context.at_ms)
+        """Add a notice for each address of the staff. Most news matter only if payouts require approval."""
+        is_relevant = news in (StaffNews.APPROVAL_OFF, StaffNews.JOINED) or self.requires_approval(
+            context.at_ms
+        )
         if is_relevant and context.rules >= Rules.TWO_PEOPLE:
             for email in sorted({each.email for each in self.logins.staff().values() if each.email}):
                 self.notices.add(context, STAFF, context.actor.user, text=f"{news} {subject}", to=email)
+
+    def notify_owner(self, context: Context, kind: str, follower_id: str) -> None:
+        """Add a notice of a kind in OF_ENROLLMENT for the email address of the follower's current owner."""
+        terms = self.terms.of(follower_id)
+        owner = self.owners.get(terms.owner)
+        if owner and owner.email and context.rules >= Rules.OWNER_NEWS:
+            self.notices.add(context, kind, follower_id, text=terms.name, to=owner.email)
 
     def follow_database_setting(self, context: Context) -> None:
         """Pause or resume the outbox if database.enabled has changed."""

@@ -15,7 +15,16 @@ import msgspec
 
 from super_node.commands import ANY, OK, READ, WRITE, Error, RefusedError, Reply, Simple, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.logins import AUDITOR, OWNER, OWNER_PREFIX, ROLES, Login, Proposal, Ticket
+from super_node.ledger.enrollment.logins import (
+    AUDITOR,
+    OWNER,
+    OWNER_PREFIX,
+    PROPOSAL_MS,
+    ROLES,
+    Login,
+    Proposal,
+    Ticket,
+)
 from super_node.ledger.enrollment.owner_commands import parse_email
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.request_commands import void_proposals
@@ -29,10 +38,11 @@ from super_node.runtime.rules import Rules
 from super_node.security.rights import NAME, rights_of
 
 LINK_S, LONGEST_LINK_S, SESSION_S = 600, 86_400, 12 * 3600
+INVITATION_S = 7 * 86_400
 MOST_LINKS, MOST_SESSIONS, MOST_FORMS = 5, 10, 100  # of each user; a new one displaces the oldest
 MOST_MAILS = 3  # to each user within LINK_S, so a user who gets no further mail has a valid link
 MOST_USERS_OF_ADDRESS = 20
-MOST_PROPOSALS, PROPOSAL_MS = 20, 7 * DAY_MS
+MOST_PROPOSALS = 20
 USERS_A_PAGE = 1000
 PROPOSED = Simple("PROPOSED")  # the reply to a page's LOGIN ADD that waits for machine/staff.py
 _ONE_SUBJECT = re.compile(r"(owner|follower):[^*?\[]+")  # a key pattern
@@ -107,9 +117,10 @@ class Directory(NamedTuple):
             new = Ticket(key.decode(), now + 1000 * seconds, value.decode())
             tickets[:] = [*(each for each in tickets if now < each.until), new][-most:]
 
-    def issue_link(self, login: Login, key: bytes, seconds: int, *, mailed: bool) -> None:
-        """Add a link. Each retry of a mail adds one, so mailed links displace only each other."""
-        kind = "mailed" if mailed and self.context.rules >= Rules.MAILED_LINKS else ""
+    def issue_link(self, login: Login, key: bytes, seconds: int, kind: str = "") -> None:
+        """Add a link. Each retry of a mail adds one, so only links of one kind displace each other."""
+        if self.context.rules < Rules.MAILED_LINKS:
+            kind = ""
         same = [each for each in login.links if each.value == kind]
         self.issue(same, MOST_LINKS, key, seconds, kind.encode())
         login.links = [each for each in login.links if each.value != kind] + same
@@ -286,7 +297,8 @@ def invite(directory: Directory, words: Words) -> Reply:
 @_admin("LOGIN LINK user hash seconds", WRITE, words=5, help="Registers the secret of a login link")
 def link(directory: Directory, words: Words) -> Reply:
     user, key = _user(words[2]), arguments.secret_hash(words[3])
-    seconds = arguments.integer(words[4], "seconds", 1, LONGEST_LINK_S)
+    longest = INVITATION_S if directory.context.rules >= Rules.LONG_INVITATIONS else LONGEST_LINK_S
+    seconds = arguments.integer(words[4], "seconds", 1, longest)
     is_of_colleague = directory.is_colleague(user)
     if is_of_colleague and directory.takes_two:
         raise RefusedError(
@@ -294,7 +306,7 @@ def link(directory: Directory, words: Words) -> Reply:
         )
     login = directory.admitted(user)
     if directory.find(login.links, key) is None:
-        directory.issue_link(login, key, seconds, mailed=False)
+        directory.issue_link(login, key, seconds)
         directory.ledger.audit(directory.context, "user.link", None, {"name": user})
         if is_of_colleague:
             directory.ledger.notify_staff(directory.context, StaffNews.LINK, user)
@@ -377,11 +389,28 @@ def list_logins(directory: Directory, words: Words) -> Reply:
     help="Registers the secret of a login link that was requested for this address within the last day",
 )
 def mailed_link(directory: Directory, words: Words) -> Reply:
+    return _register_mailed(directory, words, LINK_S, "mailed")
+
+
+@_admin(
+    "NOTICE INVITE user hash email",
+    WRITE,
+    words=5,
+    group="followers",
+    rules=Rules.LONG_INVITATIONS,
+    granted_with="notice|link",
+    help="Registers a link as NOTICE LINK does, but for an invitation, which lasts a week",
+)
+def mailed_invitation(directory: Directory, words: Words) -> Reply:
+    return _register_mailed(directory, words, INVITATION_S, "invitation")
+
+
+def _register_mailed(directory: Directory, words: Words, seconds: int, kind: str) -> int:
     user, key = _user(words[2]), arguments.secret_hash(words[3])
     login, since = directory.login(user), directory.context.at_ms - DAY_MS
     if max(login.mailed_at, default=since) <= since or directory.email(user).encode() != words[4]:
         return 0
-    directory.issue_link(login, key, LINK_S, mailed=True)
+    directory.issue_link(login, key, seconds, kind)
     return 1
 
 

@@ -8,6 +8,7 @@ It notifies owners of outages, certificates and payouts, and alerts the operator
     alerts.py                which problems have lasted; sent_alerts.py: who has received them
     messages.py, logins.py   the text of each message
     payments.py              who is notified of a payout
+    work.py                  the staff's pending work, and its reminders
     shared_outages.py        whether a message waits for other services
     delivery.py              sends a message; health.py: whether that works
     marks.py                 delivery progress, kept in the ledger

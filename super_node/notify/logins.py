@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from itertools import takewhile
 
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
 from super_node.ledger.notification.notices import INVITED, OF_LOGIN
-from super_node.machine.logins import LINK_S
+from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.notify.delivery import Message
 from super_node.notify.marks import Marks
 from super_node.notify.messages import Event
 from super_node.notify.network import Network
-from super_node.operations.people import new_link
+from super_node.operations.people import link_validity, new_link
+from super_node.runtime.asking import NoPermissionError, OldRulesError
 
 _FOR_OWNERS = " There you see your uptime and your pay, announce maintenance, and can dispute an outage."
 
@@ -22,6 +24,15 @@ def of_one_message(events: Sequence[Event]) -> list[Event]:
     return list(takewhile(lambda each: (each.kind in OF_LOGIN) == (events[0].kind in OF_LOGIN), events))
 
 
+def _register(marks: Marks, event: Event, hashed: str, *, is_invitation: bool) -> int:
+    """Return for how many seconds the link is valid; 0 if the user may not have one."""
+    link = event.about, hashed, event.address
+    if is_invitation:
+        with suppress(OldRulesError, NoPermissionError):
+            return INVITATION_S if marks.read(int, "INVITE", *link) else 0
+    return LINK_S if marks.read(int, "LINK", *link) else 0
+
+
 def with_links(
     marks: Marks, title: str, site: str, events: Sequence[Event], network: Network
 ) -> Message | None:
@@ -29,21 +40,24 @@ def with_links(
 
     Raises ClusterError or LeaseLost."""
     links = []
+    invited = [each.about for each in events if each.kind == INVITED]
     for user, event in {each.about: each for each in events}.items():
         url, hashed = new_link(site, user)
-        if marks.read(int, "LINK", user, hashed, event.address):
-            links.append(f"Log in as {event.text}:\n{url}")
+        if seconds := _register(marks, event, hashed, is_invitation=user in invited):
+            links.append(
+                f"Log in as {event.text}:\n{url}\nThis link works once, for {link_validity(seconds)}."
+            )
     if not links:
         return None
     subject, opening = (
         "your login link",
         "You have asked for a login link. If that was not you, ignore this mail.",
     )
-    if invited := [each for each in events if each.kind == INVITED]:
-        is_owner = invited[0].about.startswith(OWNER_PREFIX)
+    if invited:
+        is_owner = invited[0].startswith(OWNER_PREFIX)
         subject, opening = "your invitation", f"You now have access to {title}.{_FOR_OWNERS * is_owner}"
     closing = (
-        f"A link works once, for {LINK_S // 60} minutes. Do not forward it. You need no password: to get a "
+        "Do not forward this mail. You need no password: to get a "
         f"new link at any time, enter this email address at {site}/login"
     )
     return Message(

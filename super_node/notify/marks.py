@@ -6,6 +6,7 @@
     troubles KEY   JSON: the names of the alerts sent to that operator and not yet reported as resolved
     reminded KEY   when that operator was last sent all open alerts, in epoch milliseconds
     daily KEY      JSON: the time of the last summary, and the totals of the followers in it
+    work KEY       JSON: when that address was last sent its pending work, and hashes of those tasks
     down after     the setting notify.down_after, which the ledger applies; absent for the default
     mails links    the lease's turn if its holder can send email; the pages offer mailed links only then
     sender         JSON: whether delivery works (operations/sender.py)

@@ -32,7 +32,8 @@ Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
 # In these, `about` is an owner's name, and `address` the recipient.
 OF_OWNER = (notices.ACCOUNT, notices.EMAIL, notices.RETURNED, notices.SENT)
 _SENT = "The money has been sent. If it does not arrive, contact the fleet's operator."
-_FOR_TITLE = (notices.STAFF, *OF_OWNER, watch.DOWN, watch.FLAPPING, notices.BAN)  # the most urgent first
+# The most urgent first.
+_FOR_TITLE = (notices.STAFF, *OF_OWNER, watch.DOWN, watch.STILL_DOWN, watch.FLAPPING, notices.BAN)
 _LISTED_FIRST = (notices.STAFF, notices.ACCOUNT, notices.EMAIL)  # no number of other events can hide these
 _ALARMING = (
     *_FOR_TITLE,
@@ -45,7 +46,19 @@ _ALARMING = (
     notices.EXPIRED,
     DROPPED,
 )
-_OF_MANY = {watch.DOWN: "are down", watch.UP: "are up again", watch.FLAPPING: "are flapping"}
+_OF_MANY = {
+    watch.DOWN: "are down",
+    watch.UP: "are up again",
+    watch.FLAPPING: "are flapping",
+    watch.STILL_DOWN: "are still down",
+}
+_UNEXPECTED = "If you did not expect this, contact the operator before the period is paid."
+# What has happened to a service, and what follows from it.
+_OF_ENROLLMENT = {
+    notices.RETIRED: ("retired", "A retired service no longer earns pay. You keep what it has earned."),
+    notices.TRANSFERRED: ("transferred from you", "You keep what a service has earned before its transfer."),
+    notices.RECEIVED: ("transferred to you", "A service earns for you from its transfer on."),
+}
 _REASONS: dict[int, str] = {
     Saw.NO_TEXT: "the response does not contain the expected text",
     Saw.SLOW: "it responded too slowly",
@@ -150,6 +163,9 @@ def of_events(cluster: str, site: str, events: Sequence[Event], network: Network
             lines[-1] = f"{lines[-1]} {_link(site, event)}".rstrip()
     if len(events) > LISTED:
         lines.append(f"And {len(events) - LISTED:,} more. {site}/")
+    kinds = {each.kind for each in events}
+    if effects := [effect for kind, (_, effect) in _OF_ENROLLMENT.items() if kind in kinds]:
+        lines += [*effects, _UNEXPECTED]
     # A service that has recovered since is not named as down, and its ban does not hide the recovery.
     health = {each.about: each for each in events if each.kind in (*_OF_MANY, watch.STABLE)}
     current = [each for each in events if each.kind not in _OF_MANY or health[each.about] is each]
@@ -158,7 +174,7 @@ def of_events(cluster: str, site: str, events: Sequence[Event], network: Network
     what, covered = _headline(current, network)
     alarming = any(each.kind in _ALARMING for each in current)
     body = network.signed("\n".join(lines).strip())
-    return Message(_title(cluster, what, len(events) - covered), body, alarming)
+    return Message(title_of(cluster, what, len(events) - covered), body, alarming)
 
 
 def named_followers(events: Sequence[Event]) -> Iterator[str]:
@@ -176,6 +192,8 @@ def _headline(events: Sequence[Event], network: Network) -> tuple[str, int]:
     alike = sum(each.kind == worst.kind for each in events)
     if alike > 1 and worst.kind in _OF_MANY:
         return f"{alike:,} services {_OF_MANY[worst.kind]}", alike
+    if alike > 1 and worst.kind in _OF_ENROLLMENT:
+        return f"{alike:,} services were {_OF_ENROLLMENT[worst.kind][0]}", alike
     return _told(worst, network)[0], 1
 
 
@@ -184,6 +202,8 @@ def _link(site: str, event: Event) -> str:
         return f"{site}/requests/{event.request.id}"
     if event.kind == notices.STAFF and event.text.startswith(notices.StaffNews.PROPOSED):
         return f"{site}/people/proposals"
+    if event.kind in (notices.RETIRED, notices.RECEIVED):
+        return f"{site}/f/{event.about}"
     if event.payment is None:
         return f"{site}/f/{event.about}" if event.kind in (*notices.OF_FOLLOWER, *notices.OF_PAYOUT) else ""
     payee = event.payment.payee
@@ -194,7 +214,8 @@ def _link(site: str, event: Event) -> str:
     return f"Statement: {site}/o/{payee}/{quote(event.about, safe='')}"
 
 
-def _title(cluster: str, what: str, others: int) -> str:
+def title_of(cluster: str, what: str, others: int) -> str:
+    """Return a message's title. others: how many further items the message has."""
     return f"{cluster}: {what}" + (f" (+{others:,} more)" if others else "")
 
 
@@ -225,6 +246,8 @@ def _told(event: Event, network: Network) -> tuple[str, list[str]]:
     if event.kind == notices.STAFF:
         news, *subjects = event.text.split()
         return staff.describe(news, as_text(event.about), ": ".join(map(as_text, subjects)))
+    if event.kind in _OF_ENROLLMENT:
+        return f"{as_text(event.text or event.about)} was {_OF_ENROLLMENT[event.kind][0]}", []
     if event.kind in notices.OF_HEALTH:
         return _told_about_health(event, network)
     return _told_about_owner(event) if event.kind in OF_OWNER else _told_about_points(event, network)
@@ -301,9 +324,10 @@ def _told_about_health(event: Event, network: Network) -> tuple[str, list[str]]:
     suspended = waits if event.state == BANNED and not network.pays_for_time else ""
     cost = "can reduce your pay" if network.pays_for_time else "costs points"
     match event.kind:
-        case watch.DOWN:
+        case watch.DOWN | watch.STILL_DOWN:
             since = f"It has been down since {network.minute(event.number)}. Downtime {cost}."
-            return f"{name} is down: {why}", [since, advice, "You will be notified when it is up again."]
+            state = "down" if event.kind == watch.DOWN else "still down"
+            return f"{name} is {state}: {why}", [since, advice, "You will be notified when it is up again."]
         case watch.UP:
             length = duration(str(round(event.of / 1000)))
             begin, end = network.minute(event.number), network.minute(event.number + event.of)
@@ -460,7 +484,7 @@ def of_alerts(cluster: str, news: AlertNews) -> Message:
         lines.append(f"Still active: {'; '.join(news.others)}.")
     elif not is_alarming:
         lines.append("All problems are resolved.")
-    return Message(_title(cluster, parts[0][0], len(parts) - 1), "\n".join(lines), is_alarming)
+    return Message(title_of(cluster, parts[0][0], len(parts) - 1), "\n".join(lines), is_alarming)
 
 
 def of_day(

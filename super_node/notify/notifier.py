@@ -24,6 +24,7 @@ from super_node.ledger.notification.notices import (
     DOWN_AFTER_MARK,
     LOGIN,
     MOST_NOTICES,
+    OF_ENROLLMENT,
     OF_FOLLOWER,
     OF_LOGIN,
     OF_PAYOUT,
@@ -31,7 +32,7 @@ from super_node.ledger.notification.notices import (
     REQUEST,
     STAFF,
 )
-from super_node.ledger.notification.watch import DOWN_AFTER
+from super_node.ledger.notification.watch import DOWN_AFTER, STILL_DOWN
 from super_node.notify import logins, messages, payments, shared_outages
 from super_node.notify.addresses import Addresses, Row
 from super_node.notify.alerts import Alert, AlertTracker
@@ -43,6 +44,7 @@ from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from super_node.notify.messages import Event, FollowerState, Sums
 from super_node.notify.network import Network
 from super_node.notify.sent_alerts import SentAlerts
+from super_node.notify.work import WorkMail
 from super_node.operations.sender import CANNOT_SEND
 from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted, numbered
@@ -56,6 +58,8 @@ MOST_IN_FLIGHT = 256
 FINISH_S = 6.0  # for the messages in flight at SIGTERM; Docker kills a container after 10 s
 READ_S = 1.0
 GATHER_S = 2.0  # events that follow each other within this time make one message
+# A sheet causes these one by one. They wait until none has come for BULK_S, but at most LONGEST_BULK_S.
+IN_BULK, BULK_S, LONGEST_BULK_S = (*OF_ENROLLMENT, STILL_DOWN), 7.0, 300.0
 LONGEST_RETRY_AFTER_S = 3600.0
 REREAD_S = 60.0  # while an address fails: it may have been taken back
 CUT_OFF_S = 10.0  # a standby sends alerts once the cluster has failed for longer than an election takes
@@ -133,6 +137,9 @@ class Notifier:
         self.addresses = Addresses()
         self.health = Health(marks, alerts, say, clock)
         self._sent_alerts = SentAlerts(marks, alerts)
+        self._alerts = alerts
+        self._work = WorkMail(marks)
+        self._bulk_until = -float("inf")
         self.site = ""
         self.network = Network()
         self.settings = NotifySettings()
@@ -178,7 +185,7 @@ class Notifier:
                 f"{MOST_NOTICES:,} newer notices arrived while delivery was failing. The log has the details"
             )
             yield Alert("Messages to owners were lost within the last day", why, code=Code.MESSAGES_FAILING)
-        waiting = [each for each in self._failures if each in self._queues]
+        waiting = [each for each in self._failures if each in self._queues or each in self._work.due]
         server = self._shared_server()
         if server.is_down:
             why = f"{server.problem}. Check the server and notify.mail_server. Delivery is retried for a day"
@@ -196,7 +203,8 @@ class Notifier:
         )
         for address in islice(owners, MOST_FAILING):
             cure = f"Delivery is retried for a day. `{PROGRAM} notify [FILE] --test NAME` tests each address"
-            whose, why = self._queues[address].whose, f"{self._failures[address].why}. {cure}"
+            whose = self._queues[address].whose if address in self._queues else "a staff user"
+            why = f"{self._failures[address].why}. {cure}"
             yield Alert(
                 f"Messages wait for {whose}",
                 why,
@@ -219,6 +227,7 @@ class Notifier:
                 address: each for address, each in self._failures.items() if address in operators
             }
             self._queues = {}
+            self._work.due = {}
         except ClusterError as error:
             self.problem = str(error)
             self._reread, state = True, "no notices can be read"
@@ -236,6 +245,7 @@ class Notifier:
         if not self.problem:
             with suppress(ClusterError, LeaseLost):  # the next step reports it
                 self._send_notices(now)
+                self._send_work(now)
 
     def pause(self) -> None:
         """Until a message has arrived, or it is time to read again."""
@@ -349,6 +359,8 @@ class Notifier:
             if page:
                 self.network.read(self._marks)
             for notice in page:
+                if notice.kind in IN_BULK:
+                    self._bulk_until = self._clock() + BULK_S
                 for address, event in self._addressed(notice):
                     if event.serial > self._got(address, place):
                         found.setdefault(address, []).append(event)
@@ -372,12 +384,14 @@ class Notifier:
         if not notice.is_wanted(self.settings.bans, self.network):
             return
         if notice.kind in OF_FOLLOWER:
-            yield from ((address, notice) for address in self.addresses.of(notice.about, notice.address))
+            for address in self.addresses.of(notice.about, notice.address):
+                if notice.kind != STILL_DOWN or _is_mail(address):  # a webhook gets each change once
+                    yield address, notice
         elif notice.kind in OF_PAYOUT:
             yield from self._payees(notice)
         elif notice.kind == REQUEST:
             yield from self._both_sides(notice)
-        elif notice.kind in (*messages.OF_OWNER, *OF_LOGIN, STAFF):
+        elif notice.kind in (*messages.OF_OWNER, *OF_LOGIN, *OF_ENROLLMENT, STAFF):
             yield notice.address, notice
         else:
             yield from ((address, notice) for address in self.addresses.operators)
@@ -490,7 +504,7 @@ class Notifier:
 
     def _send_notices(self, now: float) -> None:
         for address, queue in sorted(self._queues.items(), key=lambda each: not each[1].has_login):
-            if not self._is_free(address) or now < queue.ready_at:
+            if not self._is_free(address) or now < self._ready_at(queue):
                 continue
             if not self._marks.may_send:
                 break
@@ -510,6 +524,21 @@ class Notifier:
             else:
                 continue
             self._begin(address, queue.whose, message, done)
+
+    def _ready_at(self, queue: _Queue) -> float:
+        if self._bulk_until > queue.ready_at and all(each.kind in IN_BULK for each in queue.events):
+            return min(self._bulk_until, queue.ready_at + LONGEST_BULK_S)
+        return queue.ready_at
+
+    def _send_work(self, now: float) -> None:
+        if not self.settings.pending_work:
+            return
+        self._work.read(now, self.addresses.operators, len(self._alerts.active))
+        for address, letter in self._work.due.items():
+            has_route = self.addresses.mail_server or not _is_mail(address)
+            if has_route and self._marks.may_send and self._is_free(address):
+                message = letter.message(self.title, self.site, self.network)
+                self._begin(address, "a staff user", message, partial(self._work.record, address, letter))
 
     def _with_links(self, events: list[Event]) -> Message | None:
         try:
@@ -590,7 +619,9 @@ def _whose(event: Event) -> str:
         return "a staff user"
     if event.payment is not None:
         return f"the owner {event.payment.payee}"
-    return f"the owner of {event.about}" if event.kind in (*OF_FOLLOWER, *OF_PAYOUT) else "the operator"
+    if event.kind in (*OF_FOLLOWER, *OF_PAYOUT, *OF_ENROLLMENT):
+        return f"the owner of {event.about}"
+    return "the operator"
 
 
 def _summary(value: str) -> _Summary:

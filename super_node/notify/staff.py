@@ -16,6 +16,7 @@ _TEXTS: dict[str, tuple[str, str]] = {
     StaffNews.USER: ("set the permissions or a password of {subject}", _AS_THEM),
     StaffNews.REVOKED: ("revoked the access of {subject}", "That user gets no further mails like this one."),
     StaffNews.PROPOSED: ("proposed a staff login for {subject}", "Another user must confirm or reject it."),
+    StaffNews.JOINED: ("is joining the cluster as node {subject}", "That machine gets a copy of all data."),
     StaffNews.REISSUED: (
         "wrote a second file for payout {subject}",
         "Only one of the files may be executed.",

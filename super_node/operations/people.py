@@ -19,7 +19,7 @@ from super_node.ledger.enrollment.logins import (
     TREASURER,
     Proposal,
 )
-from super_node.machine.logins import LINK_S, PROPOSED
+from super_node.machine.logins import INVITATION_S, LINK_S, PROPOSED
 from super_node.runtime.asking import (
     Asker,
     BatchAsker,
@@ -181,6 +181,11 @@ def new_link(site: str, user: str) -> tuple[str, str]:
     """Return a login link, and the hash that makes it valid once the cluster has it."""
     secret = secrets.token_hex(24)
     return f"{site}/login/{user}/{secret}", hash_of(secret)
+
+
+def link_validity(seconds: int) -> str:
+    """Return LINK_S or INVITATION_S in words."""
+    return "a week" if seconds == INVITATION_S else f"{seconds // 60} minutes"
 
 
 def make_link(cluster: Asker, site: str, user: str, seconds: int = LINK_S) -> str:

@@ -102,6 +102,9 @@ class Rules(IntEnum):
     REOPENED_PAYMENTS = 11  # MONEY REOPEN puts back a payment that was marked as paid by mistake
 
     SENDER_RANKS = 11  # a notifier takes the lease from a notifier that is less able to send
+    PENDING_WORK = 11  # NOTICE WORK lists what waits for the staff
+    OWNER_NEWS = 11  # notices of retirements, transfers and lasting outages; a payout's follows its approval
+    LONG_INVITATIONS = 11  # the link of an invitation lasts a week
 
     DAILY_TOTALS = 11  # 90 days of uptime and response time for each service
     OPTIONAL_DATABASE = 11  # nothing is queued for MongoDB while database.enabled is false

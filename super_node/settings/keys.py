@@ -311,6 +311,7 @@ class NotifySettings(Section, frozen=True):
     embedded: bool = False
     alerts: Annotated[tuple[AlertAddress, ...], Meta(max_length=16)] = ()
     heartbeat_url: HeartbeatUrl | None = None
+    pending_work: bool = True
 
     def __repr__(self) -> str:
         others = f"down_after={self.down_after}, bans={self.bans}"

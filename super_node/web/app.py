@@ -21,7 +21,7 @@ from super_node.pay.money import display
 from super_node.runtime.asking import ClusterError, OldRulesError
 from super_node.runtime.formatting import counted, duration
 from super_node.runtime.program import PROGRAM
-from super_node.web import for_people, gate, sessions
+from super_node.web import for_people, gate, sessions, work
 from super_node.web.forms import sentence
 from super_node.web.jobs import DETACH_S, Job
 from super_node.web.pages import (
@@ -220,17 +220,19 @@ def _may(endpoint: str, **arguments: Any) -> bool:
     return (route.dashboard or visit.is_logged_in) and route.needs.denial(visit.user, arguments) is None
 
 
-def _menu() -> list[tuple[str, str]]:
-    """Return the text and URL of each link in the navigation."""
+def _menu() -> list[tuple[str, str, int]]:
+    """Return the text, the URL and the count of pending work for each link in the navigation."""
+    counts = work.menu_counts()
     owner, links = visit.user.owner, []
     for route in (each for routes in ROUTES.values() for each in routes if each.menu):
         arguments = {"owner": owner} if "<owner>" in route.rule else {}
         if not all(arguments.values()) or not _may(route.endpoint, **arguments):
             continue
         if owner and route.rule == "/":
-            links.append(("My services", url_for("owners.page", typed=owner)))
+            links.append(("My services", url_for("owners.page", typed=owner), 0))
         else:
-            links.append((route.menu, url_for(route.endpoint, **arguments)))  # type: ignore[arg-type]
+            url = url_for(route.endpoint, **arguments)  # type: ignore[arg-type]
+            links.append((route.menu, url, counts[route.rule]))
     return links
 
 

@@ -100,6 +100,7 @@ def _once(route: Route, arguments: Mapping[str, Any]) -> Any:
     if outcome := sessions.ask("~TICKET", user, "form", key):
         return done(*msgspec.json.decode(outcome))
     response: Response = make_response(route.view(**arguments))
+    visit.site.work.expire()
     if response.status_code == 303 and (messages := session.get("_flashes")):
         with suppress(RefusedError):
             sessions.ask(

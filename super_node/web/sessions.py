@@ -19,6 +19,7 @@ from flask import Flask, Request, Response, g, request
 from flask.sessions import SecureCookieSession, SessionInterface, SessionMixin
 from flask_wtf.csrf import generate_csrf, validate_csrf
 from itsdangerous import BadData, URLSafeSerializer
+from werkzeug import Response as BaseResponse
 from wtforms import ValidationError
 
 from super_node.commands import RefusedError
@@ -32,6 +33,7 @@ from super_node.web.routes import WHOLE_FLEET, Route
 from super_node.web.visit import ENVIRON_KEY, Visit, visit
 
 _TOKEN = re.compile(rf"({NAME.pattern}:)?[0-9a-f]{{64}}")
+_WANTED_S = 3600  # long enough to replace a link that has expired
 _RETRY_S, _PAUSE_S = 5.0, 0.2
 
 
@@ -72,6 +74,25 @@ def _cookie(its: Visit, name: str) -> dict[str, Any]:
     if port := re.search(r":([0-9]+)$", urlsplit(url or "").netloc):
         key += f".{port[1]}"  # all ports of a host share their cookies, but may serve different clusters
     return {"key": key, "path": root or "/", "secure": secure, "httponly": True, "samesite": "Lax"}
+
+
+def remember_page(response: BaseResponse) -> None:
+    """Keep the parameter `next` until this browser opens a mailed link. The mail does not carry it, because
+    anybody can request that mail."""
+    if "next" in request.args:
+        response.set_cookie(value=visit.next_url, max_age=_WANTED_S, **_cookie(visit, "next"))
+
+
+def remembered_page() -> str:
+    """Return the page that this browser asked for before it had to log in, or else the first page."""
+    return visit.local_url(request.args.get("next") or request.cookies.get(_cookie(visit, "next")["key"], ""))
+
+
+def forget_page(response: BaseResponse) -> None:
+    """Delete what `remember_page` has kept."""
+    cookie = _cookie(visit, "next")
+    if cookie["key"] in request.cookies:
+        response.delete_cookie(**cookie)
 
 
 def csrf_token() -> str:

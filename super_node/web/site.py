@@ -32,6 +32,7 @@ from super_node.web.public import PublicStatus
 from super_node.web.push_receiver import PushReceiver
 from super_node.web.rate_limit import RateLimit
 from super_node.web.reader import WorkerAsker
+from super_node.web.work_cache import WorkCache
 
 
 @dataclass
@@ -61,6 +62,7 @@ class Site:
         self.lanes, self.jobs, self.limit = Lanes(), Jobs(), RateLimit()
         self.pushes = PushReceiver()
         self.reader = reader = WorkerAsker(self.submit)
+        self.work = WorkCache(reader, status)
         self.boards = Boards(self.board, reader)
         self.history = History(self.records)
         self.fleet = FleetView(self.boards, status, self.problems, thresholds(settings.payouts))

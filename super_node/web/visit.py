@@ -83,7 +83,11 @@ class Visit:
     @property
     def next_url(self) -> str:
         """The parameter `next` if it is one of our pages, and otherwise the first page."""
-        wanted, home = request.args.get("next", ""), f"{self.site.root}/"
+        return self.local_url(request.args.get("next", ""))
+
+    def local_url(self, wanted: str) -> str:
+        """Return a URL if it is one of our pages, and otherwise the first page."""
+        home = f"{self.site.root}/"
         return wanted if wanted.startswith(home) and _LOCAL.fullmatch(wanted) else home
 
     def name_of(self, user: User) -> str:

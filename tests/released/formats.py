@@ -73,6 +73,7 @@ SINCE = {
     "users.lines": 6,
     **dict.fromkeys(("Decided", "Findings", "Terms", "Check", "Away", "AwayRules", "Trail", "Why"), 8),
     **dict.fromkeys(("Notice", "Lease", *(each for each in snapshot.REPLICATED if ".notices." in each)), 8),
+    "ledger.notices.held_payouts": 11,
     **dict.fromkeys(("Account", "OutageRow", "Timeline", "Totals", "Untimed"), 9),
     **dict.fromkeys(("Owner", "AuditEntry", "CorrectionRow", "Correction", "Window", "FormerOwner"), 9),
     **dict.fromkeys(

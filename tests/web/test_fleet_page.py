@@ -44,7 +44,7 @@ def test_the_headline_is_green_only_when_nothing_is_down_or_unmeasured(page: Pag
         expect(page.locator("#top")).to_have_class(level)
 
     expect(page.locator("#current li")).to_have_text(["Main databaseconnection refusedfor 2 seconds"])
-    shows("critical", "1 of 5 services is down, 1 unmeasured")
+    shows("warning", "1 of 5 services is down, 1 unmeasured")
     expect(page.locator("#counts strong")).to_have_text(["2", "1", "1", "1", "91.67%"])
     judge(served.book, api="+++", db="+++", **{"web-10": "???", "web-9": "???"})
     shows("warning", "2 of 5 services are unmeasured")

@@ -23,7 +23,7 @@ from super_node.ledger.events import BanEvent
 from super_node.ledger.measurement import push_commands
 from super_node.ledger.measurement.intervals import PIECE
 from super_node.ledger.measurement.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
-from super_node.ledger.notification.notices import BY_PROBE, BY_RETIREMENT
+from super_node.ledger.notification.notices import BY_PROBE, BY_RETIREMENT, RETIRED
 from super_node.ledger.outbox import BanRow
 from super_node.ledger.state import ADMIN, Context, Ledger
 from super_node.runtime.rules import Rules
@@ -169,6 +169,7 @@ def retire(ledger: Ledger, context: Context, words: Words) -> Reply:
             end_ban(ledger, context, follower, BY_RETIREMENT)
         _depart(ledger, context, follower, retire=True)
         push_commands.revoke(ledger, context, follower)
+        ledger.notify_owner(context, RETIRED, follower.id)
     return OK
 
 

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import msgspec
 
+from super_node.ledger.field_types import DAY_MS
+
 OPERATOR, TREASURER, OWNER, OTHER = ROLES = "operator", "treasurer", "owner", "other"
 AUDITOR = "auditor"  # a further role, since Rules.AUDITORS
 OWNER_PREFIX = "owner."  # of the name of an owner's user
+PROPOSAL_MS = 7 * DAY_MS
 
 
 class Ticket(msgspec.Struct, frozen=True, array_like=True, gc=False):

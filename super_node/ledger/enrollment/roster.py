@@ -31,7 +31,7 @@ from super_node.ledger.measurement.uptime import HEALTH_NAMES, MAINTENANCE, UNKN
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money import booking
 from super_node.ledger.notification.notice_commands import remove_address
-from super_node.ledger.notification.notices import Lease, request_lease
+from super_node.ledger.notification.notices import RECEIVED, TRANSFERRED, Lease, request_lease
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import NEWEST, Rules
 
@@ -92,6 +92,7 @@ def set_follower(ledger: Ledger, context: Context, words: Words) -> Reply:
         return OK
     follower = admission.admit_checked(ledger, context, follower_id) if enroll else ledger.known(follower_id)
     if is_transfer:
+        ledger.notify_owner(context, TRANSFERRED, follower_id)
         ledger.put_terms(follower, context, former_owners=_with_former(ledger, context, follower, before))
         if context.rules >= Rules.OWN_POINTS:
             _remove_private_details(ledger, context, follower)
@@ -99,6 +100,8 @@ def set_follower(ledger: Ledger, context: Context, words: Words) -> Reply:
     # The owner comes first: the former owner may read the audit entries up to the transfer.
     ledger.set_terms(follower, context, owner=changes.pop("owner", before.owner))
     ledger.set_terms(follower, context, **changes)
+    if is_transfer:
+        ledger.notify_owner(context, RECEIVED, follower_id)
     if ledger.terms.of(follower_id).owner not in ("", before.owner):
         ledger.notices.repeat(context, follower_id, ledger.terms)
         booking.owner_named(ledger, context, follower_id)

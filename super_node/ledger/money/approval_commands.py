@@ -11,6 +11,7 @@ from super_node.ledger import arguments
 from super_node.ledger.money import approval, booking, journal
 from super_node.ledger.money.books import PayoutBook
 from super_node.ledger.money.journal import PaymentFile
+from super_node.ledger.notification import payout_notices
 from super_node.ledger.notification.notices import StaffNews
 from super_node.ledger.points import payouts
 from super_node.ledger.settings import TOKEN
@@ -50,6 +51,8 @@ def approve(ledger: Ledger, context: Context, words: Words) -> Reply:
         return OK
     is_partial = takes_two and approval.has_own_changes(ledger, book, user)
     action = journal.APPROVE_PART if is_partial else journal.APPROVE
+    if not is_partial:
+        payout_notices.release(ledger, context, name)
     booking.post(ledger, context, action, payout=name, key=fingerprint)
     ledger.audit(context, "payout.approve", None, {"name": name})
     return OK
@@ -76,6 +79,7 @@ def before_export(ledger: Ledger, context: Context, book: PayoutBook, file: Paym
     """Raise RefusedError if a file's token is not approved. Notify the staff of a second file for the same
     payments, because the bank may execute both."""
     if context.rules < Rules.TWO_PEOPLE or not approval.is_required(ledger, context, book):
+        payout_notices.release(ledger, context, book.opened.payout)
         return
     if file.format == "safe":
         token = arguments.json(file.settings.encode(), _SafeSettings, "file").token or ""

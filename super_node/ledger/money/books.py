@@ -189,6 +189,7 @@ class Books:
         self.payouts: dict[str, PayoutBook] = {}
         self.payments: list[BookedPayment] = []
         self._by_hash: dict[str, BookedPayment] = {}
+        self.returned: dict[str, BookedPayment] = {}  # by owner: the payment that was last returned
         self.by_key: dict[str, Transaction] = {}  # ADJUST and MOVE
         self.doubts: list[Transaction] = []
         self._listed_at: dict[tuple[str, str], int] = {}  # by owner and currency: a doubt about the balance
@@ -258,6 +259,8 @@ class Books:
         book = self.payouts[transaction.payout]
         if entry.kind != DUE:
             book.take(entry, transaction)
+            if entry.kind == journal.RETURNED:
+                self.returned[owner] = book.payments[owner]
             return
         payment = BookedPayment(
             entry.payment, transaction.payout, owner, entry.amount, entry.account, entry.name, transaction

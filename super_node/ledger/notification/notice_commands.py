@@ -40,7 +40,7 @@ from super_node.ledger.notification.notices import (
     Notices,
     request_lease,
 )
-from super_node.ledger.notification.watch import DOWN, FLAPPING
+from super_node.ledger.notification.watch import DOWN, FLAPPING, STILL_DOWN
 from super_node.ledger.points.balances import claim_of
 from super_node.ledger.points.claims import key
 from super_node.ledger.sites import site_of
@@ -134,8 +134,8 @@ def _as_now(ledger: Ledger, notice: Notice, rules: int) -> list[Reply]:
     address, _ = _address_of(ledger, follower.id)
     checked, trail = follower.id in ledger.terms.checked, ledger.trails.get(follower.id)
     source = PUSHING if follower.id in ledger.pushes.jobs and not checked else int(checked)
-    if notice.kind in (DOWN, FLAPPING):
-        since = notice.number if notice.kind == DOWN else 0
+    if notice.kind in (DOWN, STILL_DOWN, FLAPPING):
+        since = 0 if notice.kind == FLAPPING else notice.number
         return [
             address,
             follower.state,

@@ -5,6 +5,8 @@ Channels lose messages when a node dies; these stand in the replicated state. No
 
     kind       about     number                  of               text
     down       follower  when the outage began   its reason       the follower's name, if it has one
+    still down follower  likewise                likewise         likewise
+    retired    follower                                           likewise; also `transferred`, `received`
     flapping   follower  when the latest began   its reason       likewise
     up         follower  when the outage began   its length, ms   likewise
     stable     follower  when flapping ended                      likewise
@@ -54,6 +56,7 @@ from super_node.ledger.notification.watch import (
     DOWN_AFTER,
     FLAPPING,
     STABLE,
+    STILL_DOWN,
     UP,
     Watch,
 )
@@ -80,7 +83,8 @@ REQUEST = "request"
 STAFF = "staff"
 UNMEASURED, MEASURED = "unmeasured", "measured"
 BY_PROBE, BY_RETIREMENT = "probe", "retirement"  # what has ended a ban
-OF_HEALTH = (DOWN, FLAPPING, UP, STABLE, CERTIFICATE)
+RETIRED, TRANSFERRED, RECEIVED = OF_ENROLLMENT = "retired", "transferred", "received"
+OF_HEALTH = (DOWN, STILL_DOWN, FLAPPING, UP, STABLE, CERTIFICATE)
 OF_FOLLOWER, OF_PAYOUT = (*OF_HEALTH, WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
 
 
@@ -96,6 +100,7 @@ class StaffNews(StrEnum):
     PROPOSED = "proposed"
     REISSUED = "reissued"
     OWN_TOKEN = "token"
+    JOINED = "joined"  # the acting user is the new machine's site name
 
 
 class When(Protocol):
@@ -152,6 +157,7 @@ class Notices:
         self.unmeasured: dict[str, unmeasured.Unmeasured] = {}  # by cause
         self.probed = 0  # services, since the current turn of `unmeasured` began
         self.outbox_at = 0
+        self.held_payouts: list[str] = []  # see payout_notices.py
         self.addresses: dict[str, tuple[str, bool]] = {}
         self.lease: Lease | None = None
         self.rank = 0  # of the lease's holder: see NOTICE OFFER
@@ -205,7 +211,10 @@ class Notices:
                 self.watched.pop(follower.id, None)
                 self.watched[follower.id] = watch
             watch.reason = measured.reason
-            if kind := watch.missed(self.down_after):
+            kind = watch.missed(self.down_after)
+            if when.rules >= Rules.OWNER_NEWS and watch.reminder_is_due(when.at_ms):
+                kind = kind or STILL_DOWN
+            if kind:
                 self.add(when, kind, follower.id, watch.since, watch.reason, terms.of(follower.id).name)
         elif measured.health == uptime.UP and (watch or days):
             timesheet = uptime.Timesheet.decode(follower.timesheet)

@@ -9,10 +9,14 @@ from typing import Annotated
 
 import msgspec
 
+from super_node.ledger.field_types import DAY_MS
 from super_node.runtime.rules import Rules
 
 # Kinds of notices.
 DOWN, UP, FLAPPING, STABLE, CERTIFICATE = "down", "up", "flapping", "stable", "certificate"
+STILL_DOWN = "still down"
+STILL_DOWN_DAYS, STILL_DOWN_EVERY_DAYS = (1, 3, 7, 14), 30  # the reminders of an outage
+_HOUR_MS = DAY_MS // 24
 DOWN_AFTER = 2  # consecutive misses, unless notify.down_after is set
 STEADY_TURNS = 15  # consecutive turns with the same result end flapping
 # A follower flaps after 3 announced outages, or 5 of any length, without STEADY_TURNS in between.
@@ -35,6 +39,7 @@ class Watch(msgspec.Struct, array_like=True, gc=False):
     in_ban: bool = False  # a ban that began in an announced outage has not ended
     was_banned: Annotated[bool, Rules.REPEATED_BANS] = False  # for misses, since the last passed turn
     in_repeated_ban: Annotated[bool, Rules.REPEATED_BANS] = False  # that ban is not the outage's first
+    reminders: Annotated[int, Rules.OWNER_NEWS] = 0  # of the latest outage
 
     def missed(self, down_after: int) -> str | None:
         """Count a failed turn. Return the kind of notice that is due."""
@@ -53,6 +58,13 @@ class Watch(msgspec.Struct, array_like=True, gc=False):
         else:
             return None
         return self.announced
+
+    def reminder_is_due(self, at_ms: int) -> bool:
+        """Count the outage's reminders. They are due on the hour, so a shared outage has one message."""
+        days = max(at_ms - at_ms % _HOUR_MS - self.since, 0) // DAY_MS
+        before = self.reminders
+        self.reminders = sum(days >= each for each in STILL_DOWN_DAYS) + days // STILL_DOWN_EVERY_DAYS
+        return self.reminders > before and self.announced == DOWN
 
     def passed(self) -> str | None:
         """Count a turn in which the follower was up. Return the kind of notice that is due."""

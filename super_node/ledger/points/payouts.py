@@ -24,7 +24,7 @@ from super_node.ledger.enrollment.followers import MEMBER, Follower
 from super_node.ledger.money import back_pay, booking
 from super_node.ledger.money.periods import MOST_LISTED
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
-from super_node.ledger.notification import notices
+from super_node.ledger.notification import payout_notices
 from super_node.ledger.points.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, claim_of, free_id, make_claim
 from super_node.ledger.points.claims import Claim, OfPeriod, Payout, PayoutRecord, PayoutRow, key
 from super_node.ledger.state import Context, Ledger
@@ -151,8 +151,8 @@ def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
         keep(ledger, context, record, undone=undone, undone_at=undone_at)
         if record.undone is None and record.of_period:
             booking.payout_changed(ledger, context, name)
-        if undone_at is not None and record.complete_at is not None:  # else no owner has heard of it
-            ledger.notices.add(context, notices.UNDONE, name, text=_period_of(record))
+        if undone_at is not None:
+            payout_notices.undone(ledger, context, record)
     return [end, total, _claims(ledger, name, begin, end)]
 
 
@@ -177,7 +177,7 @@ def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
 def mark_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     """Record that a payout's money is sent, and notify the owners."""
     keep(ledger, context, record, paid_at=context.at_ms)
-    ledger.notices.add(context, notices.PAID, record.name, text=_period_of(record))
+    payout_notices.paid(ledger, context, record)
     if record.of_period:
         booking.payout_changed(ledger, context, record.name)
 
@@ -373,14 +373,9 @@ def claim_until(ledger: Ledger, context: Context, name: str, payout: Payout, end
 def complete(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     """Record that a payout is ready to be paid, and notify the owners."""
     keep(ledger, context, record, complete_at=context.at_ms)
-    ledger.notices.add(context, notices.PAYOUT, record.name, text=_period_of(record))
+    payout_notices.completed(ledger, context, record)
     if record.of_period:
         booking.payout_changed(ledger, context, record.name)
-
-
-def _period_of(record: PayoutRecord) -> str:
-    """A notice without a period is about points."""
-    return (record.of_period.period or notices.NO_PERIOD) if record.of_period else ""
 
 
 def _claims(ledger: Ledger, name: str, begin: int, end: int) -> list[Reply]:

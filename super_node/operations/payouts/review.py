@@ -9,10 +9,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.ledger.money.journal import DUE, EXPORTED, as_decimal, decimals_of, exact
+from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, noted_by, pay_period
+from super_node.operations.work import payout_step
 from super_node.pay.books import PayoutState
 from super_node.pay.reading import (
     Payout,
@@ -105,9 +106,7 @@ def next_step(payout: Payout, books: PayoutState | None) -> str:
         return {"broken off": "finish", "half undone": "finish undo"}.get(payout.state, "")
     if books is None:
         return "" if payout.paid_at else "export"
-    if books.states[DUE]:
-        return "approve" if books.lacks_approval else "export"
-    return "confirm" if books.states[EXPORTED] else ""
+    return payout_step(books.states, books.lacks_approval) or ""
 
 
 def version_of(books: PayoutState | None) -> str:

@@ -23,6 +23,8 @@ function draw(fleet) {
   document.title = `${sentence} – ${title}`;
   drawHeader(level, sentence, at > 0 && `As of ${time(at)}, from ${site ?? `node ${node}`}.`);
   document.getElementById("fleet").hidden = isEmpty;
+  const [heading, actions] = ["services-title", "service-actions"].map((id) => document.getElementById(id));
+  if (!isEmpty && heading.nextSibling !== actions) heading.after(actions);
   drawProblems(problems);
 }
 

@@ -24,14 +24,14 @@ export function strip(history) {
     shape("title", {}, label), present.map((health) => shape("path", { class: `is-${health}`, d: bars(health) })));
 }
 
-/** Returns the level and the sentence for a header. It is "ok" only if no service is down or unmeasured. */
+/** Returns the level and the sentence for a header: "ok" if no service is down or unmeasured, "critical" if most are down. */
 export function headline({ measuring, counts: { up, down, maintenance, unknown } }) {
   if (!measuring) return ["unknown stale", "The current status is unknown"];
   const all = up + down + maintenance + unknown;
   const some = (part) => part < all ? `${number(part)} of ${count(all, "service")} ${part === 1 ? "is" : "are"}`
     : all === 1 ? "The service is" : `All ${number(all)} services are`;
   if (!all) return ["unknown", "No services yet"];
-  if (down) return ["critical", `${some(down)} down${unknown ? `, ${number(unknown)} unmeasured` : ""}`];
+  if (down) return [2 * down > all - maintenance ? "critical" : "warning", `${some(down)} down${unknown ? `, ${number(unknown)} unmeasured` : ""}`];
   if (unknown) return ["warning", `${some(unknown)} unmeasured`];
   if (!up) return ["ok", `${some(maintenance)} in maintenance`];
   return ["ok", `${some(up)} up${maintenance ? `, ${number(maintenance)} in maintenance` : ""}`];

@@ -10,6 +10,7 @@ from werkzeug import Response
 
 from super_node.commands import RefusedError
 from super_node.ledger.arguments import follower_id
+from super_node.web import work
 from super_node.web.files import STATIC, tagged
 from super_node.web.first_steps import first_steps
 from super_node.web.pages import HTML, NOT_FOUND, Page
@@ -34,7 +35,9 @@ def fleet() -> Page | Response:
     if visit.user.owner:
         return redirect(url_for("owners.page", typed=visit.user.owner))
     is_operator = visit.is_logged_in and _SETUP.denial(visit.user, {}) is None
-    page = frame("fleet.html", steps=first_steps(visit.site, is_operator=is_operator))
+    steps = first_steps(visit.site, is_operator=is_operator)
+    facts = work.current_facts()
+    page = frame("fleet.html", steps=steps, facts=facts, tasks=work.own_tasks(facts))
     with suppress(RefusedError):
         visit.site.boards.recent(patience_s=0)  # the worker scans while the browser loads the scripts
     return page

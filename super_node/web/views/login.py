@@ -52,7 +52,9 @@ def log_in() -> Response:
     elif mail.validate_on_submit():
         with refusals(mail, mail.email):
             if _mail_links(parse_email((mail.email.data or "").encode())):
-                return show("login.html", sent_to=mail.email.data, minutes=LINK_S // 60)
+                response = show("login.html", sent_to=mail.email.data, minutes=LINK_S // 60)
+                sessions.remember_page(response)
+                return response
             refuse(
                 mail, None, "This site is not sending mail at the moment. Ask the operator for a login link."
             )
@@ -109,9 +111,12 @@ def link(name: str, secret: str) -> Response:
 def _welcome(user: User) -> Response:
     """A follower's user may open only that follower's page."""
     follower = str(user.describe()["keys"]).partition("~follower:")[2].partition(" ")[0]
-    if follower and visit.next_url == url_for("dashboard.fleet") and OWN_FLEET.denial(user, {}):
-        return redirect(url_for("dashboard.service", follower=follower), 303)
-    return redirect(visit.next_url, 303)
+    url = sessions.remembered_page()
+    if follower and url == url_for("dashboard.fleet") and OWN_FLEET.denial(user, {}):
+        url = url_for("dashboard.service", follower=follower)
+    response = redirect(url, 303)
+    sessions.forget_page(response)
+    return response
 
 
 @pages.form("/logout", PUBLIC)

@@ -11,9 +11,10 @@ from super_node.clients.accounts import email_warning
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.logins import AUDITOR, OPERATOR, OWNER, OWNER_PREFIX, TREASURER
 from super_node.ledger.enrollment.owner_commands import parse_email
-from super_node.machine.logins import LINK_S
+from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.operations import people
 from super_node.runtime.formatting import counted
+from super_node.runtime.rules import Rules
 from super_node.web.fleet_view import searchable
 from super_node.web.forms import Form, Paged, done, refusals, sentence, show
 from super_node.web.routes import Needs, Routes
@@ -120,8 +121,10 @@ def link(user: str) -> Response:
         _admitted(user),
         people.site_url(visit.settings, visit.settings.member(visit.site.status().node_id)),
     )
-    url = people.make_link(visit.cluster, site, user)
-    return show("person.html", person=person, link=url, minutes=LINK_S // 60)
+    is_invitation = not person.logged_in_at and visit.site.status().rules >= Rules.LONG_INVITATIONS
+    seconds = INVITATION_S if is_invitation else LINK_S
+    url = people.make_link(visit.cluster, site, user, seconds)
+    return show("person.html", person=person, link=url, validity=people.link_validity(seconds))
 
 
 @pages.form("/people/<user>/revoke", _NEEDS, slow=True)

@@ -1,0 +1,118 @@
+"""Mails each member of the staff their pending work (operations/work.py), when it grows and as a reminder."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+import msgspec
+
+from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.notification.work_facts import WorkFacts
+from super_node.notify.delivery import Message
+from super_node.notify.marks import Marks, key_of
+from super_node.notify.messages import as_text, title_of
+from super_node.notify.network import Network
+from super_node.operations.work import Mail, Task, decode_facts, pending_work, recipients
+from super_node.runtime.asking import NoPermissionError, OldRulesError
+
+READ_S = 5.0
+ROWS_A_SECOND = 1000  # a large ledger is read less often
+REMINDER_DAYS = (3, 7, 14, 28, 56)  # after a task has begun to wait
+QUIET_MS = 2 * DAY_MS  # no reminder follows a mail sooner
+
+
+class _Sent(NamedTuple):
+    """The value of a mark `work`: the log time of the last mail, and the hashes of its tasks' keys."""
+
+    at: int
+    keys: list[str]
+
+
+class Letter(NamedTuple):
+    """A mail that is due. `cause` is the first of the tasks that is new, or needs a reminder."""
+
+    tasks: list[Task]
+    cause: Task
+    is_reminder: bool
+    at: int
+
+    def message(self, title: str, site: str, network: Network) -> Message:
+        """Return the mail. site: the URL of the pages."""
+        parts = [f"{_text(each)}. {each.why}\n{site}{each.path}" for each in self.tasks]
+        body = "\n\n".join([*parts, f"A colleague may have done this already. The current list: {site}/"])
+        what = f"Reminder: {_text(self.cause)}" if self.is_reminder else _text(self.cause)
+        return Message(title_of(title, what, len(self.tasks) - 1), network.signed(body))
+
+
+def _text(task: Task) -> str:
+    return task._replace(subject=as_text(task.subject)).text
+
+
+class WorkMail:
+    """Compares the pending work with what each address has received. `due` has the result, by address."""
+
+    def __init__(self, marks: Marks) -> None:
+        self._marks = marks
+        self._read_at = -float("inf")
+        self.due: dict[str, Letter] = {}
+
+    def read(self, now: float, fallback: Sequence[str], problems: int) -> None:
+        """Update `due` if it is time. Raises ClusterError or LeaseLost.
+
+        fallback: the addresses for a task whose staff have none. A cluster without staff logins does not use
+        the pages, and gets no such mail."""
+        if now < self._read_at:
+            return
+        self._read_at = now + READ_S
+        self.due = {}
+        facts = self._facts()
+        if facts is None:
+            return
+        self._read_at += facts.size / ROWS_A_SECOND
+        by_address: dict[str, list[Task]] = {}
+        for task in pending_work(facts, problems) if facts.staff else ():
+            for address in dict.fromkeys(recipients(task, facts) or (() if task.excluded else fallback)):
+                by_address.setdefault(address, []).append(task)
+        for key in self._marks.named("work").keys() - map(key_of, by_address):
+            self._marks.put(f"work {key}", "")
+        for address, tasks in by_address.items():
+            if letter := _letter(tasks, self._still_open(address, tasks), facts.at):
+                self.due[address] = letter
+
+    def record(self, address: str, letter: Letter) -> None:
+        """Note that a mail has been delivered."""
+        self.due.pop(address, None)
+        if not self._marks.stands_by:
+            self._put(address, _Sent(letter.at, [key_of(each.key) for each in letter.tasks]))
+
+    def _facts(self) -> WorkFacts | None:
+        reply: Any = "null"
+        with suppress(OldRulesError, NoPermissionError):
+            reply = self._marks.read(object, "WORK")
+        return decode_facts(reply)
+
+    def _still_open(self, address: str, tasks: Sequence[Task]) -> _Sent:
+        """Forget the tasks that are done, so that a task that comes back is new."""
+        sent = msgspec.json.decode(self._marks.values.get(f"work {key_of(address)}", "[0,[]]"), type=_Sent)
+        current = {key_of(each.key) for each in tasks}
+        sent = sent._replace(keys=[each for each in sent.keys if each in current])
+        self._put(address, sent)
+        return sent
+
+    def _put(self, address: str, sent: _Sent) -> None:
+        self._marks.put(f"work {key_of(address)}", msgspec.json.encode(sent).decode() if sent.keys else "")
+
+
+def _letter(tasks: list[Task], sent: _Sent, now_ms: int) -> Letter | None:
+    for task in tasks:
+        if task.mail is Mail.AT_ONCE and key_of(task.key) not in sent.keys:
+            return Letter(tasks, task, False, now_ms)
+    if now_ms < sent.at + QUIET_MS:
+        return None
+    for task in tasks:
+        reminders = (task.since + days * DAY_MS for days in REMINDER_DAYS)
+        if task.mail is not Mail.NEVER and any(sent.at < each <= now_ms for each in reminders):
+            return Letter(tasks, task, True, now_ms)
+    return None

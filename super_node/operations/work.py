@@ -1,0 +1,204 @@
+"""Decides what waits for the staff, and for whom. The start page, the navigation and the mails render it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from enum import Enum, StrEnum, auto
+from typing import NamedTuple
+from urllib.parse import urlencode
+
+import msgspec
+
+from super_node.ledger.enrollment.logins import OPERATOR, OTHER, TREASURER
+from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.money.journal import DUE, EXPORTED
+from super_node.ledger.notification.work_facts import MOST_OWNERS, Colleague, Payout, WorkFacts
+from super_node.runtime.formatting import counted
+
+INTERRUPTED_AFTER_MS = 600_000  # until then, the payout is probably still being made
+SKIPPED_AFTER_MS = 28 * DAY_MS  # a download or a confirmation that has waited so long was left out
+HIDDEN_AFTER_MS = 90 * DAY_MS  # from then on, only the page of the payouts shows it
+
+
+class Step(StrEnum):
+    """The kinds of work, in the order of the list."""
+
+    PROBLEMS = auto()
+    FINISH = auto()
+    REQUESTS = auto()  # a dispute or a new account changes the next payout
+    PLAN = auto()
+    PAY = auto()
+    APPROVE = auto()
+    FIND_APPROVER = auto()
+    EXPORT = auto()
+    CONFIRM = auto()
+    RETURNED = auto()
+    REPAY = auto()
+    ACCOUNT = auto()
+    STAFF = auto()
+    INVITE = auto()
+
+
+class Mail(Enum):
+    """When a task causes a mail. Every mail lists all tasks of its recipient."""
+
+    AT_ONCE = auto()
+    AS_REMINDER = auto()  # a notice has announced it
+    NEVER = auto()
+
+
+_OF_TREASURERS = (Step.FINISH, Step.PAY, Step.APPROVE, Step.EXPORT, Step.CONFIRM, Step.REPAY, Step.STAFF)
+# What to do, with {} for the subject, and why.
+_TEXTS = {
+    Step.PROBLEMS: ("Fix {} of the cluster", "The cluster's page names each cause and its fix."),
+    Step.FINISH: ("Finish payout {}", "It was interrupted, and no other payout can be made until then."),
+    Step.REQUESTS: ("Decide {}", "A dispute or a new account can change the next payout."),
+    Step.PLAN: ("Set a pay plan for {}", "The period has ended, and cannot be paid without a plan."),
+    Step.PAY: ("Review and pay {}", "The period has ended. Check the amounts, and make the payout."),
+    Step.APPROVE: ("Approve payout {}", "A second person must check its amounts and accounts."),
+    Step.FIND_APPROVER: ("Invite a second person for payout {}", "No other user can be asked to approve it."),
+    Step.EXPORT: ("Send the payments of {}", "Download the payment file for your bank, or pay by hand."),
+    Step.CONFIRM: (
+        "Confirm the payments of {}",
+        "Once the bank has executed the file, upload its statement, or mark the payout as paid.",
+    ),
+    Step.RETURNED: (
+        "Check the account of {}",
+        "A payment was returned. The next payout goes to the same account.",
+    ),
+    Step.REPAY: ("Pay {} again", "A payment was returned, and the account has been changed since."),
+    Step.ACCOUNT: ("Enter an account for {}", "This owner is owed money, and cannot be paid."),
+    Step.STAFF: ("Confirm or reject the login of {}", "A change to the staff requires a second person."),
+    Step.INVITE: ("Invite {}", "Without an invitation, an owner cannot open the links in their mails."),
+}
+
+
+class Task(NamedTuple):
+    """One thing to do. path: its page, below web.url. since: 0 if unknown, which means no reminders."""
+
+    step: Step
+    subject: str
+    path: str
+    since: int = 0
+    mail: Mail = Mail.AT_ONCE
+    excluded: str = ""  # the user who cannot do it
+    weight: int = 1  # in the navigation's counts
+    identity: str = ""  # if the path does not identify it
+
+    @property
+    def key(self) -> str:
+        """A task with another key is new."""
+        return f"{self.step} {self.identity or self.path}"
+
+    @property
+    def text(self) -> str:
+        """What to do."""
+        return _TEXTS[self.step][0].format(self.subject)
+
+    @property
+    def why(self) -> str:
+        """A sentence or two of explanation."""
+        return _TEXTS[self.step][1]
+
+    def is_for(self, user: str, role: str) -> bool:
+        """Whether it waits for this user. Operators share the treasurers' work, so either may be absent."""
+        has_role = role == OPERATOR or (role == TREASURER and self.step in _OF_TREASURERS)
+        return has_role and user != self.excluded
+
+
+def decode_facts(reply: str) -> WorkFacts | None:
+    """Decode the reply to NOTICE WORK. It has no facts during an upgrade, or while a payout is booked."""
+    facts: WorkFacts | None = msgspec.json.decode(reply, type=WorkFacts | None)
+    return facts
+
+
+def pending_work(facts: WorkFacts, problems: int = 0) -> list[Task]:
+    """Return the tasks of all staff. problems: how many the cluster has; they have alerts of their own."""
+    tasks = [*_of_periods(facts), *_of_payouts(facts), *_of_people(facts)]
+    if problems:
+        subject = counted(problems, "problem")
+        tasks.append(Task(Step.PROBLEMS, subject, "/cluster", mail=Mail.NEVER, weight=problems))
+    return sorted(tasks, key=lambda each: [*Step].index(each.step))
+
+
+def recipients(task: Task, facts: WorkFacts) -> list[str]:
+    """Return the email addresses of the staff for whom a task waits.
+
+    The permissions of an existing user without a role are not known here. Such a user counts as a treasurer
+    after a payout of their own, or if there is nobody else to ask."""
+    staff = [each for each in facts.staff if each.email]
+    found = [each.email for each in staff if task.is_for(each.user, _role_of(each))]
+    return found or [each.email for each in staff if each.role == OTHER and task.is_for(each.user, TREASURER)]
+
+
+def _role_of(colleague: Colleague) -> str:
+    return TREASURER if colleague.role == OTHER and colleague.has_paid else colleague.role
+
+
+def payout_step(states: Mapping[str, int], lacks_approval: bool) -> Step | None:
+    """Return what a payout in force waits for. states: the number of its payments in each state."""
+    if states[DUE]:
+        return Step.APPROVE if lacks_approval else Step.EXPORT
+    return Step.CONFIRM if states[EXPORTED] else None
+
+
+def _payout_path(name: str) -> str:
+    return f"/payouts/payout?{urlencode({'name': name})}"
+
+
+def _of_periods(facts: WorkFacts) -> Iterator[Task]:
+    for each in facts.unpaid:
+        yield Task(Step.PAY, each.name, f"/payouts/periods/{each.name}", each.since)
+    for each in facts.unplanned:
+        yield Task(Step.PLAN, each.name, f"/plan?period={each.name}", each.since, identity="first")
+    for each in facts.interrupted:
+        if facts.at >= each.since + INTERRUPTED_AFTER_MS:
+            yield Task(Step.FINISH, each.name, _payout_path(each.name), each.since)
+
+
+def _of_payouts(facts: WorkFacts) -> Iterator[Task]:
+    """A step that was left out twice in a row is not part of this network's routine, and causes no mail."""
+    left_at: list[Step | None] = []
+    for payout in facts.payouts:
+        step = payout_step(payout.states, payout.lacks_approval)
+        age_ms = facts.at - payout.since
+        if step is Step.APPROVE:
+            yield from _approval(facts, payout)
+        elif step and age_ms < HIDDEN_AFTER_MS:
+            mail = Mail.NEVER if left_at[-2:] == [step, step] else Mail.AT_ONCE
+            yield _payout_task(step, payout)._replace(mail=mail)
+        if age_ms >= SKIPPED_AFTER_MS or step is None:
+            left_at.append(step)
+
+
+def _payout_task(step: Step, payout: Payout) -> Task:
+    identity = f"{payout.name} {payout.approvals}"
+    path = _payout_path(payout.name)
+    return Task(step, payout.name, path, payout.since, excluded=payout.excluded, identity=identity)
+
+
+def _approval(facts: WorkFacts, payout: Payout) -> Iterator[Task]:
+    task = _payout_task(Step.APPROVE, payout)
+    yield task
+    others = [each for each in facts.staff if each.user != payout.excluded]
+    if not any(each.email or each.has_paid for each in others if each.role in (OPERATOR, TREASURER, OTHER)):
+        yield task._replace(step=Step.FIND_APPROVER, path="/people", excluded="")
+
+
+def _of_people(facts: WorkFacts) -> Iterator[Task]:
+    for payee in facts.returned:
+        if payee.has_new_account:
+            query = urlencode({"currency": payee.currency, "owner": payee.id})
+            yield Task(Step.REPAY, payee.name, f"/payouts/owed?{query}", payee.since)
+        else:
+            yield Task(Step.RETURNED, payee.name, f"/owners/{payee.id}/edit", payee.since)
+    for payee in {each.id: each for each in facts.without_account}.values():
+        yield Task(Step.ACCOUNT, payee.name, f"/owners/{payee.id}/edit")
+    for each in facts.proposals:
+        yield Task(Step.STAFF, each.name, "/people/proposals", each.since, Mail.AS_REMINDER, each.by)
+    if count := facts.requests:
+        subject = counted(count, "request")
+        yield Task(Step.REQUESTS, subject, "/requests", facts.requested_at, Mail.AS_REMINDER, weight=count)
+    if names := facts.uninvited:
+        subject = ", ".join(names) if len(names) < MOST_OWNERS else "the new owners"
+        yield Task(Step.INVITE, subject, "/people", identity=names[0])

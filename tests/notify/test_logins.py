@@ -73,6 +73,19 @@ def office() -> Office:
     return made
 
 
+@pytest.mark.parametrize(("days", "works"), [(6, 1), (7, 0)])
+def test_an_invitation_lasts_a_week_and_no_other_link_displaces_it(
+    office: Office, days: int, works: int
+) -> None:
+    office.ask("LOGIN", "INVITE", USER)
+    (invitation,) = office.secrets()
+    assert "a week" in office.got[0][1].body
+    for number in range(logins.MOST_LINKS):
+        assert office.ask("NOTICE", "LINK", USER, hash_of(str(number)), ANN)
+    office.book.at_ms += days * 86_400_000
+    assert (office.log_in("1"), office.log_in(invitation)) == (0, works)
+
+
 def test_a_mailed_link_logs_in_once_and_is_not_in_the_log(office: Office) -> None:
     office.request_link("Ann@Example.org")
     (secret,) = office.secrets()

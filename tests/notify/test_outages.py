@@ -207,6 +207,36 @@ def test_the_first_start_reports_what_still_lasts(world: World) -> None:
     assert run(world, "r", b="f") == {}
 
 
+def give_to_ann(world: World) -> None:
+    world.book.ok("OWNER SET", "ann", "EMAIL", "ann@example.org")
+    for name in ("a1", "a2"):
+        world.book.ok("FOLLOWER SET", name, "OWNER", "ann")
+    world.start()
+
+
+def test_retirements_make_one_mail_even_if_the_sheet_is_applied_slowly(world: World) -> None:
+    give_to_ann(world)
+    for name in ("a1", "a2", "a2", "b"):
+        world.book.ok("FOLLOWER RETIRE", name)
+        world.wait(5)
+    assert world.take() == {"ann@example.org": ["2 services were retired"]}
+
+
+def test_a_lasting_outage_has_reminders_by_email_only(world: World) -> None:
+    world.book.take_office(ban_threshold=1000)
+    give_to_ann(world)
+    for length, expected in ((31, [1, 3, 7, 14, 30]), (2, [1])):
+        run(world, "+rr", "+rr")
+        world.book.at_ms += 3_600_000
+        reminded = []
+        for day in range(1, length + 1):
+            world.book.at_ms += 86_400_000
+            if titles := run(world, "rr", "rr"):
+                assert titles == {"ann@example.org": ["2 services are still down"]}
+                reminded.append(day)
+        assert reminded == expected
+
+
 def test_a_new_owner_is_notified_of_an_outage_and_a_certificate(world: World) -> None:
     world.rows = []
     for owner in ("ann", "bob"):
@@ -216,8 +246,9 @@ def test_a_new_owner_is_notified_of_an_outage_and_a_certificate(world: World) ->
         for name in ("a1", "a2"):
             world.book.ok("FOLLOWER SET", name, "OWNER", owner)
         titles = run(world, "rr", "cc")
-        assert [*titles] == [f"{owner}@example.org"]
-        assert "a1 is down: connection refused" in str(titles) and "certificate of a2" in str(titles)
+        own = str(titles.pop(f"{owner}@example.org"))
+        assert "a1 is down: connection refused" in own and "certificate of a2" in own
+        assert [*titles.values()] == ([["2 services were transferred from you"]] if owner == "bob" else [])
     world.book.ok("FOLLOWER SET", "a1", "OWNER", "bob", "GROUP", "shops")
     assert run(world, "r", "c") == {}
 

@@ -49,6 +49,8 @@ def test_the_headline_is_green_only_when_nothing_is_down_or_unmeasured(page: Pag
     judge(served.book, api="+++", db="+++", **{"web-10": "???", "web-9": "???"})
     shows("warning", "2 of 5 services are unmeasured")
     expect(page.locator("#current-section")).to_be_hidden()
+    judge(served.book, api="rrr", db="rrr", **{"web-10": "rrr", "web-9": "+++"})
+    shows("critical", "3 of 5 services are down")
     judge(served.book, api="+++", db="+++", **{"web-10": "+++", "web-9": "+++"})
     shows("ok", "4 of 5 services are up, 1 in maintenance")
     served.status = {"silent": (3,)}

@@ -119,6 +119,16 @@ def test_a_login_never_leads_to_another_site(net: Network, target: str) -> None:
     assert person.request("POST", form.action, form.values).headers["Location"] == "/"
 
 
+@pytest.mark.parametrize(("wanted", "reached"), [("/plan?a=1", "/plan?a=1"), ("//example.org", "/")])
+def test_a_mailed_link_returns_to_the_page_once(
+    net: Network, monkeypatch: pytest.MonkeyPatch, wanted: str, reached: str
+) -> None:
+    monkeypatch.setattr("super_node.web.views.login._mail_links", lambda _email: True)
+    person = net.visitor()
+    person.send(f"/login?next={wanted}", "Mail me", email="olga@example.org")
+    assert [person.send(net.link("operator"), "Log in").url for _ in range(2)] == [reached, "/"]
+
+
 def test_programs_keep_the_basic_challenge(net: Network) -> None:
     net.link("operator")
     browser, program = net.visitor(), net.visitor()

@@ -225,6 +225,8 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
     expect(page.get_by_role("img", name=days)).to_have_count(5)
     expect(page.get_by_text("87.50% uptime in 1 second")).to_have_count(5)
     page.keyboard.press("Tab")
+    expect(page.get_by_role("link", name="Log in")).to_be_focused()
+    page.keyboard.press("Tab")
     page.keyboard.press("Enter")
     expect(page.get_by_text("still down, for 2 seconds")).to_be_visible()
     judge(visited.book, db="+++")

@@ -137,7 +137,7 @@ payouts:
   # ignores the minimum.
   minimum: "0"
   # A service is flagged and earns nothing if less than this percentage of its enrolled time was measured as up or
-  # down. Announced maintenance does not count as measured, but excused downtime does.
+  # down. Maintenance and excused downtime count as measured.
   min_measured_percent: 50
   # A budget of its own for the services of a group, with a `pool`, a `rate` or both, and optionally `steps`:
   # `{gold: {pool: 3000}, relays: {rate: 25}}`. The `pool` and `rate` above then pay all other services.

@@ -100,6 +100,7 @@ _TO_BSON: dict[Any, Callable[[Any], Any]] = {
     bytes | None: to_data,
     bytes: msgspec.json.decode,  # the values of an audit entry
     Spans: lambda spans: [{"from": to_date(begin), "until": to_date(end)} for begin, end in spans],
+    tuple[int, ...]: list,
     tuple[FormerOwner, ...]: lambda owners: [_named(FormerOwner, each) for each in owners],
 }
 
@@ -137,9 +138,9 @@ def totals_of(document: Document) -> Totals | None:
     )
 
 
-def spans_of(document: Document) -> Spans:
+def spans_of(document: Document, field: str = "spans") -> Spans:
     """Return the spans in a document of `windows` or `corrections`."""
-    return tuple((plain(each["from"]), plain(each["until"])) for each in document["spans"])
+    return tuple((plain(each["from"]), plain(each["until"])) for each in document.get(field, ()))
 
 
 def reason_fields(outage: Outage) -> Document:
@@ -174,8 +175,7 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
     if isinstance(row, Window):
         return "windows", _document(row.id, Window, row)
     if isinstance(row, CorrectionRow):
-        key = {"node": row.node, "from": to_date(row.spans[0][0])}  # a moment is excused only once
-        return "corrections", _document(key, CorrectionRow, row)
+        return "corrections", _correction_document(row)
     if isinstance(row, Claim):
         claim = _document({"node": row.node, "claim": row.id}, ClaimRow, row)
         claim |= {"owner": row.owner} if isinstance(row, OwnClaim) else {}
@@ -205,6 +205,13 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
     day = _document({"node": row.node, "day": to_date(row.day)}, DayRow, row)
     del day["time"]
     return "days", day if row.time is None else day | _time_fields(row.time)
+
+
+def _correction_document(row: CorrectionRow) -> Document:
+    key: Document = {"node": row.node, "from": to_date(row.changed[0][0])}
+    if row.revision:  # without a withdrawal, a moment is excused only once
+        key["revision"] = Int64(row.revision)
+    return _document(key, CorrectionRow, row)
 
 
 def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[str, Document]:

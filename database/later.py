@@ -264,7 +264,7 @@ def _records(found: dict[str, list[Document]]) -> dict[str, Any]:
         "paid_claims": [_row(PaidClaim, each) for each in found["paid_claims"]],
         "owners": [_row(Owner, each) for each in found["owners"]],
         "windows": [_row(Window, each, spans=spans_of(each)) for each in found["windows"]],
-        "corrections": [_row(CorrectionRow, each, spans=spans_of(each)) for each in found["corrections"]],
+        "corrections": [_correction(each) for each in found["corrections"]],
         "periods": [_row(Period, each) for each in found["periods"]],
         "figures": [_figures(each) for each in found["shares"]],
         "pay_pages": [_page(each) for each in found["payments"]],
@@ -363,6 +363,11 @@ def _payout(document: Document) -> PayoutRecord:
 def _figures(document: Document) -> FiguresRow:
     figures = _row(Figures, document, parts=[_row(Part, each) for each in document["parts"]])
     return _row(FiguresRow, document, figures=figures, cut=_row(Cut, document["cut"]))
+
+
+def _correction(document: Document) -> CorrectionRow:
+    spans = {field: spans_of(document, field) for field in ("spans", "withdrawn")}
+    return _row(CorrectionRow, document, reason_ids=tuple(plain(document.get("reason_ids", ()))), **spans)
 
 
 def _page(document: Document) -> PageRow:

@@ -25,6 +25,7 @@ from super_node.database.documents import plain, spans_of, to_date, totals_of
 from super_node.database.faults import brief, fault_of
 from super_node.database.queries import Query, run_together
 from super_node.ledger.enrollment.tenure import ALWAYS, Tenure
+from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.uptime import Totals, overlap_ms, percent
 from super_node.ledger.points.claims import payment_state
 from super_node.runtime.program import PROGRAM
@@ -361,8 +362,16 @@ class Records:
         """Return each follower's spans in the corrections from since_ms to last_ms (None: now)."""
         found: dict[str, list[tuple[int, int]]] = {}
         made = {"$gte": to_date(since_ms)} | ({} if last_ms is None else {"$lte": to_date(last_ms)})
-        for each in self._of_followers("corrections", names, {"at": made}):
-            found.setdefault(each["node"], []).extend(spans_of(each))
+        documents = list(self._of_followers("corrections", names, {"at": made}))
+        withdrawn_from = {
+            (each["node"], each["correction"]): plain(each["withdrawn"][0]["from"])
+            for each in documents
+            if each.get("withdrawn")
+        }
+        for each in documents:
+            until = withdrawn_from.get((each["node"], each["correction"]), LAST_MS)
+            spans = ((begin, min(end, until)) for begin, end in spans_of(each) if begin < until)
+            found.setdefault(each["node"], []).extend(spans)
         return found
 
     def _of_followers(self, collection: str, names: Sequence[str], query: Document) -> Iterator[Document]:
@@ -489,8 +498,12 @@ def _corrected(day: Document, corrections: Iterable[Document], until: datetime) 
     """Return the last document before a midnight, with the corrections that were made after that."""
     if "down_s" not in day:
         return day
-    later = (span for each in corrections if each["at"] >= until for span in spans_of(each))
-    excused_s = min(overlap_ms(later, plain(until)) / 1000, day["down_s"])
+    excused_ms = sum(
+        overlap_ms(spans_of(each), plain(until)) - overlap_ms(spans_of(each, "withdrawn"), plain(until))
+        for each in corrections
+        if each["at"] >= until
+    )
+    excused_s = max(-day["maintenance_s"], min(excused_ms / 1000, day["down_s"]))
     return day | {"down_s": day["down_s"] - excused_s, "maintenance_s": day["maintenance_s"] + excused_s}
 
 

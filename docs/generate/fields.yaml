@@ -292,6 +292,7 @@ outputs:
       changes[].name: (string) Its name after the change
       changes[].row: (integer or null) Its row in the file
       changes[].fields: (object) The `old` and `new` for each field that changes. Secrets are replaced by `(not shown)`. Several checks add fields such as `checks` (their number), `check 2 url` and `former check 3`
+      effects: (array) Who gains and loses. Each period has `period`, `basis`, `currency`, the totals `before` and `after`, and `owners` with `owner`, `name`, `before` and `after`
       unchanged: (integer) The number of followers in the file that do not change
       missing: (array) The `id` and `name` of each enrolled follower that the file lacks
       variables: (array) The names of the environment variables that the file uses
@@ -894,11 +895,11 @@ commands:
     errors:
       ERR: No such period has begun.
   PERIOD SHARES:
-    notes: The cluster's members are left out. The figures of a closed period change only through `FLEET EXCUSE`.
+    notes: The cluster's members are left out. The figures of a closed period change only through `FLEET EXCUSE`, `CORRECT` and `WITHDRAW`.
     arguments:
       cursor: *json_cursor
       OUTAGES: Adds `outages`, those that the ledger keeps, with `follower`, `owner`, `from`, `until`, `code` and `reason`.
-      FULL: Adds `excused_ms` to a share that has excused time, and `group` to a share that has a group. Since 0.10.0.
+      FULL: Adds `excused_ms` to a share that has excused time, and `group` to a share that has a group, since 0.10.0. A corrected share also has `corrections` and `corrected_points`.
     reply: page
     fields:
       page: >-
@@ -1594,9 +1595,46 @@ commands:
     errors:
       NOFOLLOWER: *unknown
       ERR: An argument is invalid, no follower is in the group, or the id was used for another correction.
+  FLEET CORRECT:
+    notes: >-
+      See [Correct a mistake](../guides/corrections.md). Many followers can share an id, and repeating the command has no effect.
+      The audit trail has the action `correct`.
+    arguments:
+      FROM time: A past time within the period. By default, the correction covers the whole period.
+      WEIGHT n: 0 takes away the pay for that time, and leaves the current weight.
+      ENROLLED: The time in which the follower was retired counts as maintenance.
+      ONWARD: Also corrects the later periods, and sets the values from now on. The running period implies it.
+    reply: OK
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: An argument is invalid, a period has a payout or cannot be divided at that time, or the id was used for another correction.
+  FLEET WITHDRAW:
+    notes: >-
+      Excused time becomes downtime again, and a dispute that led to the excuse is rejected. The follower keeps its current
+      settings. The command is idempotent, and the audit trail has the action `withdraw`. Excuses from before 0.11.0 are final.
+    reply: OK
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: The id is unknown, a payout includes all of it, or a later correction builds on it.
+  FLEET CORRECTIONS:
+    arguments:
+      cursor: *json_cursor
+    reply: page
+    fields:
+      page: >-
+        (string) JSON with `cursor` and `corrections`, each with `follower` and `record`. A record has `id`, `at`, `user`, `reason`,
+        `from`, `until`, a correction's `values` or an excuse's `outages`, and any `withdrawal`
+    errors: *invalid
+  FLEET PREVIEW:
+    arguments:
+      commands: A JSON array of up to 50 commands, each an array of strings. They are `FLEET CORRECT`, `WITHDRAW` or `EXCUSE`, each for another follower.
+    reply: shares
+    fields:
+      shares: (string) JSON with `before` and `after`, the shares of these followers as `PERIOD SHARES` with `FULL` returns them
+    errors: *invalid
   FLEET ANNOUNCE:
     notes: >-
-      The window works like one of `FOLLOWER AWAY`, but uses no budget and needs no notice. Without `GROUP` it is for all
+      The window works like one of `FOLLOWER AWAY`, but uses no budget and needs no notice. Without `GROUP` or `FOLLOWER` it is for all
       followers except the cluster's own nodes. The command is idempotent. The number of windows is
       [limited](limits.md#the-fleet).
     arguments:
@@ -1615,7 +1653,8 @@ commands:
     reply: "[map, ...]"
     fields:
       id: (string) The window's id
-      group: (string or null) The group; null for all followers
+      group: (string or null) The group; null for all followers or one follower
+      follower: (string) Only in a window for one follower
       from: (integer) When the first window begins
       seconds: (integer) The length
       weekly: (string or null) The time zone of a weekly window
@@ -1650,7 +1689,7 @@ commands:
   FLEET APPLY:
     notes: The lease is extended to at least 5 seconds.
     arguments:
-      command: "`FOLLOWER SET`, `FOLLOWER RETIRE` or `OWNER SET`."
+      command: "`FOLLOWER SET`, `FOLLOWER RETIRE`, `OWNER SET` or `FLEET CORRECT`."
     reply: OK
     errors:
       LEASE: Another run has taken the lease.
@@ -2081,18 +2120,24 @@ collections:
       applied_index: *index
       in_browser: (boolean) Whether a browser form made the change; false for an uploaded sheet
   corrections:
-    for: each follower whose downtime a correction has excused
+    for: each follower whose downtime a correction has excused, and each withdrawal of that
     notes: >-
-      `outages` and the documents of earlier days stay as they were measured. To correct them, subtract these spans;
+      `outages` and the documents of earlier days stay as they were measured. To correct them, subtract `spans` and add `withdrawn`;
       `super-node rewards` does that.
     fields:
       _id: (object) The follower and the start of the first span, in this order
       _id.node: *follower
       _id.from: (date) When the first span begins
+      _id.revision: (int64) Only if `revision` is not 0
       node: *follower
       correction: (string) The correction's id
       at: (date) When the correction was made
       reason: (string) The reason given
+      withdrawn: (array) The excused time that became downtime again. Such a document has no `spans`
+      withdrawn[].from: (date) When the span begins
+      withdrawn[].until: (date) When the span ends
+      reason_ids: (array) The `reason_id` of each span's outage
+      revision: (int64) Tells documents with the same start apart; 0 until the follower's first withdrawal
       spans: (array) The downtime that became maintenance, in order
       spans[].from: &span_from (date) When the span begins
       spans[].until: &span_until (date) When the span ends
@@ -2102,7 +2147,8 @@ collections:
     fields:
       _id: &window (string) The window's id
       window: *window
-      group: (string) The group; empty for all followers
+      group: (string) The group; empty for all followers or one follower
+      follower: (string) The id of that one follower; otherwise empty
       reason: (string) The announced reason
       from: (date) When the first occurrence begins
       seconds: (int32) The length
@@ -2209,6 +2255,8 @@ collections:
       lines[].payable_points: (int64) The points, not below zero, less those that another claim has taken
       lines[].excused_ms: &excused_ms (int64) The part of the maintenance that was measured as down, and then excused
       lines[].group: (string) The group whose budget pays the line; empty for the plan's own pool or rate
+      lines[].corrections: (string) What `FLEET CORRECT` has set, with user and reason
+      lines[].corrected_points: (int64) What those corrections add to the points that are paid
       lines[].factor: (string) The factor for its uptime, from 0 to 1
       lines[].flagged: (boolean) Whether too little of its time was measured
       lines[].amount: (string) The amount, rounded down
@@ -2457,7 +2505,8 @@ since:
     MONEY JOURNAL, MONEY MOVE, MONEY OWED, MONEY PAGE, MONEY PAYMENTS, MONEY PAYOUT, MONEY PREPARE, MONEY RECONCILE,
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]
-  0.11.0: [NOTICE INVITE, NOTICE WORK,
+  0.11.0: [FLEET CORRECT, FLEET CORRECTIONS, FLEET PREVIEW, FLEET WITHDRAW,
+    NOTICE INVITE, NOTICE WORK,
     SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]

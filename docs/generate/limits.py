@@ -50,10 +50,11 @@ from super_node.ledger.measurement import (
     why,
     windows,
 )
-from super_node.ledger.money import book_commands, periods, plan_commands, plans
+from super_node.ledger.money import amendments, book_commands, periods, plan_commands, plans
 from super_node.ledger.notification import announcement_commands, announcements, notice_commands, notices
 from super_node.machine import logins, scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier
+from super_node.operations import effects
 from super_node.pay import bank_archives, bank_replies, paypal, safe, sepa
 from super_node.raft.worker import admin, forwarding, relay
 from super_node.security import pem, rights
@@ -63,7 +64,6 @@ from super_node.tables import cells, reader, xlsx
 from super_node.web import app, earnings, fleet_view, forms, gate, history, jobs, lanes, pages, public, server
 from super_node.web.views import api, login
 from super_node.web.views import books as book_pages
-from super_node.web.views import plan as plan_page
 from super_node.web.views.sheet import MOST_LINES
 
 _INTRODUCTION = """\
@@ -157,6 +157,12 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             edits.MAX_FORMER_NAMES,
             "The most recent one is replaced",
         ),
+        (
+            "Corrections of one service by `fleet correct`, in the kept periods",
+            amendments.MAX_KEPT,
+            _REJECTED,
+        ),
+        ("Excuses of one service that can be withdrawn", amendments.MAX_KEPT, "The oldest becomes final"),
         ("Corrections by `fleet excuse`", correction_commands.MAX_CORRECTIONS, _REJECTED),
         ("Open requests of one owner", requests.MAX_OPEN_EACH, _REJECTED),
         ("Requests of one owner in 24 hours", requests.MAX_A_DAY, _REJECTED),
@@ -280,8 +286,8 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "All changes are still recorded",
         ),
         (
-            "Owners in the preview of a plan",
-            plan_page.MOST_EFFECTS,
+            "Owners in a preview of amounts",
+            effects.MOST_EFFECTS,
             "The page shows the largest losses and gains",
         ),
         ("Payments in a Safe file", safe.MAX_ROWS, "`payout` writes further files"),

@@ -54,6 +54,7 @@ from super_node.ledger.measurement.uptime import (
     Untimed,
 )
 from super_node.ledger.measurement.why import Trail
+from super_node.ledger.money.amendments import Amendment, Amendments
 from super_node.ledger.money.books import Books, CheckedPage
 from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.payments import PageRow
@@ -148,6 +149,8 @@ REPLICATED: dict[str, Any] = {
     "owners": dict[str, Owner],
     "audit_trail.entries": list[AuditEntry],
     "corrections": dict[str, Correction],
+    "amendments.by_follower": dict[str, tuple[Amendment, ...]],
+    "amendments.first_enrolled": dict[str, int],
     "terms.windows": dict[str, Window],
     "fleet_lease": Annotated[Lease | None, Rules.OWNERS],
     "followers_of_0_9": Annotated[int, Rules.OWN_COLUMNS],
@@ -273,6 +276,7 @@ class Ledger:
         self.edits = Edits()
         self.announcements = Announcements()
         self.corrections: dict[str, Correction] = {}  # by id, for ever
+        self.amendments = Amendments()
         self.fleet_lease: Lease | None = None
         self.followers_of_0_9 = 0  # how many had joined when an upgrade from 0.9.0 skipped 0.10.0
         self.trails: dict[str, Trail] = {}  # by follower
@@ -343,6 +347,7 @@ class Ledger:
             self.notices.forget(follower)
             self.refused_claims.pop(follower.id, None)
             self.terms.forget(follower.id)
+            self.amendments.forget(follower.id)
             self.pushes.put(follower.id, None)
             self.edits.forget(FOLLOWER, follower.id)
             self.trails.pop(follower.id, None)
@@ -510,6 +515,9 @@ class Ledger:
         retired = follower.state == LEFT and (retire or timesheet.retired or follower.kind == MEMBER)
         timesheet.removed &= absence is not None and absence.reason == HAS_LEFT
         if retired != timesheet.retired:
+            if timesheet.retired and context.rules >= Rules.DRAFT_PERIODS:
+                since = self.amendments.enrolled_since(follower.id, timesheet)
+                self.amendments.first_enrolled[follower.id] = since
             self._extend(follower, context, timesheet, timesheet.until, UNKNOWN, 0)
             timesheet.retired, timesheet.until, timesheet.lasted_ms = retired, context.at_ms, 0
             self.notices.watched.pop(follower.id, None)
@@ -552,7 +560,7 @@ class Ledger:
             figures = tally.figures(first, self.terms.of(follower.id))
             figures.gained_before = tally.cut.gained
             tally.keep(first, figures)
-            self._keep_tally(follower, context, tally, [first])
+            self.keep_tally(follower, context, tally, [first])
 
     def _cut(
         self, follower: Follower, context: Context, timesheet: Timesheet, period: Period, at_ms: int
@@ -565,7 +573,7 @@ class Ledger:
         if at_ms == period.until:
             tally.cut.gained = figures.gained()
         if figures.parts:
-            self._keep_tally(follower, context, tally, [period])
+            self.keep_tally(follower, context, tally, [period])
 
     def cut_running(self, follower: Follower, context: Context) -> None:
         """Cut at the follower's latest counted moment, so that its terms so far apply up to there."""
@@ -578,24 +586,31 @@ class Ledger:
                 follower, context, timesheet, periods.in_order[number], counted_until(follower, timesheet)
             )
 
-    def correct_periods(self, follower: Follower, context: Context, spans: Spans) -> None:
-        """Count these spans of downtime as maintenance in the parts of periods that are already cut."""
+    def correct_periods(self, follower: Follower, context: Context, spans: Spans, sign: int) -> None:
+        """Apply Figures.excuse to the parts of periods that are already cut."""
         tally, periods = Tally.of(follower, self.periods), self.periods
         if spans[0][0] >= tally.cut.at:
             return
-        changed = tally.excuse(spans, periods.overlapping(spans), self.terms.of(follower.id), context.rules)
+        changed = tally.excuse(
+            spans, periods.overlapping(spans), self.terms.of(follower.id), context.rules, sign
+        )
         # MongoDB's row with the latest cut must have the corrected totals, if this entry has made that cut.
         latest = [periods.in_order[max(tally.kept)]] if context.rules >= Rules.BOOKS and tally.kept else []
-        self._keep_tally(
+        self.keep_tally(
             follower, context, tally, [*changed, *(each for each in latest if each not in changed)]
         )
-        for period in changed:
+        self.mark_corrected(changed, context)
+
+    def mark_corrected(self, periods: Sequence[Period], context: Context) -> None:
+        """Record that the figures of those periods have changed that are closed."""
+        for period in periods:
             if period.closed_at is not None and period.corrected_at != context.at_ms:
                 self.put_period(period, context, corrected_at=context.at_ms)
 
-    def _keep_tally(
+    def keep_tally(
         self, follower: Follower, context: Context, tally: Tally, changed: Sequence[Period]
     ) -> None:
+        """Store a follower's tally, and have MongoDB get the figures of these periods."""
         for period in changed:
             figures = tally.figures(period, self.terms.of(follower.id))
             self.for_mongodb(FiguresRow(follower.id, figures, tally.cut, context.index))

@@ -38,6 +38,7 @@ from super_node.ledger import node_invitation_commands, settings_commands, sites
 from super_node.ledger.enrollment import audit_commands, owner_commands, request_commands, roster, services  # noqa: F401
 from super_node.ledger.measurement import away, correction_commands  # noqa: F401
 from super_node.ledger.money import (  # noqa: F401
+    amendment_queries,
     bank_commands,
     book_queries,
     booking,

@@ -9,6 +9,7 @@ import msgspec
 
 from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plans import FROM_COMMAND, PlanFile
+from super_node.operations.effects import Effect
 from super_node.operations.payouts.periods import CURRENT, period_name
 from super_node.pay.books import PeriodPlan, read_period_plan
 from super_node.pay.compute import PlanError
@@ -109,16 +110,6 @@ def find_plan(cluster: Asker, typed: str | None) -> PeriodPlan:
     if (planned := read_period_plan(cluster, name)) is None:
         raise OldRulesError("the cluster keeps a plan only once all nodes are upgraded; `status` lists them")
     return planned
-
-
-class Effect(msgspec.Struct, frozen=True):
-    """What an owner earns in a period, by its figures so far. before: None if the period had no usable
-    plan."""
-
-    owner: str
-    name: str
-    before: str | None
-    after: str
 
 
 class PlanUpdate(NamedTuple):

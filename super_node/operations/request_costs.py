@@ -9,14 +9,13 @@ from msgspec.structs import replace
 
 from super_node.ledger.measurement.uptime import overlap_ms
 from super_node.ledger.money.journal import DUE, exact
-from super_node.ledger.money.payments import Share
-from super_node.ledger.money.plans import Plan
+from super_node.ledger.money.payments import UNOWNED, Share
+from super_node.operations.effects import Preview, Pricing, compared
 from super_node.operations.requests import Request
 from super_node.pay.books import Balance, PaymentState, read_balances, read_payments, read_payout_state
-from super_node.pay.compute import PlanError, back_pay_of, compute
+from super_node.pay.compute import PlanError
 from super_node.pay.money import to_money, to_units
-from super_node.pay.reading import Period, find_payout, frozen_plan, list_periods
-from super_node.pay.settlement import Settlement
+from super_node.pay.reading import Period, list_periods, read_owners
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 
@@ -35,6 +34,7 @@ class Cost(NamedTuple):
     gain: str = "0"
     from_others: str = "0"
     from_budget: str = "0"
+    preview: Preview | None = None
 
 
 class AccountEffect(NamedTuple):
@@ -77,53 +77,36 @@ def _downtime_ms(request: Request, period: Period) -> int:
     return overlap_ms(request.downtime, period.until) - overlap_ms(request.downtime, period.begins_at)
 
 
-class _Pricing:
+class _Pricing(Pricing):
     """Reads a period once for all of its disputes. The constructor raises PlanError."""
 
     def __init__(self, cluster: Asker, period: Period, progress: Progress) -> None:
-        if period.state == "expired":
-            raise PlanError("the period has expired")
-        self._period, settlement = period, Settlement(cluster, period, progress)
-        payout = find_payout(cluster, period.payout) if period.payout else None
-        planned = settlement.period_plan
-        plan = frozen_plan(payout) if payout else planned.plan if planned else None
-        if plan is None or (payout and payout.totals and not payout.sha256):
-            raise PlanError("the period has no plan, or its payout was restored from a list")
-        self._plan: Plan = plan
-        self._paid = settlement.recorded(payout) if payout and payout.totals else None
-        self._back_pay = [] if self._paid else settlement.back_pay(plan, settlement.earlier_payouts())
-        self._shares = settlement.shares()
-        self._before = self._amounts(self._shares)
-
-    def _amounts(self, shares: Sequence[Share]) -> dict[str, int]:
-        """Return what each owner earns; in a paid period, what corrections have added."""
-        period, plan = self._period, self._plan
-        if self._paid is None:
-            payments = compute(plan, period.length_ms, shares, {}, self._back_pay).payments
-            return {each.owner: to_units(each.earned, plan.decimals) for each in payments}
-        amounts: dict[str, int] = {}
-        for each in back_pay_of(period.name, plan, period.length_ms, self._paid, shares, ()):
-            amounts[each.owner] = amounts.get(each.owner, 0) + to_units(each.amount, plan.decimals)
-        return amounts
+        super().__init__(cluster, period, progress)
+        self._names = {each.id: each.name for each in read_owners(cluster)}
+        self._shares = self.settlement.shares()
+        self._before = self.amounts(self._shares)
 
     def cost(self, request: Request) -> Cost:
-        plan, before, shares, group = self._plan, self._before, [*self._shares], ""
+        plan, before, shares, group = self.plan, self._before, [*self._shares], ""
         for at, share in enumerate(shares):
             if (share.follower, share.owner) == (request.follower, request.owner):
-                shares[at], group = _excused(share, _downtime_ms(request, self._period)), share.group
-        after, budgets = self._amounts(shares), plan.by_group()
-        # Back pay goes to the owner that a service had at the payout, which is "" if it had none.
-        owners = request.owner, ""
+                shares[at], group = _excused(share, _downtime_ms(request, self.period)), share.group
+        after, budgets = self.amounts(shares), plan.by_group()
+        # Back pay goes to the payee that a service had at the payout.
+        owners = request.owner, UNOWNED + request.follower
         gain = max(0, sum(after.get(each, 0) - before.get(each, 0) for each in owners))
-        if self._paid is None:
+        if self.paid is None:
             from_budget = sum(after.values()) - sum(before.values())
         elif budgets.get(group, budgets[""]).pool is None:
             from_budget = gain
         else:
-            from_budget = to_units(self._paid.totals.remainder, plan.decimals) - sum(before.values())
+            from_budget = to_units(self.paid.totals.remainder, plan.decimals) - sum(before.values())
         from_budget = min(max(from_budget, 0), gain)
-        amounts = (to_money(each, plan.decimals) for each in (gain, gain - from_budget, from_budget))
-        return Cost(self._period, self._paid is not None, plan.currency, *amounts)
+        total, others, budget = (
+            to_money(it, plan.decimals) for it in (gain, gain - from_budget, from_budget)
+        )
+        preview = compared(self.period.name, self.basis, plan, before, after, self._names)
+        return Cost(self.period, self.paid is not None, plan.currency, total, others, budget, preview)
 
 
 def _excused(share: Share, downtime_ms: int) -> Share:

@@ -162,7 +162,8 @@ class Calculation:
     def _why_base(self, line: Line) -> str:
         if self._plan.basis == "points":
             taken = max(line.points, 0) - line.payable_points
-            return f"{line.points:,} points" + f" − {taken:,} already claimed" * (taken > 0)
+            text = f"{line.points:,} points" + f" − {taken:,} already claimed" * (taken > 0)
+            return f"{text}, {line.corrected_points:+,} by a correction" if line.corrected_points else text
         if not line.enrolled_ms:
             return "not enrolled"
         weight = number(line.weight_ms, line.enrolled_ms)
@@ -173,7 +174,7 @@ class Calculation:
         if not line.enrolled_ms:
             return "no time to measure"
         if not measured + line.excused_ms:
-            return "flagged: none of its time was measured"
+            return "flagged: none of its time was measured" if line.flagged else "it was in maintenance"
         if line.flagged:
             share = percent(measured + line.excused_ms, line.enrolled_ms - measured - line.excused_ms)
             return (

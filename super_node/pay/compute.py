@@ -60,15 +60,18 @@ def compute(
     shares: Iterable[Share],
     payees: Mapping[str, Payee],
     back_pay: Iterable[BackPay] = (),
+    *,
+    pays_maintenance: bool = True,
 ) -> Result:
     """Return the payout of a period whose calendar length is `length_ms`. Raises PlanError.
 
-    An owner that is not in `payees` has no account."""
+    An owner that is not in `payees` has no account. pays_maintenance: false for a record before version 3,
+    in which announced maintenance counts against min_measured_percent."""
     corrections = sorted(back_pay, key=_back_pay_order)
     owed: Counter[str] = Counter()
     for each in corrections:
         owed[payee_of(each)] += _units(each.amount, plan, f"the back pay of {each.follower}")
-    lines, earned, by_rate = _lines(plan, length_ms, shares, charged(plan, corrections))
+    lines, earned, by_rate = _lines(plan, length_ms, shares, charged(plan, corrections), pays_maintenance)
     carried_in = {
         owner: units
         for owner, payee in payees.items()
@@ -188,7 +191,7 @@ def back_pay_of(
 
 def base_of(plan: Plan, share: Share) -> int:
     """Return the figure that the factor multiplies: weight × milliseconds, or points."""
-    return share.weight_ms if plan.basis == "time" else share.payable_points
+    return share.weight_ms if plan.basis == "time" else max(0, share.payable_points + share.corrected_points)
 
 
 def payee_of(back_pay: BackPay) -> str:
@@ -201,14 +204,18 @@ def _back_pay_order(back_pay: BackPay) -> tuple[str, ...]:
 
 
 def _lines(
-    plan: Plan, length_ms: int, shares: Iterable[Share], back_pay: Mapping[str, int]
+    plan: Plan,
+    length_ms: int,
+    shares: Iterable[Share],
+    back_pay: Mapping[str, int],
+    pays_maintenance: bool = True,
 ) -> tuple[list[Line], dict[str, int], int]:
     """Return the sorted lines, what each payee has earned, and what the budgets without a pool cost."""
     ordered, budgets = sorted(shares, key=attrgetter("payee", "follower")), plan.by_group()
     if len({(share.payee, share.follower) for share in ordered}) < len(ordered):
         raise PlanError("a follower has two shares with the same owner")
     groups = [share.group if share.group in budgets else "" for share in ordered]
-    factor_of = {group: _factor(plan, budget) for group, budget in budgets.items()}
+    factor_of = {group: _factor(plan, budget, pays_maintenance) for group, budget in budgets.items()}
     factors = [factor_of[group](share) for share, group in zip(ordered, groups, strict=True)]
     scores = [base_of(plan, share) * (factor or 0) for share, factor in zip(ordered, factors, strict=True)]
     sums = dict.fromkeys(budgets, 0)
@@ -238,6 +245,8 @@ def _lines(
                 payable_points=share.payable_points,
                 excused_ms=share.excused_ms,
                 group=group,
+                corrections=share.corrections,
+                corrected_points=share.corrected_points,
                 factor=trimmed(to_money(factor or 0, FACTOR_DECIMALS)),
                 flagged=factor is None,
                 amount=to_money(value // per, plan.decimals),
@@ -251,10 +260,27 @@ def _lines(
     return lines, earned, -(-by_rate // per)
 
 
-def _factor(plan: Plan, budget: Budget) -> Callable[[Share], int | None]:
+def is_flagged(plan: Plan, share: Share, *, pays_maintenance: bool = True) -> bool:
+    """Whether too little of a share's time is accounted for.
+
+    Without any measurement, a short maintenance window must not make a service count as up."""
+    known_ms = share.up_ms + share.down_ms + share.excused_ms
+    if pays_maintenance and (known_ms or share.maintenance_ms > share.unmeasured_ms):
+        known_ms = share.enrolled_ms - share.unmeasured_ms
+    enrolled_ms = share.enrolled_ms
+    return enrolled_ms > 0 and (known_ms == 0 or 100 * known_ms < plan.min_measured_percent * enrolled_ms)
+
+
+def has_paid_maintenance(plan: Plan, lines: Iterable[Line]) -> bool:
+    """Return the value of `pays_maintenance` with which `compute` gives these lines again."""
+    paid = (each for each in lines if each.maintenance_ms and not each.flagged)
+    return any(is_flagged(plan, each, pays_maintenance=False) for each in paid)
+
+
+def _factor(plan: Plan, budget: Budget, pays_maintenance: bool = True) -> Callable[[Share], int | None]:
     """Return a function that gives a share's factor in units of 10^-18, or None if the share is flagged.
 
-    Excused time was measured, so an excuse never flags a share. It leaves the uptime of the other time."""
+    Maintenance, announced or excused, is paid at the uptime of the other time."""
     # A step has at most 18 decimals, so an uptime that is rounded down to 18 decimals of a percent reaches
     # the same steps as the exact uptime.
     starts = [to_units(step.uptime_percent, FACTOR_DECIMALS) for step in budget.steps]
@@ -262,10 +288,9 @@ def _factor(plan: Plan, budget: Budget) -> Callable[[Share], int | None]:
 
     def factor(share: Share) -> int | None:
         counted, enrolled = share.up_ms + share.down_ms, share.enrolled_ms
-        measured = counted + share.excused_ms
         if enrolled == 0:
             return _ONE if plan.basis == "points" else 0
-        if measured == 0 or 100 * measured < plan.min_measured_percent * enrolled:
+        if counted < enrolled and is_flagged(plan, share, pays_maintenance=pays_maintenance):
             return None
         up, counted = (share.up_ms, counted) if counted else (1, 1)
         return of_steps[bisect_right(starts, 100 * _ONE * up // counted)] if starts else _ONE * up // counted

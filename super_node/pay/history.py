@@ -11,8 +11,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from super_node.ledger.enrollment.owner_commands import abbreviated
+from super_node.ledger.money.amendments import CORRECTED, WITHDRAWN, Values
 from super_node.pay.compute import Result
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Change, Downtime, total_ms
@@ -45,6 +47,10 @@ class Entry(msgspec.Struct, frozen=True):
     new: Any = None
     user: str = ""
 
+    def concerns(self, period: PeriodInfo) -> bool:
+        """Whether the time of this correction or withdrawal reaches into a period."""
+        return bool(self.new["from"] < period.until and period.begins_at < self.new["until"])
+
 
 class History:
     """The audit trail as one payout's statements see it.
@@ -69,6 +75,8 @@ class History:
             self._owners[follower].append(owner)
         self._line_counts = Counter(line.follower for line in result.lines)
         self._transfers: dict[str, list[Entry]] = defaultdict(list)
+        self._owners_then = {each.follower: each.owner for each in entries if each.action == CORRECTED}
+        self._reassigned = _reassigned(each for each in entries if each.at <= self._complete_at)
         for each in entries:
             # A follower's first owner also gets the time from before it was named.
             if each.action == "owner" and each.follower and (each.old or (each.follower, "") in self._lines):
@@ -88,7 +96,12 @@ class History:
             and not self._transfers.get(follower)
         ):
             return [whole]
-        return _within(self._owned(follower, owner), *whole)
+        spans = _within(self._owned(follower, owner), *whole)
+        for new_owner, begin, end in self._reassigned.get(follower, {}).values():
+            spans = _within(spans, 0, begin) + _within(spans, end, _FOREVER)
+            if new_owner == owner:
+                spans = sorted(spans + _within([whole], begin, end))
+        return spans
 
     def _owned(self, follower: str, owner: str) -> Iterator[Span]:
         transfers, begin = self._transfers.get(follower, []), self._known_from
@@ -96,7 +109,8 @@ class History:
             if (each.old or "") == owner:
                 yield begin, each.at
             begin = each.at
-        if (transfers[-1].new == owner) if transfers else (self._owners[follower] == [owner]):
+        is_only_owner = self._owners[follower] == [owner] or self._owners_then.get(follower) == owner
+        if (transfers[-1].new == owner) if transfers else is_only_owner:
             yield begin, _FOREVER
 
     def changes(self) -> dict[str, list[Change]]:
@@ -105,6 +119,10 @@ class History:
         windows = {each.new["id"]: each.new for each in self._entries if each.action == "correction"}
         for each in self._entries:
             if not self._period.begins_at <= each.at <= self._complete_at:
+                continue
+            if each.action in (CORRECTED, WITHDRAWN):
+                for owner, change in self._corrected(each) if each.concerns(self._period) else ():
+                    found[owner].append(change)
                 continue
             if each.action == "excuse" and each.new["id"] in windows:
                 changes = self._excused(each, windows[each.new["id"]])
@@ -116,6 +134,27 @@ class History:
                 if not change.follower or owner in self._owners.get(change.follower, ()):
                     found[owner].append(change)
         return found
+
+    def _corrected(self, entry: Entry) -> Iterator[tuple[str, Change]]:
+        """Yield a correction or a withdrawal for the follower's owners, and for any that it has replaced."""
+        follower, new = entry.follower or "", entry.new
+        span = max(new["from"], self._period.begins_at), min(new["until"], self._period.until)
+        values = msgspec.convert(new.get("values", {}), Values)
+        owners = {
+            each for each in self._owners.get(follower, ()) if _within(self.spans(follower, each), *span)
+        }
+        if values.owner is not None:
+            transfers = self._transfers.get(follower, [])
+            owners |= {it.old for it in transfers if it.old and _within(self._owned(follower, it.old), *span)}
+            if not transfers or transfers[-1].at < span[1]:
+                owners.add(entry.owner or "")
+        for owner in sorted(filter(None, owners)):
+            if entry.action == WITHDRAWN:
+                text = f"{new['kind'].capitalize()} withdrawn"
+            else:
+                whose = "you" if values.owner == owner else "someone else"
+                text = f"Corrected to {replace(values, owner=values.owner and f'({whose})').in_words()}"
+            yield owner, Change(entry.at, follower, f"{text}: {new['reason']}", span)
 
     def _excused(self, entry: Entry, window: dict[str, Any]) -> Iterator[tuple[str, Change]]:
         """Yield a correction for each owner that had the follower during the correction's window."""
@@ -129,6 +168,18 @@ class History:
                 what = f"{seconds} s of downtime" if span == whole else "Downtime"
                 text = f"{what} excused and counted as maintenance: {entry.new['reason']}"
                 yield owner, Change(entry.at, follower, text, span)
+
+
+def _reassigned(entries: Iterable[Entry]) -> dict[str, dict[str, tuple[str, int, int]]]:
+    """Return the owner, start and end of each correction of an owner, by follower and id."""
+    found: dict[str, dict[str, tuple[str, int, int]]] = defaultdict(dict)
+    for each in entries:
+        follower, new = each.follower or "", each.new
+        if each.action == CORRECTED and "owner" in new["values"]:
+            found[follower][new["id"]] = new["values"]["owner"], new["from"], new["until"]
+        elif each.action == WITHDRAWN and new["id"] in found[follower]:
+            found[follower][new["id"]] = *found[follower][new["id"]][:2], new["from"]
+    return found
 
 
 def _changed(entry: Entry) -> Iterator[tuple[str, Change]]:

@@ -11,12 +11,14 @@ from operator import attrgetter
 
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import BackPay, Line, Payment, Share
-from super_node.pay.compute import Payee, compute
+from super_node.pay.compute import Payee, compute, has_paid_maintenance
 from super_node.pay.plan import Plan
 from super_node.pay.reading import Payout, frozen_plan
 from super_node.pay.settlement import Settlement
 
-_never_corrected = attrgetter("weight_ms", "up_ms", "unmeasured_ms", "enrolled_ms", "payable_points")
+_never_corrected = attrgetter(
+    "weight_ms", "up_ms", "unmeasured_ms", "enrolled_ms", "payable_points", "corrected_points"
+)
 
 
 def differences(settlement: Settlement, payout: Payout) -> list[str]:
@@ -32,7 +34,10 @@ def differences(settlement: Settlement, payout: Payout) -> list[str]:
         each.owner: Payee(each.owner, each.name, each.account, None, each.carried_in, each.debt)
         for each in recorded.payments
     }
-    right = compute(plan, period.length_ms, shares, payees, recorded.back_pay).payments
+    is_paid = has_paid_maintenance(plan, recorded.lines)
+    right = compute(
+        plan, period.length_ms, shares, payees, recorded.back_pay, pays_maintenance=is_paid
+    ).payments
     found, wanted = ({each.owner: _amounts(each) for each in rows} for rows in (recorded.payments, right))
     return [
         *_excess(

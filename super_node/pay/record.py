@@ -4,8 +4,9 @@ The file has ids, but no accounts or addresses. `Record` lists its fields. `enco
 bytes for the same payout, and the log holds their SHA-256. `verify` recomputes the results and encodes the
 record again, so a file that was only reformatted keeps its hash. `anonymous` makes the record for the owners.
 
-Every later release must verify a record of version 1 or 2 and give it the same hash. A record has version 2
-only if it uses budgets, a cap, excused time, a debt, or an earlier period's unspent budget.
+Every later release must verify a record of any version and give it the same hash. A record has the lowest
+version that it needs. Version 2 adds budgets, a cap, excused time, debts and an earlier period's unspent
+budget. Version 3 adds corrections, and pays services whose maintenance would have flagged them before.
 """
 
 from __future__ import annotations
@@ -24,11 +25,11 @@ from msgspec.structs import replace
 
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import UNOWNED, BackPay, Line, Money, Share, Sums, Text, Unsigned
-from super_node.pay.compute import Payee, PlanError, Result, compute
+from super_node.pay.compute import Payee, PlanError, Result, compute, has_paid_maintenance
 from super_node.pay.plan import Plan
 
 FORMAT = "super-node payout record"
-VERSIONS = 1, 2
+VERSIONS = 1, 2, 3
 MOST_DIFFERENCES = 10
 NOT_A_RECORD = "is not the record of a payout: give the JSON file that comes with the statements"
 
@@ -146,12 +147,13 @@ def anonymous(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) 
     def renamed(rows: Iterable[_Row]) -> list[_Row]:
         return [replace(it, follower=services[it.follower], owner=owners.get(it.owner, "")) for it in rows]
 
-    content = encode(
-        payout_name,
-        period,
-        plan,
-        compute(plan, period.length_ms, renamed(lines), payees, renamed(result.back_pay)),
+    # The text of a correction can name people and services.
+    shares = [replace(each, corrections="corrected") if each.corrections else each for each in renamed(lines)]
+    is_paid = has_paid_maintenance(plan, lines)
+    result = compute(
+        plan, period.length_ms, shares, payees, renamed(result.back_pay), pays_maintenance=is_paid
     )
+    content = encode(payout_name, period, plan, result)
     return Anonymous(content, sha256_of(content), owners)
 
 
@@ -178,7 +180,14 @@ def verify(data: bytes) -> Verdict:
             for each in found.inputs.payees
         }
         inputs = found.inputs
-        result = compute(found.plan, found.period.length_ms, inputs.shares, payees, inputs.back_pay)
+        result = compute(
+            found.plan,
+            found.period.length_ms,
+            inputs.shares,
+            payees,
+            inputs.back_pay,
+            pays_maintenance=found.version >= 3,
+        )
         record = _record(found.payout, found.period, found.plan, result)
     except (msgspec.ValidationError, PlanError, ValueError) as error:
         return Verdict([ascii(str(error))[1:-1][:300]])
@@ -206,13 +215,19 @@ def _record(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) ->
         [_Line(line.follower, line.owner, line.factor, line.flagged, line.amount) for line in result.lines],
     )
     inputs_sha256 = sha256_of(msgspec.json.encode((payout_name, period, plan, inputs)))
+    return Record(FORMAT, _version(plan, result), payout_name, period, plan, inputs_sha256, results, inputs)
+
+
+def _version(plan: Plan, result: Result) -> int:
+    if any(each.corrections for each in result.lines) or has_paid_maintenance(plan, result.lines):
+        return 3
     is_newer = (
         bool(plan.budgets or plan.cap)
         or any(each.excused_ms for each in result.lines)
         or any(each.debt != "0" for each in result.payments)
         or any(each.from_unspent != "0" for each in result.back_pay)
     )
-    return Record(FORMAT, VERSIONS[is_newer], payout_name, period, plan, inputs_sha256, results, inputs)
+    return 2 if is_newer else 1
 
 
 def _share_of(line: Line) -> Share:
@@ -228,6 +243,8 @@ def _share_of(line: Line) -> Share:
         payable_points=line.payable_points,
         excused_ms=line.excused_ms,
         group=line.group,
+        corrections=line.corrections,
+        corrected_points=line.corrected_points,
     )
 
 
@@ -273,7 +290,7 @@ def _parse(data: bytes) -> tuple[dict[str, Any], list[str]]:
         raise NotARecordError(NOT_A_RECORD)
     if tree.get("version") not in VERSIONS:
         raise NotARecordError(
-            f"has format version {_shown(tree.get('version'))}, but this release reads versions 1 and 2: "
+            f"has format version {_shown(tree.get('version'))}, but this release reads versions 1 to 3: "
             "verify it with a newer release"
         )
     return tree, repeated

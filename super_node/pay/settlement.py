@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 
 from msgspec.structs import replace
 
@@ -74,11 +74,12 @@ class Settlement:
         own, earlier = self._payouts()
         shares, back_pay = self.shares(), self.back_pay(plan, earlier)
         payees = self._payees(plan, self._balances(plan, own, earlier, shares))
-        result = compute(plan, self.period.length_ms, shares, payees, back_pay)
+        # A node of 0.10.0 must be able to recompute the result before it exports it.
+        is_upgraded = self.period_plan is not None and self.period_plan.has_rules_11
+        computed = partial(compute, plan, self.period.length_ms, shares, payees, pays_maintenance=is_upgraded)
+        result = computed(back_pay)
         if charged(plan, back_pay).total():
-            self.warnings += _cost_of_back_pay(
-                plan, result, compute(plan, self.period.length_ms, shares, payees)
-            )
+            self.warnings += _cost_of_back_pay(plan, result, computed())
         return result
 
     def shares(self, period: str = "") -> list[Share]:

@@ -17,6 +17,7 @@ from werkzeug.exceptions import HTTPException, MethodNotAllowed
 
 from super_node.clients.request import BUSY
 from super_node.commands import RefusedError
+from super_node.operations.effects import MOST_EFFECTS
 from super_node.pay.money import display
 from super_node.runtime.asking import ClusterError, OldRulesError
 from super_node.runtime.formatting import counted, duration
@@ -102,6 +103,7 @@ def flask_app() -> Flask:
     jinja.trim_blocks = jinja.lstrip_blocks = True
     jinja.filters.update(money=display, moment=_moment, day=_day, counted=counted, sentence=sentence)
     jinja.filters.update(lasting=_lasting)
+    jinja.globals["MOST_EFFECTS"] = MOST_EFFECTS
     jinja.globals.update(
         program=PROGRAM, visit=visit, may=_may, menu=_menu, page_url=_page_url, csrf_token=sessions.csrf_token
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import hashlib
 import io
 import re
 import zlib
@@ -16,6 +17,7 @@ from werkzeug import Response
 
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
+from super_node.operations.effects import Preview
 from super_node.runtime.asking import TRY_AGAIN, ClusterError
 from super_node.settings import ConfigError
 from super_node.web.pages import HTML, MAX_UPLOAD_BYTES
@@ -36,10 +38,28 @@ else:
 
 MAX_FILE_BYTES = MAX_UPLOAD_BYTES // 2  # CarriedFile makes it a third larger
 ROWS_A_PAGE = 100
+SUGGESTED = 500  # names in the list of a text field
 _PIECE = 1 << 18  # bytes of a CarriedFile; base64 holds the GIL for a whole call
 _LONGEST_MESSAGE = 600  # characters; it travels in a cookie
 _UNSETTLED = "The cluster did not confirm this. Send the form again in a moment: it applies only once."
 _Row = TypeVar("_Row")
+
+
+class Previewed(Form):
+    """A form that moves money. It applies only once its user has seen `previews` for the same values."""
+
+    previews: Sequence[Preview] | None = None
+
+    @property
+    def digest(self) -> str:
+        """A hash of the visible values. The macro `confirmation` sends it back."""
+        values = [str(each.data or "").split() for each in self if not each.flags.hidden]
+        return hashlib.sha256(repr(values).encode()).hexdigest()
+
+    @property
+    def is_confirmed(self) -> bool:
+        """Whether the user has confirmed the preview, and has changed no field since."""
+        return request.form.get("confirmed") == self.digest
 
 
 def sentence(error: object) -> str:

@@ -113,6 +113,11 @@ class Visit:
             file.seek(0)
         return hashed.hexdigest()[:32]
 
+    @property
+    def short_key(self) -> str:
+        """The id of a window, excuse or correction that the submitted form makes."""
+        return f"web-{self.key[:12]}"
+
     def close(self) -> None:
         """Close the connection to the cluster, if there is one, and free the body.
 

@@ -53,18 +53,21 @@ class FragileCluster(LocalCluster):
 
     def live_a_day(self, misses: dict[str, int]) -> None:
         """These followers miss their first turns."""
-        ledger = self.do.machine.ledger
         for turn in range(TURNS):
-            number = ledger.intervals.last + 1
-            self.ok("~OPEN", number, self.do.now_ms + _TURN_MS, 1, policy_json(**_POLICY))
-            for name in [each for each in ledger.intervals.open.turns if each != "node-1"]:
-                if turn >= misses.get(name, 0):
-                    self.ok("FOLLOWER", "REPORT", name, number, "")
-            self.do.now_ms += _TURN_MS
-            self.ok("~CLOSE", number, 1, 0, "node-1")
+            self.live_a_turn([name for name, count in misses.items() if turn < count])
+
+    def live_a_turn(self, down: Sequence[str]) -> None:
+        ledger = self.do.machine.ledger
+        number = ledger.intervals.last + 1
+        self.ok("~OPEN", number, self.do.now_ms + _TURN_MS, 1, policy_json(**_POLICY))
+        for name in [each for each in ledger.intervals.open.turns if each not in ("node-1", *down)]:
+            self.ok("FOLLOWER", "REPORT", name, number, "")
+        self.do.now_ms += _TURN_MS
+        self.ok("~CLOSE", number, 1, 0, "node-1")
         while closing := due_closing(ledger, self.do.now_ms):
             self.ok("~FINISH", closing.number)
-        self.ok(*due_plan(ledger.periods, PayoutSettings(period="day"), self.do.now_ms))
+        if planned := due_plan(ledger.periods, PayoutSettings(period="day"), self.do.now_ms):
+            self.ok(*planned)
 
     def interrupt(self, operation: Callable[[], object], when: Callable[[Sequence[str]], bool]) -> bool:
         """Run an operation until `when` is true of its next write. Return whether that has happened."""

@@ -62,7 +62,7 @@ def test_the_cost_is_what_the_payout_then_pays(plan: Any, expected: tuple[int, .
         pay_period(cluster, settings, "first", period.name)
         cluster.live_a_day({})
     (cost,) = dispute_costs(cluster, requests.all_open_requests(cluster))["d"]
-    assert [*map(float, cost[3:])] == pytest.approx(expected, abs=0.011)
+    assert [*map(float, cost[3:6])] == pytest.approx(expected, abs=0.011)
     before = anns()
     requests.decide(cluster, "d", "", accept=True)
     assert (anns() - before, cost.is_paid) == (Decimal(cost.gain), is_paid)

@@ -51,6 +51,8 @@ ADMITTED = {
     "sheet.upload services.* requests.decide plan.change announcements.* settings.*": OPERATOR,
     "people.index people.invite* people.link people.revoke people.restore": OPERATOR,
     "people.proposals people.decide": STAFF,
+    "corrections.index": BOOKS,
+    "corrections.new corrections.withdraw excuses.*": OPERATOR,
     "push.test join.*": ALL,
     "push.edit push.revoke": OPERATOR,
 }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import os
+import secrets
 import sys
 from collections.abc import Callable
 from functools import partial
@@ -14,12 +15,14 @@ from super_node.cli.fleet.plan_text import as_json, conflict_problem, print_plan
 from super_node.cli.gc_pause import gc_paused
 from super_node.cli.options import add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
+from super_node.operations.corrections import Correction
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.conflicts import Overwrite
 from super_node.operations.fleet.plan import Plan
 from super_node.operations.fleet.review import summary
 from super_node.operations.fleet.roster import RETRY_S
 from super_node.operations.fleet.sheet import Sheet, SheetError, parse_encoding, parse_factor, read_sheet
+from super_node.operations.payouts.periods import find_period
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import BatchAsker
@@ -70,6 +73,12 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--browser-changes",
         choices=("keep", "overwrite"),
         help="what to do where the file differs from a value that was set in the browser (default: an error)",
+    )
+    parser.add_argument(
+        "--from-period",
+        nargs=2,
+        metavar=("PERIOD", "REASON"),
+        help="correct an unpaid period: weights, groups, owners and re-enrollments count from its start",
     )
     add_json(parser)
 
@@ -145,6 +154,7 @@ def _dry_run(options: argparse.Namespace, settings: Settings, sheet: Sheet, clus
             prune=options.prune,
             sharing=options.allow_shared,
             overwrite=_overwrite(options),
+            correction=_correction(options, cluster),
             progress=bar,
         )
     if not plan.errors:
@@ -174,6 +184,7 @@ def _apply(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluste
                 prune=options.prune,
                 sharing=options.allow_shared,
                 overwrite=_overwrite(options),
+                correction=_correction(options, cluster),
                 progress=progress,
                 on_wait=lambda: print(_WAITING, file=sys.stderr, flush=True),
                 on_plan=on_plan,
@@ -182,6 +193,13 @@ def _apply(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluste
         if has_begun:
             failed("fleet apply", f"interrupted; {_RESUME}")
         raise
+
+
+def _correction(options: argparse.Namespace, cluster: BatchAsker) -> Correction | None:
+    if options.from_period is None:
+        return None
+    period, reason = options.from_period
+    return Correction(f"sheet-{secrets.token_hex(6)}", find_period(cluster, period).name, reason)
 
 
 def _overwrite(options: argparse.Namespace) -> Overwrite:

@@ -19,8 +19,10 @@ SUBCOMMANDS = {
     "list": ("listing", "list the followers with their health, uptime and owner"),
     "test": ("trial", "probe a service from every node now, and print the results"),
     "push": ("push", "print a cron line with which a service reports over HTTP, or revoke its token"),
-    "window": ("windows", "announce, cancel or list maintenance windows for a group or the fleet"),
+    "window": ("windows", "announce, cancel or list maintenance windows"),
     "excuse": ("excuse", "turn the downtime in a past window into maintenance"),
+    "correct": ("correct", "correct a service's weight, group, owner or enrollment in an unpaid period"),
+    "withdraw": ("withdraw", "list or withdraw the excuses and corrections that are in no payout"),
 }
 
 

@@ -5,22 +5,25 @@ from __future__ import annotations
 import argparse
 from datetime import UTC, datetime
 
-from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
+from super_node.cli.fleet.effects import add_dry_run, print_outcome
+from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment, resolved
 from super_node.cli.options import add_json
 from super_node.cli.output import failed, print_json, step_bar
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
-from super_node.operations.fleet.maintenance import excuse_downtime
-from super_node.operations.fleet.roster import RETRY_S
+from super_node.operations.corrections import preview_excuse
+from super_node.operations.fleet.maintenance import excuse_downtime, services_of
+from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import counted, duration, utc_minute
+from super_node.settings import ConfigError
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet excuse`."""
     parser.description = (
-        "Turn the downtime in a past window into maintenance. The correction is recorded and cannot be "
-        "undone. Points do not change. Each ID applies once, so you can safely repeat the command."
+        "Turn the downtime in a past window into maintenance. `fleet withdraw` takes that back until its "
+        "payout. Points do not change. Each ID applies once, so you can safely repeat the command."
     )
     parser.add_argument(
         "correction", metavar="ID", help="a name for this correction, such as a ticket number"
@@ -36,6 +39,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     scope.add_argument("--follower", metavar="NAME", help="one follower (name or id)")
     scope.add_argument("--group", metavar="NAME", help="the followers that are in this group now")
     scope.add_argument("--all", action="store_true", help="all followers except the cluster's own nodes")
+    add_dry_run(parser)
     add_timezone(parser)
     add_json(parser)
 
@@ -45,6 +49,8 @@ def run(options: argparse.Namespace) -> int:
     now = datetime.now(UTC)
     begin = moment("--from", options.begin, options.timezone, now)
     until = moment("--until", options.until, options.timezone, now)
+    if options.dry_run:
+        return _dry_run(options, resolved("--from", begin, now), resolved("--until", until, now))
     with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
         excuse = excuse_downtime(
             cluster,
@@ -74,4 +80,14 @@ def run(options: argparse.Namespace) -> int:
             f"{counted(incomplete, 'follower')} may have more downtime in that window than was excused: "
             f"the ledger keeps at most {MAX_OUTAGES} outages per follower",
         )
+    return 0
+
+
+def _dry_run(options: argparse.Namespace, begin_ms: int, until_ms: int) -> int:
+    if begin_ms >= until_ms:
+        raise ConfigError("--until", "must be later than --from", "fleet excuse")
+    with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
+        services = services_of(read_roster(cluster), options.follower, options.group)
+        previews = preview_excuse(cluster, services, begin_ms, until_ms, bar)
+    print_outcome(options, previews)
     return 0

@@ -7,6 +7,10 @@ import re
 from datetime import datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
+from super_node.commands import RefusedError
+from super_node.ledger import times
+from super_node.ledger.state import Context
+from super_node.runtime.rules import NEWEST
 from super_node.runtime.zones import zone_named
 from super_node.settings import ConfigError
 
@@ -47,6 +51,14 @@ def moment(option: str, typed: str, zone: ZoneInfo | None, now: datetime) -> str
             raise ConfigError(option, problem, "fleet")
         found = found.replace(tzinfo=zone)
     return str(round(found.timestamp() * 1000))
+
+
+def resolved(option: str, argument: str, now: datetime) -> int:
+    """Return a result of `moment` in Unix milliseconds, as the ledger reads it. Raises ConfigError."""
+    try:
+        return times.moment(argument.encode(), Context(0, 0, round(1000 * now.timestamp()), NEWEST))
+    except RefusedError as error:
+        raise ConfigError(option, str(error).removeprefix("ERR "), "fleet") from None
 
 
 def _date(text: str) -> datetime | None:

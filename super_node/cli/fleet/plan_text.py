@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TextIO
 
+from super_node.cli.fleet.effects import print_previews
 from super_node.cli.output import printable
 from super_node.operations.fleet.check_change import COUNT
 from super_node.operations.fleet.conflicts import Conflict
@@ -52,6 +53,7 @@ def print_plan(plan: Plan, *, prune: bool) -> None:
         print(f"{title}: {len(lines):,}")
         _write(lines, sys.stdout, len(lines) if title.startswith("!") else ON_A_TERMINAL)
         print()
+    print_previews(plan.previews)
     sys.stdout.flush()
 
 
@@ -122,6 +124,7 @@ def as_json(plan: Plan, variables: Iterable[str], *, applied: bool) -> dict[str,
     return {
         "applied": applied,
         "changes": changes,
+        "effects": plan.previews,
         "unchanged": plan.unchanged,
         "missing": [{"id": each.id, "name": each.name} for each in plan.missing],
         "variables": sorted(variables),

@@ -23,7 +23,7 @@ _HEAD = ("id", "for", "next", "length", "repeats", "reason")
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet window`."""
     parser.description = (
-        "Announce a maintenance window for a group or for all followers, once or weekly, or cancel one. It "
+        "Announce a maintenance window for a follower, a group or all, once or weekly, or cancel one. It "
         "does not count against the owners' budgets. Without ID, list the current and future windows."
     )
     parser.add_argument("window", nargs="?", metavar="ID", help="a name for the window")
@@ -32,6 +32,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--reason", metavar="TEXT", help="the reason, which owners can see")
     parser.add_argument("--weekly", action="store_true", help="repeat at the same local time in --timezone")
     scope = parser.add_mutually_exclusive_group()
+    scope.add_argument("--follower", metavar="NAME", help="one follower (name or id)")
     scope.add_argument("--group", metavar="NAME", help="the followers of this group")
     scope.add_argument("--all", action="store_true", help="all followers except the cluster's own nodes")
     scope.add_argument("--cancel", action="store_true", help="end the window now, and cancel its repetitions")
@@ -60,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
 
 def _check(options: argparse.Namespace) -> None:
     given = {"--from": options.begin, "--for": options.length, "--reason": options.reason}
-    given |= {"--group or --all": options.group or options.all}
+    given |= {"--group or --all": options.group or options.all or options.follower}
     if options.window is None:
         missing = ["an ID"] if options.cancel or any(given.values()) else []
     else:
@@ -74,7 +75,14 @@ def _announce(cluster: ClusterClient, options: argparse.Namespace) -> None:
     begin = moment("--from", options.begin, options.timezone, datetime.now(UTC))
     weekly = options.timezone if options.weekly else None
     announce_window(
-        cluster, options.window, begin, options.length, options.reason, group=options.group, weekly=weekly
+        cluster,
+        options.window,
+        begin,
+        options.length,
+        options.reason,
+        follower=options.follower,
+        group=options.group,
+        weekly=weekly,
     )
 
 
@@ -85,7 +93,7 @@ def _cells(window: dict[str, Any]) -> tuple[str, ...]:
     length = duration(str(window["seconds"]))
     return (
         window["id"],
-        window["group"] or "all",
+        window.get("follower") or window["group"] or "all",
         utc_minute(window["next"]),
         length,
         repeats,

@@ -30,6 +30,7 @@ class Report(msgspec.Struct, frozen=True):
     payout: str | None = None
     period: PeriodInfo | None = None
     totals: Sums | None = None
+    corrections: dict[str, str] | None = None  # by service
 
 
 def sha256(typed: str) -> str:
@@ -75,6 +76,7 @@ def _check(file: Path, expected_sha256: str | None) -> Report:
         record.payout,
         record.period,
         record.results.totals,
+        {each.follower: each.corrections for each in record.inputs.shares if each.corrections},
     )
 
 
@@ -123,6 +125,8 @@ def _print(report: Report, *, compared: bool) -> None:
         rows.append(("withheld for negative balances", totals.withheld))
     shown = [(name, display(amount, totals.currency)) for name, amount in rows]
     print_table(("total", "amount"), shown, right=("amount",))
+    for service, text in (report.corrections or {}).items():
+        print(printable(f"correction of {service}: {text}"))
     print(f"sha256 {report.sha256}")
     print("sound: every result follows from the plan and the inputs")
     if compared:

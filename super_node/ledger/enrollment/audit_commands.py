@@ -12,6 +12,7 @@ from super_node.commands import MOST, READ, Reach, Reply, Words, command
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.tenure import Tenure, restricted_owner
+from super_node.ledger.money.amendments import CORRECTED, WITHDRAWN
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -77,6 +78,10 @@ def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | No
     if entry.action == "excuse":  # a correction can be for the time of a former owner
         correction = ledger.corrections.get(msgspec.json.decode(entry.new)["id"])
         if correction is None or not Tenure.of(terms, owner).overlaps(correction.begins_at, correction.until):
+            return None
+    if entry.action in (CORRECTED, WITHDRAWN):
+        span = msgspec.json.decode(entry.new)
+        if not Tenure.of(terms, owner).overlaps(span["from"], span["until"]):
             return None
     if entry.action in _INHERITED and entry.old != b"null" and entry.at >= terms.former_owners[0].until:
         return msgspec.structs.replace(entry, old=_HIDDEN)

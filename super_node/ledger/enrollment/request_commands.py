@@ -226,7 +226,7 @@ def _close(ledger: Ledger, context: Context, request: Request, state: str, reaso
 def _carry_out(ledger: Ledger, context: Context, request: Request) -> None:
     context = context.with_origin(in_browser=True)  # an older fleet file must not revert it: see edits.py
     if request.kind == DISPUTE:
-        correction = f"dispute {request.serial} {request.id}", request.begins_at, request.until
+        correction = excuse_id(request), request.begins_at, request.until
         words = _words("FLEET", "EXCUSE", *correction, request.reason or "dispute accepted")
         correction_commands.excuse(ledger, context, words + _words("FOLLOWER", request.follower))
     elif request.kind == ACCOUNT:
@@ -234,6 +234,18 @@ def _carry_out(ledger: Ledger, context: Context, request: Request) -> None:
         owner_commands.set_owner(ledger, context, words)
     elif (check := ledger.terms.of(request.follower).check) and check.url != request.value:
         roster.set_follower(ledger, context, _url_command(request, check))
+
+
+def excuse_id(dispute: Request) -> str:
+    """Return the id of the excuse that accepting a dispute makes."""
+    return f"dispute {dispute.serial} {dispute.id}"
+
+
+def reject_after_all(ledger: Ledger, context: Context, withdrawn_id: str, reason: str) -> None:
+    """If a withdrawn excuse came from a dispute, reject that dispute, which notifies the owner."""
+    request = ledger.requests.by_id.get(withdrawn_id.rpartition(" ")[2])
+    if request is not None and request.state == ACCEPTED and excuse_id(request) == withdrawn_id:
+        _close(ledger, context, replace(request, state=OPEN), requests.REJECTED, reason)
 
 
 def _words(*values: object) -> Words:

@@ -40,7 +40,7 @@ FORMER_OWNERS_WINDOW = "announced by the former owner"
 RENEWED_MS = 5000  # by each FLEET APPLY
 FOLLOWERS_A_PAGE, _MAX_EXAMINED = 500, 10_000
 _FLAGS, _VALUES = ("enroll", "keepsecrets"), ("name", "group", "owner", "weight")
-_APPLIED = (b"FOLLOWER SET", b"FOLLOWER RETIRE", b"OWNER SET")
+_APPLIED = (b"FOLLOWER SET", b"FOLLOWER RETIRE", b"OWNER SET", b"FLEET CORRECT")
 
 _admin = partial(command, on=Ledger, group="fleet", admin=True, rules=Rules.OWNERS)
 
@@ -266,6 +266,8 @@ def apply(ledger: Ledger, context: Context, words: Words) -> Reply:
     held, inner = ledger.fleet_lease, lookup(words[3:])
     if isinstance(inner, Error) or inner.name not in _APPLIED:
         return _check_apply(words)
+    if inner.rules > context.rules:
+        raise RefusedError(f"ERR {inner.name.decode()} requires that all nodes are upgraded")
     if held is None or held.run.encode() != words[2] or context.actor.owner:
         raise RefusedError("LEASE this run does not have the fleet's lease: begin again with FLEET LEASE")
     if held.until < context.at_ms + RENEWED_MS:

@@ -24,6 +24,7 @@ from super_node.runtime.rules import Rules
 
 MAX_CHECKS = 20_000  # what all nodes find in one interval has to fit into one log entry
 MOST_POINTS = 10**9  # of one turn, as without a weight: with it no sum outgrows 64 bits
+_ONE = "\n"  # precedes a follower's id in a window's scope; no group's name has this character
 
 
 class Away(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -64,6 +65,12 @@ class Window(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="window
     spans: Spans  # the recent and coming occurrences
     applied_index: Long = 0
     changed_at: Annotated[Time | None, Rules.ANNOUNCEMENTS] = None  # when it was announced or canceled
+    follower: Annotated[str, Rules.SERVICE_WINDOWS] = ""  # if set, the window is for this follower alone
+
+    @property
+    def scope(self) -> str:
+        """Whom the window is for, as a key of OpenInterval.windows."""
+        return _ONE + self.follower if self.follower else self.group
 
     def is_over(self, at_ms: int) -> bool:
         """Whether no occurrence lasts beyond this moment."""
@@ -101,6 +108,10 @@ class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms")
         """Return the name, the group and the owner's id, as replies have them."""
         return {"name": self.name or follower_id, "group": self.group, "owner": self.owner}
 
+    def owner_at(self, at_ms: int) -> str:
+        """Return who owned the follower up to a moment."""
+        return next((each.owner for each in self.former_owners if at_ms <= each.until), self.owner)
+
     def away_between(self, begin_ms: int, end_ms: int) -> Away | None:
         """The maintenance that touches this time."""
         return next((each for each in self.away if each.begins_at < end_ms and begin_ms < each.until), None)
@@ -115,7 +126,8 @@ class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms")
             return away.excuse
         if not interval.windows or not self.node or self.node.startswith(MEMBER_PREFIX):
             return None
-        return interval.windows.get(self.group) or interval.windows.get("")
+        windows = interval.windows
+        return windows.get(_ONE + self.node) or windows.get(self.group) or windows.get("")
 
     def points(self, amount: int) -> int:
         """What a turn brings or costs this follower, where it is amount for others."""
@@ -191,7 +203,7 @@ class AllTerms:
             return terms.away
         announced = [
             each
-            for group in dict.fromkeys(("", terms.group))
+            for group in dict.fromkeys(("", terms.group, _ONE + name))
             for each in self._announced.get(group, ())
             if each.begins_at < end_ms and begin_ms < each.until
         ]
@@ -230,7 +242,7 @@ class AllTerms:
         self._announced = {}
         for window in self.windows.values():
             for begin_ms, end_ms in window.spans:
-                self._announced.setdefault(window.group, []).append(Away(begin_ms, end_ms, window.reason))
+                self._announced.setdefault(window.scope, []).append(Away(begin_ms, end_ms, window.reason))
 
     def forget(self, name: str) -> None:
         """The ledger forgets a follower that has no open turn."""

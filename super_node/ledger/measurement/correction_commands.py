@@ -6,6 +6,7 @@ how far it got, so it does not matter who repeats the command.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from operator import attrgetter
 
 import msgspec
@@ -14,11 +15,11 @@ from super_node.commands import WRITE, RefusedError, Reply, Words, command
 from super_node.ledger import arguments, times
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.terms import FormerOwner
-from super_node.ledger.field_types import Spans
 from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.corrections import Correction, CorrectionRow
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.uptime import DOWN, overlap_ms
+from super_node.ledger.money.amendments import Amendment
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -39,7 +40,7 @@ _PIECE, _CHANGE, _TIMESHEET_BYTES = 2000, 20, 150
     help="Turns past downtime into maintenance, once per id; repeat it until done equals total",
 )
 def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
-    correction_id, wanted = arguments.claim_id(words[2], "correction"), _parse(ledger, context, words)
+    correction_id, wanted = arguments.claim_id(words[2], "correction"), parse_excuse(ledger, context, words)
     correction = ledger.corrections.get(correction_id)
     if correction is None:
         correction = _begin(ledger, context, correction_id, wanted)
@@ -62,7 +63,8 @@ def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
     }
 
 
-def _parse(ledger: Ledger, context: Context, words: Words) -> Correction:
+def parse_excuse(ledger: Ledger, context: Context, words: Words) -> Correction:
+    """Return what FLEET EXCUSE asks for. Raises RefusedError."""
     begins_at, until = times.moment(words[3], context), times.moment(words[4], context)
     reason = arguments.reason(words[5])
     given = arguments.options(words[6:], ("follower", "group"))
@@ -124,6 +126,7 @@ def _correct(
         ledger.cut_running(follower, context)  # only a part of a period records its excused time
     timesheet = ledger.timesheet_of(follower)
     old = {"down_s": timesheet.down_ms / 1000}
+    outages = timesheet.outages_within(begin, end)
     ended, spans = timesheet.excuse(begin, end)
     if ended:
         ledger.note_outage(follower, context, ended)
@@ -135,21 +138,62 @@ def _correct(
         row = CorrectionRow(
             follower.id, correction_id, context.at_ms, correction.reason, spans, context.index
         )
-        ledger.for_mongodb(row)
-        ledger.correct_periods(follower, context, spans)
-        if follower.daily:
-            daily = DailyTotals.decode(follower.daily)
-            daily.excuse(spans)
-            follower.daily = daily.encode()
-        formers = ledger.terms.of(follower.id).former_owners
-        ledger.put_terms(follower, context, former_owners=tuple(_corrected(each, spans) for each in formers))
+        if context.rules >= Rules.DRAFT_PERIODS:
+            row = _with_details(ledger, row, outages)
+            keep_excuse(ledger, row, context.actor.user)
+        _apply(ledger, context, follower, row)
         new = {"down_s": timesheet.down_ms / 1000, "id": correction_id, "reason": correction.reason}
         ledger.audit(context, "excuse", old, new, follower=follower.id)
     return True
 
 
-def _corrected(former: FormerOwner, spans: Spans) -> FormerOwner:
-    excused_ms = overlap_ms(spans, former.until)
+def keep_excuse(ledger: Ledger, row: CorrectionRow, user: str) -> None:
+    """Keep what a withdrawal of this excuse would need."""
+    span = row.spans[0][0], row.spans[-1][1]
+    record = Amendment(row.id, row.at, user, row.reason, *span, outages=row.outages)
+    ledger.amendments.add(row.node, record, ledger.periods)
+
+
+def reinstate(
+    ledger: Ledger,
+    context: Context,
+    follower: Follower,
+    correction_id: str,
+    reason: str,
+    outages: Sequence[tuple[int, int, int]],
+) -> None:
+    """Count excused outages as downtime again."""
+    ledger.changed(follower, context)
+    timesheet = ledger.timesheet_of(follower)
+    timesheet.reinstate(outages)
+    follower.timesheet = timesheet.encode()
+    spans = tuple(each[:2] for each in outages)
+    row = CorrectionRow(follower.id, correction_id, context.at_ms, reason, (), context.index, withdrawn=spans)
+    _apply(ledger, context, follower, _with_details(ledger, row, outages))
+
+
+def _with_details(
+    ledger: Ledger, row: CorrectionRow, outages: Sequence[tuple[int, int, int]]
+) -> CorrectionRow:
+    has_withdrawal = any(each.withdrawal for each in ledger.amendments.of(row.node))
+    revision = ledger.audit_trail.newest if has_withdrawal else 0
+    return msgspec.structs.replace(row, reason_ids=tuple(each[2] for each in outages), revision=revision)
+
+
+def _apply(ledger: Ledger, context: Context, follower: Follower, row: CorrectionRow) -> None:
+    """Make MongoDB, the periods, the days and the former owners follow a changed timesheet."""
+    ledger.for_mongodb(row)
+    ledger.correct_periods(follower, context, row.changed, row.sign)
+    if follower.daily:
+        daily = DailyTotals.decode(follower.daily)
+        daily.excuse(row.changed, row.sign)
+        follower.daily = daily.encode()
+    formers = ledger.terms.of(follower.id).former_owners
+    ledger.put_terms(follower, context, former_owners=tuple(_corrected(each, row) for each in formers))
+
+
+def _corrected(former: FormerOwner, row: CorrectionRow) -> FormerOwner:
+    excused_ms = row.sign * overlap_ms(row.changed, former.until)
     return msgspec.structs.replace(
         former, down_ms=former.down_ms - excused_ms, maintenance_ms=former.maintenance_ms + excused_ms
     )

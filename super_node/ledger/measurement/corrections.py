@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
 import msgspec
 
 from super_node.ledger.field_types import Long, Spans, Time
+from super_node.runtime.rules import Rules
 
 
 class Correction(msgspec.Struct, array_like=True, gc=False):
@@ -26,7 +29,10 @@ class Correction(msgspec.Struct, array_like=True, gc=False):
 
 
 class CorrectionRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="correction"):
-    """One follower's downtime that a correction has turned into maintenance: a document of `corrections`."""
+    """One follower's downtime that a correction has turned into maintenance: a document of `corrections`.
+
+    The row of a withdrawal has `withdrawn` instead of `spans`. reason_ids: of the outages in either.
+    revision: tells the documents for one moment apart; 0 unless the follower has had a withdrawal."""
 
     node: str
     id: str = msgspec.field(name="correction")
@@ -34,3 +40,21 @@ class CorrectionRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=
     reason: str
     spans: Spans
     applied_index: Long
+    withdrawn: Annotated[Spans, Rules.DRAFT_PERIODS] = ()
+    reason_ids: Annotated[tuple[int, ...], Rules.DRAFT_PERIODS] = ()
+    revision: Annotated[Long, Rules.DRAFT_PERIODS] = 0
+
+    @property
+    def changed(self) -> Spans:
+        """The spans that the row concerns."""
+        return self.spans or self.withdrawn
+
+    @property
+    def sign(self) -> int:
+        """1 for an excuse, and -1 for a withdrawal."""
+        return -1 if self.withdrawn else 1
+
+    @property
+    def outages(self) -> tuple[tuple[int, int, int], ...]:
+        """The spans with their reasons. A row of rules 10 has none."""
+        return tuple((*span, reason) for span, reason in zip(self.changed, self.reason_ids, strict=False))

@@ -93,15 +93,15 @@ class DailyTotals(msgspec.Struct, array_like=True, gc=False):
         self.open_day = next_day
         self.before = timesheet.times
 
-    def excuse(self, spans: Spans) -> None:
-        """Count these spans of downtime as maintenance, as the timesheet has done."""
+    def excuse(self, spans: Spans, sign: int = 1) -> None:
+        """Count these spans of downtime as maintenance, as the timesheet has done. Sign -1 reverses that."""
         for start, day in self.closed_by_day().items():
-            if day.down_ms:
+            if most_ms := day.down_ms if sign > 0 else day.maintenance_ms:
                 within_ms = overlap_ms(spans, start + DAY_MS) - overlap_ms(spans, self._counted_from(start))
-                excused_ms = min(within_ms, day.down_ms)
+                excused_ms = sign * min(within_ms, most_ms)
                 day.down_ms -= excused_ms
                 day.maintenance_ms += excused_ms
-        earlier_ms = overlap_ms(spans, self._counted_from(self.open_day))
+        earlier_ms = sign * overlap_ms(spans, self._counted_from(self.open_day))
         up, down, maintenance, unmeasured = self.before
         self.before = up, down - earlier_ms, maintenance + earlier_ms, unmeasured
 

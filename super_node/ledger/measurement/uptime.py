@@ -260,6 +260,26 @@ class Timesheet(msgspec.Struct, array_like=True, gc=False):
             self.maintenance_ms += overlap_ms(spans, end)
         return ended, tuple(spans)
 
+    def outages_within(self, begin: int, end: int) -> list[tuple[int, int, int]]:
+        """Return the parts of the kept outages and of the current outage that lie in a window."""
+        outages = list(_OUTAGE.iter_unpack(self.outages))
+        if self.health == DOWN:
+            outages.append((self.since, self.until, self.reason))
+        clipped = ((max(first, begin), min(last, end), reason) for first, last, reason in outages)
+        return [each for each in clipped if each[0] < each[1]]
+
+    def reinstate(self, outages: Sequence[tuple[int, int, int]], *, totals: bool = True) -> None:
+        """Reverse `excuse` for these outages, and join them with what it had left of them."""
+        kept: list[tuple[int, int, int]] = []
+        for first, last, reason in sorted([*_OUTAGE.iter_unpack(self.outages), *outages]):
+            adjoins = bool(kept) and kept[-1][1:] == (first, reason)
+            kept.append((kept.pop()[0] if adjoins else first, last, reason))
+        self.outages = b"".join(_OUTAGE.pack(*each) for each in kept)
+        if totals:
+            down_ms = sum(last - first for first, last, _ in outages)
+            self.down_ms += down_ms
+            self.maintenance_ms -= down_ms
+
     def extend(self, until: int, health: int, reason: int = 0) -> Outage | None:
         """Count the time up to `until` as this health. Return the outage that ends thereby."""
         ended = None

@@ -1,4 +1,4 @@
-"""Maintenance windows that an admin announces for a group or for all followers. They use no owner's budget.
+"""Maintenance windows that an admin announces for a follower, a group or all. They use no owner's budget.
 
 The ledger knows no time zone rules. The leader writes each further occurrence of a weekly window into the log
 ahead of time (fleet/weekly.py).
@@ -18,7 +18,7 @@ from super_node.ledger import arguments, times
 from super_node.ledger.enrollment.terms import Window
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
+from super_node.runtime.rules import NEWEST, Rules
 
 MAX_WINDOWS = 200  # each follower's count looks at the occurrences for its group
 KEPT_MS = 35 * DAY_MS  # after its end; by then every follower's time in it is counted
@@ -26,7 +26,7 @@ RETRY_MS = 60_000  # for so long, a relative time may be that of a retry
 MAX_WEEKLY_S = 6 * 86_400
 _ZONE = re.compile(rb"[A-Za-z][A-Za-z0-9_+/-]{0,63}")
 
-_request = attrgetter("group", "seconds", "zone", "reason")  # the same for a retry
+_request = attrgetter("scope", "seconds", "zone", "reason")  # the same for a retry
 _admin = partial(command, on=Ledger, group="fleet", admin=True, rules=Rules.OWNERS)
 
 
@@ -44,29 +44,34 @@ def require_group(ledger: Ledger, group: str) -> None:
         raise RefusedError("ERR no follower is in that group: give its name exactly as FLEET LIST shows it")
 
 
-def parse_options(words: Words) -> dict[str, bytes]:
+def parse_options(words: Words, rules: int = NEWEST) -> dict[str, bytes]:
     """Return the options of FLEET ANNOUNCE. Raises RefusedError."""
-    given = arguments.options(words[6:], ("group", "weekly"))
+    names = ("group", "weekly", "follower") if rules >= Rules.SERVICE_WINDOWS else ("group", "weekly")
+    given = arguments.options(words[6:], names)
+    if "group" in given and "follower" in given:
+        raise RefusedError("ERR give GROUP or FOLLOWER, but not both")
     if "weekly" in given and _ZONE.fullmatch(given["weekly"]) is None:
         raise RefusedError("ERR WEEKLY takes the name of a time zone, such as Europe/Berlin or UTC")
     return given
 
 
 @_admin(
-    "FLEET ANNOUNCE id from seconds reason [GROUP text] [WEEKLY zone]",
+    "FLEET ANNOUNCE id from seconds reason [GROUP text | FOLLOWER name] [WEEKLY zone]",
     WRITE,
     words=(6, 10),
     bulk=True,
-    help="Announces a maintenance window for a group or all followers, once or weekly",
+    help="Announces a maintenance window for a follower, a group or all, once or weekly",
 )
 def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
     """A retry is OK again. As with FOLLOWER AWAY, a turn that is open already is not excused."""
     window_id, begins_at = arguments.claim_id(words[2], "window"), times.moment(words[3], context)
-    given = parse_options(words)
+    given = parse_options(words, context.rules)
     group, zone = parse_group(given), given.get("weekly", b"").decode()
     seconds = arguments.duration(words[4], "seconds", 1, MAX_WEEKLY_S if zone else times.YEAR_S)
     first = (begins_at, begins_at + seconds * 1000)
     window = Window(window_id, group, arguments.reason(words[5]), begins_at, seconds, zone, 1, (first,))
+    if "follower" in given:
+        window = msgspec.structs.replace(window, follower=_with_terms(ledger, given["follower"]))
     before = ledger.terms.windows.get(window_id)
     if before is not None and not before.is_over(context.at_ms):
         is_same_time = 0 <= begins_at - before.begins_at <= RETRY_MS * times.is_relative(words[3])
@@ -81,7 +86,7 @@ def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError("ERR a window begins between now and a year ahead: FLEET EXCUSE corrects the past")
     require_group(ledger, group)
     if before is not None:
-        if before.group != group and before.spans:
+        if before.scope != window.scope and before.spans:
             raise RefusedError(f"ERR the window '{window_id}' was for other followers: take another id")
         window = msgspec.structs.replace(window, spans=(*_recent(before, context), first))
     ledger.terms.forget_windows(context.at_ms - KEPT_MS)
@@ -148,12 +153,20 @@ def list_windows(ledger: Ledger, context: Context, _words: Words) -> Reply:
     ]
 
 
+def _with_terms(ledger: Ledger, raw: bytes) -> str:
+    """Return a follower's id. Only the turns of followers with terms are compared with the windows."""
+    name = ledger.known(arguments.outside_id(raw)).id
+    if name not in ledger.terms.latest:
+        raise RefusedError(f"ERR {name} has only joined so far: give it a name, an owner or a group first")
+    return name
+
+
 def _recent(window: Window, context: Context) -> list[tuple[int, int]]:
     return [each for each in window.spans if each[1] > context.at_ms - KEPT_MS]
 
 
 def _shown(window: Window) -> dict[str, Any]:
-    return {
+    shown = {
         "id": window.id,
         "group": window.group or None,
         "from": window.begins_at,
@@ -161,6 +174,7 @@ def _shown(window: Window) -> dict[str, Any]:
         "weekly": window.zone or None,
         "reason": window.reason,
     }
+    return shown | {"follower": window.follower} if window.follower else shown
 
 
 def _dated(window: Window, context: Context) -> Window:

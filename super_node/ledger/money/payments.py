@@ -1,6 +1,6 @@
 """The inputs and results of a payout. pay/ computes the results, and the ledger checks and books them.
 
-A field of Rules.BOOKS is left out of JSON and of stored pages while it has its default. So a result that
+A versioned field is left out of JSON and of stored pages while it has its default. So a result that
 needs none has the same bytes as in 0.9.0, and that release can read it.
 """
 
@@ -29,6 +29,7 @@ Text = Annotated[str, Meta(max_length=256)]
 _Row = TypeVar("_Row", bound=msgspec.Struct)
 
 ROWS_A_PAGE = 500
+MAX_NOTE = 400  # characters of Share.corrections
 UNOWNED = "service:"  # with a follower's id, the payee of a follower that has no owner
 
 
@@ -50,6 +51,9 @@ class Share(_Fields, frozen=True, kw_only=True):
     payable_points: Unsigned  # the points, not below zero, less those that another claim has taken
     excused_ms: Annotated[Unsigned, Rules.BOOKS] = 0  # the part of the maintenance that was measured as down
     group: Annotated[Text, Rules.BOOKS] = ""  # in a result, only a group that has a budget
+    # What FLEET CORRECT has set, by whom and why, and what that adds to the points for the pay.
+    corrections: Annotated[str, Meta(max_length=MAX_NOTE), Rules.DRAFT_PERIODS] = ""
+    corrected_points: Annotated[Signed, Rules.DRAFT_PERIODS] = 0
 
     @property
     def enrolled_ms(self) -> int:
@@ -169,7 +173,10 @@ def _packed(kind: type[_Row], rows: Sequence[_Row]) -> list[tuple[Any, ...]]:
     names, defaults = _layout(kind)
     required = len(names) - len(defaults)
     packed = map(attrgetter(*names), rows)
-    return [each[:required] if each[required:] == defaults else each for each in packed]
+    trimmed = [each[:required] if each[required:] == defaults else each for each in packed]
+    if kind is Line:  # without a correction, a line must have the bytes of rules 10
+        return [each[:-2] if each[-2:] == ("", 0) else each for each in trimmed]
+    return trimmed
 
 
 def _rows(kind: type[_Row], rows: list[list[Any]]) -> tuple[_Row, ...]:

@@ -9,6 +9,7 @@ from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta
+from msgspec.structs import replace
 
 from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
@@ -232,9 +233,13 @@ def list_shares(ledger: Ledger, context: Context, words: Words) -> Reply:
         follower, cursor, work = followers[cursor], cursor + 1, work + _HEAVY
         if follower.kind != OUTSIDE:
             continue
-        figures = reader.figures(follower)
-        shares += [each for each in reader.shares(follower, figures, full=full) if own in ("", each.owner)]
-        if with_outages:
+        found_shares = reader.shares(follower, reader.measured(follower), full=full)
+        if own:  # a correction may name another owner
+            found_shares = [replace(each, corrections="") for each in found_shares if each.owner == own]
+        shares += found_shares
+        work += _HEAVY * len(ledger.amendments.of(follower.id))
+        if with_outages and any(each.down_ms for each in found_shares):
+            figures = reader.figures(follower)
             found = ((owner, each) for owner, each in reader.outages(follower, figures) if own in ("", owner))
             outages += [{"follower": follower.id, "owner": owner, **each.shown()} for owner, each in found]
     page = {"cursor": cursor if cursor < len(followers) else None, "total": len(followers), "shares": shares}

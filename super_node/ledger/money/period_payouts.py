@@ -159,11 +159,11 @@ def record_page(ledger: Ledger, context: Context, words: Words) -> Reply:
 
 
 def _parse_page(raw: bytes, rules: int) -> Page:
-    """Under older rules, refuse all that 0.9.0 refuses."""
-    if rules >= Rules.BOOKS:
+    """Under older rules, refuse all that their release refuses."""
+    if rules >= Rules.DRAFT_PERIODS:
         return arguments.json(raw, Page, "page")
     page: Page = versioned.upgrade(arguments.json(raw, versioned.type_at(Page, rules), "page"))
-    if any(each.weight_ms > MOST for each in page.lines):
+    if rules < Rules.BOOKS and any(each.weight_ms > MOST for each in page.lines):
         raise RefusedError("ERR invalid page: the JSON does not have the documented fields")
     return page
 

@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
 
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
+from super_node.ledger.field_types import MAX_LONG
 from super_node.ledger.measurement.uptime import Outage
-from super_node.ledger.money.payments import Share
+from super_node.ledger.money.amendments import Amendment, corrected
+from super_node.ledger.money.payments import MAX_NOTE, Share
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import Figures, Part, Tally, counted_until
 from super_node.ledger.points.balances import claim_of
@@ -26,15 +31,20 @@ class PeriodReader:
     """Reads one period, for as long as the ledger does not change."""
 
     def __init__(self, ledger: Ledger, period: Period) -> None:
-        self._ledger, self._period = ledger, period
+        self._ledger, self.period = ledger, period
         payouts = payouts_by_period(ledger)
         later = ledger.periods.in_order[period.number + 1 :]
         self._payout = payouts.get(period.name)
         self._later_payouts = [payouts[each.name].name for each in later if each.name in payouts]
 
     def figures(self, follower: Follower) -> Figures:
-        """Return a follower's figures, with the time that is counted but not cut yet."""
-        ledger, period = self._ledger, self._period
+        """Return a follower's figures with its corrections."""
+        figures, records = self.measured(follower), self._ledger.amendments.of(follower.id)
+        return corrected(figures, self.period, records) if records else figures
+
+    def measured(self, follower: Follower) -> Figures:
+        """Return a follower's uncorrected figures, with the time that is counted but not cut yet."""
+        ledger, period = self._ledger, self.period
         tally, terms = Tally.of(follower, ledger.periods), ledger.terms.of(follower.id)
         if period.closed_at is None and follower.kind == OUTSIDE:
             timesheet = ledger.timesheet_of(follower)
@@ -78,9 +88,31 @@ class PeriodReader:
             left -= payable
         return divided
 
-    def shares(self, follower: Follower, figures: Figures, *, full: bool = False) -> list[Share]:
-        """Return one share for each owner that the follower had, the latest owner first. full: with the
-        fields of Rules.BOOKS."""
+    def shares(
+        self,
+        follower: Follower,
+        measured: Figures,
+        records: Sequence[Amendment] | None = None,
+        *,
+        full: bool = False,
+    ) -> list[Share]:
+        """Return one corrected share for each owner that the follower had, the latest owner first.
+
+        records: instead of the follower's own. full: with the fields that 0.9.0 does not know."""
+        if records is None:
+            records = self._ledger.amendments.of(follower.id)
+        if not records:  # nearly always
+            return self._shares(follower, measured, full)
+        figures = corrected(measured, self.period, records)
+        added = _added_points(measured, figures)
+        figures.parts = [each for each in figures.parts if each.enrolled_ms or each.points]
+        shares = self._shares(follower, figures, full)
+        if not full:
+            return shares
+        note = _note([each for each in records if each.corrects(self.period)])
+        return [replace(each, corrections=note, corrected_points=added[each.owner]) for each in shares]
+
+    def _shares(self, follower: Follower, figures: Figures, full: bool) -> list[Share]:
         by_owner: dict[str, Part] = {}
         for part in reversed(figures.parts):
             by_owner[part.owner] = by_owner[part.owner].plus(part) if part.owner in by_owner else part
@@ -109,7 +141,7 @@ class PeriodReader:
         """Yield the kept outages, clipped to each part, with the part's owner."""
         if not any(part.down_ms for part in figures.parts):
             return
-        timesheet, begin = self._ledger.timesheet_of(follower), self._period.begins_at
+        timesheet, begin = self._ledger.timesheet_of(follower), self.period.begins_at
         outages = [*timesheet.past_outages(), *([timesheet.outage] if timesheet.outage else ())]
         for part in figures.parts:
             for outage in outages if part.down_ms else ():
@@ -117,3 +149,25 @@ class PeriodReader:
                 if first < last:
                     yield part.owner, Outage(first, last, outage.reason)
             begin = part.until
+
+
+def _added_points(measured: Figures, figures: Figures) -> Counter[str]:
+    """Return the points that each owner gains by corrected weights and enrollment, in proportion to the
+    points that were earned. Only money follows from them: the follower's balance stays as it is."""
+    points = max(0, sum(each.points for each in measured.parts))
+    weight_ms = sum(each.exact_weight_ms for each in measured.parts) or 1
+    added: Counter[str] = Counter()
+    for old, new in zip(measured.parts, figures.parts, strict=True):
+        change = new.exact_weight_ms - old.exact_weight_ms
+        if old.exact_weight_ms:
+            added[new.owner] += change * old.points // old.exact_weight_ms
+        else:
+            added[new.owner] += change * points // weight_ms
+        added[new.owner] = max(-MAX_LONG, min(added[new.owner], MAX_LONG))
+    return added
+
+
+def _note(records: Sequence[Amendment]) -> str:
+    """Return Share.corrections."""
+    text = "; ".join(f"{it.values.in_words()} by {it.user}: {it.reason}" for it in records if it.values)
+    return text if len(text) <= MAX_NOTE else f"…{text[1 - MAX_NOTE :]}"

@@ -59,18 +59,23 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         """The weight × the time enrolled, at any size."""
         return int(self.large_weight_ms or self.weight_ms)
 
+    @property
+    def enrolled_ms(self) -> int:
+        """The sum of the four times."""
+        return self.up_ms + self.down_ms + self.maintenance_ms + self.unmeasured_ms
+
     def add_weight_ms(self, more: int) -> None:
         """Add to exact_weight_ms."""
         total = self.exact_weight_ms + more
         self.weight_ms, self.large_weight_ms = min(total, MAX_LONG), str(total) if total > MAX_LONG else ""
 
-    def plus(self, earlier: Part) -> Part:
-        """Return this part with the figures of an earlier one added."""
+    def plus(self, other: Part, sign: int = 1) -> Part:
+        """Return this part with the figures of another added, or with sign -1 subtracted."""
         added = "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "points", "excused_ms"
         both = msgspec.structs.replace(
-            self, **{name: getattr(self, name) + getattr(earlier, name) for name in added}
+            self, **{name: getattr(self, name) + sign * getattr(other, name) for name in added}
         )
-        both.add_weight_ms(earlier.exact_weight_ms)
+        both.add_weight_ms(sign * other.exact_weight_ms)
         return both
 
     def packed(self) -> tuple[object, ...]:
@@ -94,6 +99,20 @@ class Figures(msgspec.Struct, array_like=True, gc=False):
         for part in self.parts:
             by_owner[part.owner] += part.points
         return self.gained_before + sum(max(0, each) for each in by_owner.values())
+
+    def excuse(self, spans: Spans, period: Period, rules: int, sign: int = 1) -> bool:
+        """Count these spans of downtime as maintenance; with sign -1, as downtime again. Return whether
+        anything has changed."""
+        begin, has_changed = period.begins_at, False
+        for part in self.parts:
+            within_ms = overlap_ms(spans, part.until) - overlap_ms(spans, begin)
+            excused_ms = sign * min(within_ms, part.down_ms if sign > 0 else part.excused_ms)
+            part.down_ms -= excused_ms
+            part.maintenance_ms += excused_ms
+            part.excused_ms += excused_ms if rules >= Rules.BOOKS else 0
+            begin = part.until
+            has_changed |= excused_ms != 0
+        return has_changed
 
 
 class FiguresRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="figures"):
@@ -162,8 +181,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         figures = _decode_figures(self.kept[period.number])
         for part in figures.parts:
             if not part.owner:
-                formers = (each.owner for each in terms.former_owners if part.until <= each.until)
-                part.owner = next(formers, terms.owner)
+                part.owner = terms.owner_at(part.until)
         return figures
 
     def keep(self, period: Period, figures: Figures) -> None:
@@ -199,21 +217,17 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         self.keep(period, figures)
         return figures
 
-    def excuse(self, spans: Spans, periods: Iterable[Period], terms: Terms, rules: int) -> list[Period]:
-        """Count these spans of downtime as maintenance. Return those of the periods that have changed."""
-        excused_ms = overlap_ms(spans, self.cut.at)
+    def excuse(
+        self, spans: Spans, periods: Iterable[Period], terms: Terms, rules: int, sign: int = 1
+    ) -> list[Period]:
+        """Apply Figures.excuse to these periods, and return those that have changed."""
+        excused_ms = sign * overlap_ms(spans, self.cut.at)
         self.cut.down_ms -= excused_ms
         self.cut.maintenance_ms += excused_ms
         changed = []
         for period in periods:
-            figures, begin, total_ms = self.figures(period, terms), period.begins_at, 0
-            for part in figures.parts:
-                excused_ms = min(overlap_ms(spans, part.until) - overlap_ms(spans, begin), part.down_ms)
-                part.down_ms -= excused_ms
-                part.maintenance_ms += excused_ms
-                part.excused_ms += excused_ms if rules >= Rules.BOOKS else 0
-                begin, total_ms = part.until, total_ms + excused_ms
-            if total_ms:
+            figures = self.figures(period, terms)
+            if figures.excuse(spans, period, rules, sign):
                 self.keep(period, figures)
                 changed.append(period)
         return changed

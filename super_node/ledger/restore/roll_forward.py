@@ -54,6 +54,7 @@ from super_node.ledger.points.claims import (
     PayoutRecord,
     key,
 )
+from super_node.ledger.restore.later_amendments import take_amendments
 from super_node.ledger.restore.later_books import take_books
 from super_node.ledger.state import Context, InvariantError, Ledger
 from super_node.runtime.rules import Rules
@@ -115,6 +116,7 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     _take_pushes(ledger, later)
     _take_corrections(ledger, later)
     _take_periods(ledger, later, context)
+    take_amendments(ledger, later.audit, later.corrections)
     _continue_daily_totals(ledger, later, in_backup)
     claims = sorted(later.claims, key=lambda each: each.applied_index)
     ledger.claims.update({key(each.node, each.id): each for each in claims if each.accepted})
@@ -248,23 +250,26 @@ def _take_corrections(ledger: Ledger, later: Later) -> None:
     row_indexes = {each.id: each.applied_index for each in later.followers}
     for row in sorted(later.corrections, key=lambda each: each.applied_index):
         follower = ledger.followers.by_id.get(row.node)
-        if correction := ledger.corrections.get(row.id):
+        if row.spans and (correction := ledger.corrections.get(row.id)):
             correction.followers += 1
             correction.excused_ms += overlap_ms(row.spans, row.at)
         if follower is None or not follower.timesheet:
             continue
         timesheet = ledger.timesheet_of(follower)
+        is_newer = row.applied_index > row_indexes.get(row.node, 0)
         for begin, end in row.spans:
-            timesheet.excuse(begin, end, totals=row.applied_index > row_indexes.get(row.node, 0))
+            timesheet.excuse(begin, end, totals=is_newer)
+        if row.withdrawn:
+            timesheet.reinstate([each for each in row.outages if each[1] <= timesheet.until], totals=is_newer)
         follower.timesheet = timesheet.encode()
 
 
 def _continue_daily_totals(ledger: Ledger, later: Later, in_backup: Mapping[str, Timesheet]) -> None:
     """Leave recovered time out of the daily totals if it passes a midnight. The pages read those days from
     the database."""
-    excused: dict[str, list[tuple[int, int]]] = {}
-    for row in later.corrections:
-        excused.setdefault(row.node, []).extend(row.spans)
+    excused: dict[str, list[CorrectionRow]] = {}
+    for row in sorted(later.corrections, key=lambda each: each.applied_index):
+        excused.setdefault(row.node, []).append(row)
     for name, old in in_backup.items():
         follower = ledger.known(name)
         daily = DailyTotals.decode(follower.daily)
@@ -272,7 +277,8 @@ def _continue_daily_totals(ledger: Ledger, later: Later, in_backup: Mapping[str,
         last_day = day_of(max(follower.updated_at, timesheet.until))
         passes_midnight = last_day > daily.open_day
         daily.close_day(old, ledger.response_points(follower), last_day)
-        daily.excuse(tuple(excused.get(name, ())))
+        for row in excused.get(name, ()):
+            daily.excuse(row.changed, row.sign)
         if passes_midnight:
             daily.complete_from = max(timesheet.until, last_day)
             daily.before = timesheet.times
@@ -290,6 +296,10 @@ def _take_timesheets(ledger: Ledger, later: Later, context: Context) -> None:
             continue
         before = ledger.timesheet_of(follower)
         timesheet = msgspec.structs.replace(later.timesheets.get(follower.id, before), outages=before.outages)
+        since = ledger.amendments.enrolled_since(follower.id, before)
+        was_retired = since < ledger.amendments.enrolled_since(follower.id, timesheet)
+        if was_retired and context.rules >= Rules.DRAFT_PERIODS:
+            ledger.amendments.first_enrolled[follower.id] = since
         kept_until = before.since if follower.timesheet else 0
         for row in outages.get(follower.id, ()):
             if kept_until <= row.begins_at and row.until <= timesheet.since:
@@ -345,12 +355,14 @@ def _correct_again(
 ) -> None:
     """Apply a correction to the figures that are older. indexes: of the database's figures, by period."""
     periods = ledger.periods
-    older = [each for each in periods.overlapping(row.spans) if indexes.get(each.name, 0) < row.applied_index]
+    older = [
+        each for each in periods.overlapping(row.changed) if indexes.get(each.name, 0) < row.applied_index
+    ]
     cut = copy(tally.cut)
-    changed = tally.excuse(row.spans, older, ledger.terms.of(row.node), context.rules)
+    changed = tally.excuse(row.changed, older, ledger.terms.of(row.node), context.rules, row.sign)
     if max(indexes.values(), default=0) >= row.applied_index:
         tally.cut = cut
-    for period in periods.overlapping(row.spans):
+    for period in periods.overlapping(row.changed):
         is_changed = period in changed or indexes.get(period.name) == row.applied_index
         if is_changed and period.closed_at is not None and period.applied_index < row.applied_index:
             ledger.put_period(period, context, corrected_at=row.at)

@@ -13,8 +13,10 @@ from functools import partial
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.enrollment.terms import MOST_POINTS
+from super_node.operations.corrections import Correction
 from super_node.operations.fleet.conflicts import Overwrite, keep_all
 from super_node.operations.fleet.lease import Lease, RejectedError
+from super_node.operations.fleet.pay_changes import add_previews, backdate
 from super_node.operations.fleet.plan import Plan, make_plan
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import Problem, Sheet
@@ -42,12 +44,14 @@ def plan_sheet(
     prune: bool = False,
     sharing: Collection[str] = (),
     overwrite: Overwrite = keep_all,
+    correction: Correction | None = None,
     progress: Progress = quiet,
 ) -> Plan:
     """Return what apply_sheet would do now, and change nothing. Raises ClusterError.
 
-    prune: retire the followers that are not in the file. sharing, overwrite: see make_plan."""
-    plan = _compare(cluster, settings, sheet, prune, sharing, overwrite, progress)
+    prune: retire the followers that are not in the file. sharing, overwrite: see make_plan.
+    correction: see `backdate`."""
+    plan = _compare(cluster, settings, sheet, prune, sharing, overwrite, correction, progress)
     warn_of_addresses(plan, settings)
     return plan
 
@@ -60,6 +64,7 @@ def apply_sheet(
     prune: bool = False,
     sharing: Collection[str] = (),
     overwrite: Overwrite = keep_all,
+    correction: Correction | None = None,
     progress: Progress = quiet,
     on_wait: Callable[[], None] = lambda: None,
     on_plan: Callable[[Plan], None] = lambda _plan: None,
@@ -75,7 +80,7 @@ def apply_sheet(
             lease.renew()
             progress(step, done, total)
 
-        compare = partial(_compare, cluster, settings, sheet, prune, sharing, overwrite, renewing)
+        compare = partial(_compare, cluster, settings, sheet, prune, sharing, overwrite, correction, renewing)
         plan = lease.hold(compare, on_wait)
         if plan.errors:
             return plan
@@ -83,11 +88,12 @@ def apply_sheet(
         on_plan(plan)
         if plan.errors:
             return plan
-        commands = [each.command for each in plan.changes]
+        steps = [(each, it) for each in plan.changes for it in (each.correction, each.command) if it]
+        commands = [command for _, command in steps]
         try:
             lease.apply(commands, begin_step(progress, "applying", len(commands)))
         except RejectedError as error:
-            change = plan.changes[error.position]
+            change, _ = steps[error.position]
             message = f"the cluster rejected {change.name!r}: {error}"
             raise PartlyAppliedError(message, Problem(change.row, None, message)) from error
         except ClusterError as error:
@@ -102,6 +108,7 @@ def _compare(
     prune: bool,
     sharing: Collection[str],
     overwrite: Overwrite,
+    correction: Correction | None,
     progress: Progress,
 ) -> Plan:
     advance = begin_step(progress, "reading the cluster's fleet")
@@ -124,6 +131,10 @@ def _compare(
         and _pays_points(cluster, settings.payouts)
     ):
         _warn_of_capped_points(plan, sheet, uncapped)
+    if not plan.errors:
+        add_previews(cluster, roster, plan, progress)
+        if correction:
+            backdate(cluster, roster, plan, correction, progress)
     return plan
 
 

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo
 
 from super_node.ledger.arguments import MEMBER_PREFIX
-from super_node.operations.fleet.roster import read_roster
+from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.runtime.asking import Asker, fields
 from super_node.runtime.progress import Progress, quiet
 
@@ -38,12 +38,15 @@ def announce_window(
     length: str,
     reason: str,
     *,
+    follower: str | None = None,
     group: str | None = None,
     weekly: ZoneInfo | None = None,
 ) -> None:
-    """Announce a window for a group, or else for all followers. weekly: the zone in which it repeats."""
+    """Announce a window for a follower, a group, or else all. weekly: the zone in which it repeats."""
     repeat = ["WEEKLY", weekly.key] if weekly else []
-    cluster.ask("FLEET", "ANNOUNCE", window_id, begin, length, reason, *_scope(cluster, None, group), *repeat)
+    cluster.ask(
+        "FLEET", "ANNOUNCE", window_id, begin, length, reason, *_scope(cluster, follower, group), *repeat
+    )
 
 
 def cancel_window(cluster: Asker, window_id: str) -> None:
@@ -76,6 +79,13 @@ def excuse_downtime(
         state["incomplete"],
         bool(state["repeated"]),
     )
+
+
+def services_of(roster: Roster, follower: str | None, group: str | None) -> list[str]:
+    """Return the ids of the services that an excuse would cover. The cluster's members earn no money."""
+    if follower is None:
+        return [each.id for each in roster.select(group=group, retired=True)]
+    return [] if follower.startswith(MEMBER_PREFIX) else [roster.follower(follower).id]
 
 
 def _scope(cluster: Asker, follower: str | None, group: str | None) -> list[str]:

@@ -20,6 +20,7 @@ from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
+from super_node.operations.effects import Preview
 from super_node.operations.fleet.ambiguous import ignored_options, ignored_payee_columns, without
 from super_node.operations.fleet.cells import PAYEE_COLUMNS
 from super_node.operations.fleet.check_change import (
@@ -31,6 +32,7 @@ from super_node.operations.fleet.check_change import (
 )
 from super_node.operations.fleet.comparisons import Compared, comparison_warnings
 from super_node.operations.fleet.conflicts import Conflict, Conflicts, Overwrite, keep_all, replaced
+from super_node.operations.fleet.forecast import SAME_TERMS, NewTerms
 from super_node.operations.fleet.handover import (
     inherited,
     inherited_details,
@@ -72,6 +74,8 @@ class Change(msgspec.Struct, gc=False):
     fields: Fields = {}
     row: int | None = None
     check: Check | None = None  # that the command sets
+    terms: NewTerms = SAME_TERMS
+    correction: list[str] = []  # a command that precedes `command`
 
     def __repr__(self) -> str:
         return f"Change({self.action} {self.kind} {self.id})"
@@ -86,12 +90,14 @@ class Plan(msgspec.Struct):
     errors: list[Problem] = []
     warnings: list[Problem] = []
     conflicts: list[Conflict] = []  # `changes` lacks those that are kept
+    previews: list[Preview] = []  # see pay_changes.py
 
     def digest(self) -> str:
         """Return a hash that differs if the plan sets, replaces or keeps any other value."""
         digest = hashlib.sha256()
         for change in self.changes:
-            digest.update(msgspec.json.encode([change.command, change.fields]))
+            # The id of a correction differs between the preview and its confirmation.
+            digest.update(msgspec.json.encode([change.command, change.fields, change.correction[4:]]))
         for conflict in self.conflicts:
             digest.update(msgspec.json.encode(conflict))
         return digest.hexdigest()
@@ -472,6 +478,12 @@ def _plan_follower(plan: Plan, row: _Row, roster: Roster, is_upgraded: bool = Tr
     fields = _differences(old, new)
     command = ["FOLLOWER", "SET", follower_id, *["ENROLL"] * (action != CHANGE), *_words(fields)]
     change = Change(FOLLOWER, action, follower_id, name, command, fields, entry.row)
+    change.terms = NewTerms(
+        entry.weight if "weight" in fields else None,
+        cells["group"] if "group" in fields else None,
+        owner_id if "owner" in fields else None,
+        None if action == CHANGE else True,
+    )
     if "owner" in fields:
         former = roster.owner_of(old)
         fields["owner"] = (former and former.name, owner and owner.name)
@@ -536,7 +548,10 @@ def _order(
     # Once some followers with its URL are retired, a doubtful row could look like a rename of the last one.
     plan.changes += [changes.pop(at) for at in sorted(matching.doubtful)[: max(0, MAX_CHECKS - len(checked))]]
     for each in plan.missing if prune else ():
-        plan.changes.append(Change(FOLLOWER, RETIRE, each.id, each.name, ["FOLLOWER", "RETIRE", each.id]))
+        command = ["FOLLOWER", "RETIRE", each.id]
+        plan.changes.append(
+            Change(FOLLOWER, RETIRE, each.id, each.name, command, terms=NewTerms(enrolled=False))
+        )
     for each in spare[: max(0, excess)]:
         command = ["FOLLOWER", "SET", each.id, "CHECK", "OFF"]
         plan.changes.append(Change(FOLLOWER, FREE, each.id, each.name, command))

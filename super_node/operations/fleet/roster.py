@@ -5,12 +5,14 @@ from __future__ import annotations
 import difflib
 import unicodedata
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import Any, TypeVar
 
 import msgspec
 
 from super_node.ledger.enrollment.edits import Edit
 from super_node.runtime.asking import Asker, ClusterError, Paged, ask_pages
+from super_node.runtime.wording import worded
 
 RETRY_S = 15.0  # for each command: enough for an election
 
@@ -93,7 +95,9 @@ class Roster(msgspec.Struct):
 
     def follower(self, name: str) -> Follower:
         """Return the follower with this id or name; an enrolled one comes first. Raises NotFoundError."""
-        return _find("follower", name, self.followers, prefer=lambda each: not each.retired)
+        return _find(
+            worded("follower", page="service"), name, self.followers, prefer=lambda each: not each.retired
+        )
 
     def owner(self, name: str) -> Owner:
         """Return the owner with this id or name. Raises NotFoundError."""
@@ -110,6 +114,19 @@ class Roster(msgspec.Struct):
         if len(found) != 1:
             raise NotFoundError(f"there is no group {name!r}{did_you_mean(name, found or groups)}")
         return found[0]
+
+    def spelled(self, group: str) -> str:
+        """Return a group's name as the cluster spells it, or as it is given if no follower has it."""
+        with suppress(NotFoundError):
+            return self.group(group)
+        return group
+
+    def label(self, its_id: str) -> str:
+        """Return a follower's name if `follower` finds it by that, and otherwise its id."""
+        with suppress(KeyError, NotFoundError):
+            if self.follower(self.followers[its_id].name).id == its_id:
+                return self.followers[its_id].name
+        return its_id
 
     def select(
         self, *, owner: str | None = None, group: str | None = None, down: bool = False, retired: bool = False

@@ -14,6 +14,8 @@ MODULES = (
     "own_service",
     "sheet",
     "services",
+    "corrections",
+    "excuses",
     "push",
     "requests",
     "payouts",

@@ -26,20 +26,18 @@ from wtforms.validators import DataRequired, ValidationError
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plans import Budget, Plan, read_plan
-from super_node.operations.payouts.review import difference, total
+from super_node.operations.payouts.review import total
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
 from super_node.pay.books import PeriodPlan
 from super_node.pay.plan import in_words
 from super_node.pay.reading import list_periods
 from super_node.runtime.numbers import has_two_readings
-from super_node.runtime.wording import owner_label
 from super_node.settings import ConfigError, iso_currency, settings_from
 from super_node.web.forms import Form, done, refuse, show
 from super_node.web.money_pages import READ, money_refusals
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
-MOST_EFFECTS = 200  # owners in a preview: those who lose most, and those who gain most
 _PLAIN = ("currency", "decimals", "basis", "minimum", "cap", "min_measured_percent", "approval")
 _STALE = "The plan was changed after you opened this page. Compare the plans before you replace it."
 
@@ -210,18 +208,14 @@ def _preview(update: PlanUpdate) -> dict[str, Any]:
     is_comparable = old is None or old.currency == new.currency
     changed = [it for it in update.effects if not is_comparable or exact(it.after) != exact(it.before or "0")]
     changed.sort(key=lambda each: exact(each.after) - exact(each.before or "0"))
-    half = MOST_EFFECTS // 2
     return {
         "update": update,
         "new": new,
         "new_words": in_words(new, update.file.unit),
         "warnings": update.warnings,
-        "affected": len(changed),
-        "effects": changed[:half] + changed[half:][-half:],
+        "effects": changed,
         "total_before": total([each.before or "0" for each in update.effects]),
         "total_after": total([each.after for each in update.effects]),
-        "difference": difference if is_comparable else None,
-        "name_of": owner_label,
     }
 
 

@@ -11,6 +11,7 @@ from flask import url_for
 from werkzeug import Response
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
+from super_node.ledger.enrollment.request_commands import excuse_id
 from super_node.ledger.enrollment.requests import ACCOUNT, DISPUTE, OPEN, URL
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations import requests
@@ -83,7 +84,13 @@ def _page(request_id: str, form: Decision) -> Response:
     if it.kind == URL and it.state == OPEN and not visit.user.owner:
         warnings = address_warnings({it.name: Check(it.value)}, visit.settings.checks.networks)
     return show(
-        "requests/one.html", it=it, form=form, probes=probes, warnings=warnings, effects=_effects([it])
+        "requests/one.html",
+        it=it,
+        form=form,
+        probes=probes,
+        warnings=warnings,
+        effects=_effects([it]),
+        excuse_id=excuse_id(it),
     )
 
 

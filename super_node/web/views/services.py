@@ -18,16 +18,17 @@ from super_node.ledger.measurement.check_types import TYPES
 from super_node.operations.fleet import single
 from super_node.operations.fleet.apply import warn_of_addresses
 from super_node.operations.fleet.cells import OPTION_COLUMNS
+from super_node.operations.fleet.forecast import NewTerms, forecast
+from super_node.operations.fleet.pay_changes import add_previews
 from super_node.operations.fleet.plan import Plan
 from super_node.operations.fleet.roster import Follower, Roster, read_roster
 from super_node.operations.fleet.sheet import Problem
 from super_node.operations.fleet.single import CHECK_COLUMNS, CHECK_NUMBERS, Cells, CellsError, numbered
 from super_node.operations.fleet.trial import Seen, decide
-from super_node.web.forms import Form, done, refusals, refuse, sentence, show
+from super_node.web.forms import SUGGESTED, Previewed, done, refusals, refuse, sentence, show
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
-_SUGGESTED = 500  # owners and groups
 _URL_HINT = f"As in https://example.org/health. The types are {', '.join(TYPES)}."
 _REARRANGED = "Someone has changed this service's checks meanwhile. They are shown below: edit them again."
 _EDIT_OWNER = Needs("FLEET LIST", "OWNER LIST", "FLEET LEASE", "OWNER SET")
@@ -36,7 +37,7 @@ _EDIT = Needs(*_EDIT_OWNER.commands, "FOLLOWER SET")
 pages = Routes("services")
 
 
-class CellsForm(Form):
+class CellsForm(Previewed):
     """Its fields are columns of a fleet file. shown: hashes of the cells when the form was opened."""
 
     shown = HiddenField()
@@ -206,15 +207,19 @@ def _service_form(roster: Roster, service: Follower | None) -> Response:
                 its_id = service.id if service else single.new_service_id(roster, changed.get("name", ""))
                 plan = single.plan_service(roster, its_id, changed, new_owner=form.new_owner.data)
                 warn_of_addresses(plan, visit.settings)
-                return _save(plan, form.name, url_for("services.edit", follower=its_id))
+                if not form.is_confirmed:
+                    add_previews(visit.cluster, roster, plan, visit.progress)
+                if not plan.previews:
+                    return _save(plan, form.name, url_for("services.edit", follower=its_id))
+                form.previews = plan.previews
     return show(
         "service_form.html",
         form=form,
         service=service,
         owner=service and roster.owner_of(service),
         checks=form.checks(),
-        owners=sorted(each.name for each in roster.owners.values())[:_SUGGESTED],
-        groups=roster.groups()[:_SUGGESTED],
+        owners=sorted(each.name for each in roster.owners.values())[:SUGGESTED],
+        groups=roster.groups()[:SUGGESTED],
         seen=seen,
         warnings=[sentence(each.message) for each in warnings],
         verdict=seen and decide(seen),
@@ -227,14 +232,31 @@ def _save(plan: Plan, name: Field, url: str) -> Response:
     return done(" ".join([outcome, *(sentence(each.message) for each in plan.warnings)]), url)
 
 
-@pages.post("/services/<follower>/retire", Needs("FOLLOWER RETIRE"))
+def _preview(follower: str, *, enrolled: bool) -> Response | None:
+    """Return the page that asks for a confirmation, if retiring or enrolling the service moves money."""
+    form = Previewed()
+    if form.is_confirmed:
+        return None
+    roster = read_roster(visit.cluster)
+    service = roster.followers.get(follower) or abort(404, "there is no such service")
+    form.previews = forecast(visit.cluster, roster, {follower: NewTerms(enrolled=enrolled)}, visit.progress)
+    if not form.previews:
+        return None
+    return show("service_enrollment.html", form=form, service=service, enrolled=enrolled)
+
+
+@pages.post("/services/<follower>/retire", Needs("FOLLOWER RETIRE"), slow=True)
 def retire(follower: str) -> Response:
+    if page := _preview(follower, enrolled=False):
+        return page
     single.retire_service(visit.cluster, follower)
     return done("The service is retired.", url_for("services.edit", follower=follower))
 
 
-@pages.post("/services/<follower>/enroll", Needs("FOLLOWER SET"))
+@pages.post("/services/<follower>/enroll", Needs("FOLLOWER SET"), slow=True)
 def enroll(follower: str) -> Response:
+    if page := _preview(follower, enrolled=True):
+        return page
     single.enroll_service(visit.cluster, follower)
     return done("The service is enrolled again.", url_for("services.edit", follower=follower))
 

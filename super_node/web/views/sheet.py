@@ -3,23 +3,47 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from fractions import Fraction
 from functools import partial
 
 from flask import abort, request, url_for
 from werkzeug import Response
-from wtforms import BooleanField, FileField, HiddenField, StringField, TextAreaField, ValidationError
+from wtforms import (
+    BooleanField,
+    FileField,
+    HiddenField,
+    SelectChoice,
+    SelectField,
+    StringField,
+    TextAreaField,
+    ValidationError,
+)
 
 from super_node.database.xlsx import XLSX
+from super_node.ledger.arguments import MAX_REASON_BYTES
+from super_node.operations.corrections import Correction, unpaid_periods
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
 from super_node.operations.fleet.plan import Plan
 from super_node.operations.fleet.review import review_file, sections_of, summary
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import Sheet, SheetError, parse_encoding, parse_factor, read_sheet
+from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.progress import begin_step
 from super_node.runtime.threads import free_in_steps
-from super_node.web.forms import CarriedFile, Form, done, download, refusals, refuse, sentence, show, uploaded
+from super_node.web.forms import (
+    CarriedFile,
+    Form,
+    done,
+    download,
+    one_line,
+    refusals,
+    refuse,
+    sentence,
+    show,
+    uploaded,
+)
 from super_node.web.history import CSV
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
@@ -56,6 +80,12 @@ class SheetForm(Form):
         "Retire missing services",
         description="Services that the sheet does not list stop earning. They keep their history and pay.",
     )
+    correct = SelectField(
+        "The changes apply",
+        default="",
+        description="A correction backdates weights, groups, owners, and services that are enrolled again.",
+    )
+    reason = StringField("Reason for the correction", **one_line(MAX_REASON_BYTES))
     worksheet = StringField("Worksheet", description="By default, the first one that has a column “name”.")
     encoding = StringField(
         "Encoding",
@@ -80,8 +110,17 @@ class SheetForm(Form):
 @pages.form("/sheet", _APPLY, slow=True, upload=True, menu="Sheet")
 def upload() -> Response:
     form = SheetForm()
+    choices = [SelectChoice("", "From now on")]
+    with suppress(NoPermissionError):
+        choices += [
+            SelectChoice(each.name, f"From the start of {each.name}, as a correction")
+            for each in unpaid_periods(visit.cluster)
+        ]
+    form.correct.choices = choices
     if form.is_submitted():
         is_valid = form.validate()
+        if form.correct.data and not form.reason.data:
+            refuse(form, form.reason, "A correction requires a reason.")
         with refusals(form, form.file):
             if form.file.data or not form.carried.data:
                 form.carried.put(*uploaded(form.file))
@@ -139,6 +178,9 @@ def _read(form: SheetForm, name: str, content: bytes) -> Sheet:
 
 def _run(operation: Callable[..., Plan], form: SheetForm, sheet: Sheet) -> Plan:
     chosen = set(request.form.getlist("overwrite"))
+    correction = (
+        Correction(visit.short_key, form.correct.data, form.data["reason"]) if form.correct.data else None
+    )
     return operation(
         visit.cluster,
         visit.settings,
@@ -146,6 +188,7 @@ def _run(operation: Callable[..., Plan], form: SheetForm, sheet: Sheet) -> Plan:
         prune=form.prune.data,
         sharing=[each.strip() for each in (form.sharing.data or "").splitlines() if each.strip()],
         overwrite=lambda conflict: form.overwrite_all.data or conflict.key in chosen,
+        correction=correction,
         progress=visit.progress,
     )
 

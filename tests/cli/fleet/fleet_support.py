@@ -96,7 +96,7 @@ class LocalCluster(ClusterClient):
         """Run `super-node fleet …`."""
         out, err = io.TextIOWrapper(io.BytesIO(), "utf-8"), io.StringIO()
         with contextlib.ExitStack() as stack:
-            for module in ("apply", "export", "listing"):
+            for module in ("apply", "export", "listing", "correct", "excuse", "withdraw"):
                 stack.enter_context(mock.patch(f"super_node.cli.fleet.{module}.connect", return_value=self))
             stack.enter_context(contextlib.redirect_stdout(out))
             stack.enter_context(contextlib.redirect_stderr(err))

@@ -13,8 +13,10 @@ from msgspec.structs import replace
 
 from super_node.commands import MOST
 from super_node.ledger.money import journal
+from super_node.ledger.money.amendments import WITHDRAWN
 from super_node.ledger.money.plans import read_plan
 from super_node.operations.payouts.concern import Code, Concern
+from super_node.operations.payouts.concerns.corrections import corrections_in
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import recorded_details
 from super_node.operations.payouts.money_list import some
@@ -177,6 +179,7 @@ def in_audit_trail(scope: Scope) -> Iterator[Concern]:
             yield Concern(Code.PAYEE, text, [each.owner])
     made_at = (payout.recorded.complete_at or MOST) if payout.recorded else MOST
     entries = [each for each in entries if since <= each.at <= made_at]
+    yield from corrections_in(payout, entries)
     yield from _excuses(scope, entries, previous_at)
     if scope.previous is None:  # so `of_plan` has nothing to compare with
         yield from _replaced_plans(payout.period, entries)
@@ -240,6 +243,11 @@ def _excuses(scope: Scope, entries: Sequence[Entry], previous_at: int) -> Iterat
     """Yield one concern for each correction that has changed this period or given back pay."""
     period = scope.payout.period
     windows = {each.new["id"]: each for each in entries if each.action == "correction"}
+    withdrawn = {
+        (each.new["id"], each.follower)
+        for each in entries
+        if each.action == WITHDRAWN and each.new["from"] < period.until
+    }
     with_back_pay = {each.follower for each in scope.payout.result.back_pay}
     excused: dict[str, list[Entry]] = defaultdict(list)
     for each in entries:
@@ -254,4 +262,6 @@ def _excuses(scope: Scope, entries: Sequence[Entry], previous_at: int) -> Iterat
             f"{downtime} of downtime of {some([*map(_service, parts)])} "
             f"since {moment_label(window.new['from'])} was excused {_by(window)}: {window.new['reason']}"
         )
+        if all((key, each.follower) in withdrawn for each in parts):
+            text += " (withdrawn later)"
         yield Concern(Code.EXCUSE, text, sorted({each.owner for each in parts if each.owner}))

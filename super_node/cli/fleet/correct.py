@@ -1,0 +1,67 @@
+"""`super-node fleet correct ID`: corrects what services count for in an unpaid period."""
+
+from __future__ import annotations
+
+import argparse
+from datetime import UTC, datetime
+
+from super_node.cli.fleet.effects import add_dry_run, print_outcome
+from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
+from super_node.cli.options import add_json
+from super_node.cli.output import step_bar
+from super_node.ledger.money.amendments import Values
+from super_node.operations import corrections
+from super_node.operations.fleet.roster import RETRY_S, read_roster
+from super_node.operations.payouts.periods import find_period
+from super_node.remote.cluster import connect
+from super_node.remote.link import client_settings
+from super_node.settings import ConfigError
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `super-node fleet correct`."""
+    parser.description = (
+        "Correct the weight, group, owner or enrollment that services had in a period without a payout. "
+        "Each ID applies once, so you can safely repeat the command. `fleet withdraw` takes it back."
+    )
+    add = parser.add_argument
+    add("correction", metavar="ID", help="a name for this correction, such as a ticket number")
+    add("--follower", action="append", required=True, metavar="NAME", help="a name or id (repeatable)")
+    add("--period", required=True, help="such as 2027-01, or current")
+    add("--from", dest="begin", metavar="TIME", help=f"{EXAMPLES} (default: the period's start)")
+    add(
+        "--onward",
+        action="store_true",
+        help="also in later periods and from now on, as for the running period",
+    )
+    add("--weight", type=int, metavar="N", help="the right weight; 0 takes away the pay up to now")
+    add("--group", metavar="NAME", help="the right group, or '' for none")
+    add("--owner", metavar="NAME", help="the right owner (name or id)")
+    add("--enrolled", action="store_true", help="pay the time in which it was retired, like maintenance")
+    add("--reason", required=True, metavar="TEXT", help="the reason, which owners can see")
+    add_dry_run(parser)
+    add_timezone(parser)
+    add_json(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Make the correction, and print who gains and loses. Raises ClusterError and ConfigError."""
+    if Values(options.weight, options.group, options.owner, options.enrolled) == Values():
+        raise ConfigError("", "add --weight, --group, --owner or --enrolled", "fleet correct")
+    begin = moment("--from", options.begin, options.timezone, datetime.now(UTC)) if options.begin else ""
+    with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
+        roster, period = read_roster(cluster), find_period(cluster, options.period, bar)
+        owner = None if options.owner is None else roster.owner(options.owner).id
+        values = Values(
+            options.weight, options.group and roster.spelled(options.group), owner, options.enrolled
+        )
+        correction = corrections.Correction(
+            options.correction, period.name, options.reason, begin, options.onward
+        )
+        services = dict.fromkeys(roster.follower(each).id for each in options.follower)
+        commands = [correction.command(each, values) for each in services]
+        previews = corrections.preview_correction(cluster, correction, commands, bar)
+        if not options.dry_run:
+            corrections.send(cluster, commands, bar)
+    print_outcome(options, previews, f"The correction {options.correction} is applied.")
+    return 0

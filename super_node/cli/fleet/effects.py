@@ -1,0 +1,39 @@
+"""Prints who gains and who loses by a change."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+
+from super_node.cli.output import print_json, print_table
+from super_node.operations.effects import Preview
+from super_node.pay.money import display
+
+_HEAD = ("owner", "before", "after", "change")
+
+
+def add_dry_run(parser: argparse.ArgumentParser) -> None:
+    """Add --dry-run."""
+    parser.add_argument(
+        "--dry-run", action="store_true", help="print who gains and loses, and change nothing"
+    )
+
+
+def print_previews(previews: Sequence[Preview]) -> None:
+    """Print a table for each period."""
+    for each in previews:
+        print(f"{each.title}: {display(each.after, each.currency)} in all, {display(each.before)} before")
+        rows = [(it.name, *map(display, (it.before or "0", it.after, it.change))) for it in each.owners]
+        print_table(_HEAD, rows, right=_HEAD[1:])
+        print()
+
+
+def print_outcome(options: argparse.Namespace, previews: Sequence[Preview], applied: str = "") -> None:
+    """Print the result of a command with an ID, --dry-run and --json. applied: its last line."""
+    if options.json:
+        print_json({"id": options.correction, "applied": not options.dry_run, "effects": previews})
+        return
+    print_previews(previews)
+    if not previews:
+        print("No amount changes in any period that has a pay plan.")
+    print("Dry run, nothing changed." if options.dry_run else applied)

@@ -1,0 +1,55 @@
+"""`super-node fleet withdraw [ID]`: lists the unpaid excuses and corrections, or withdraws one."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+
+from super_node.cli.fleet.effects import add_dry_run, print_outcome
+from super_node.cli.options import add_json
+from super_node.cli.output import print_json, print_table, step_bar
+from super_node.operations import corrections
+from super_node.operations.fleet.roster import RETRY_S
+from super_node.operations.payouts.money_list import some
+from super_node.remote.cluster import connect
+from super_node.remote.link import client_settings
+from super_node.settings import ConfigError
+
+
+def add_options(parser: argparse.ArgumentParser) -> None:
+    """Add the options of `super-node fleet withdraw`."""
+    parser.description = (
+        "Withdraw an excuse or a correction, for the periods that no payout has paid with it. Without ID, "
+        "list those that can be withdrawn."
+    )
+    parser.add_argument("correction", nargs="?", metavar="ID", help="the id of the excuse or correction")
+    parser.add_argument("--reason", metavar="TEXT", help="the reason, which owners can see")
+    add_dry_run(parser)
+    add_json(parser)
+
+
+def run(options: argparse.Namespace) -> int:
+    """Withdraw or list. Raises ClusterError and ConfigError."""
+    if options.correction and not (options.reason or options.dry_run):
+        raise ConfigError("", "add --reason", "fleet withdraw")
+    with connect(client_settings(options.config), RETRY_S) as cluster:
+        if options.correction is None:
+            in_force = [each for each in corrections.list_corrections(cluster) if not each.first.withdrawal]
+            _print_list(in_force, as_json=options.json)
+            return 0
+        with step_bar() as bar:
+            listed = corrections.find_correction(cluster, options.correction)
+            previews = corrections.preview_withdrawal(cluster, listed, bar)
+            if not options.dry_run:
+                corrections.send(cluster, listed.withdrawals(options.reason), bar)
+    print_outcome(options, previews, f"{options.correction} is withdrawn.")
+    return 0
+
+
+def _print_list(listed: Sequence[corrections.Listed], *, as_json: bool) -> None:
+    if as_json:
+        print_json({"corrections": [{"id": each.first.id, "followers": each.records} for each in listed]})
+        return
+    rows = [(it.first.id, some([*it.records]), it.what, it.first.user, it.first.reason) for it in listed]
+    print_table(("id", "services", "change", "user", "reason"), rows)
+    print(f"{len(rows):,} can be withdrawn")

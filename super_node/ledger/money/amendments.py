@@ -1,0 +1,185 @@
+"""The records of corrections and excuses, for each follower.
+
+A correction of weight, group, owner or enrollment never changes the follower's tally, beyond dividing a part
+in two. `corrected` applies it whenever a period is read. An excuse does change the timesheet and the tally,
+so its record keeps the outages that a withdrawal puts back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from copy import copy
+from itertools import accumulate, pairwise
+
+import msgspec
+from msgspec.structs import replace
+
+from super_node.ledger.field_types import Spans
+from super_node.ledger.measurement.uptime import Timesheet, overlap_ms
+from super_node.ledger.money.periods import Period, Periods
+from super_node.ledger.money.tally import Figures, Part
+
+CORRECTED, WITHDRAWN = "correct", "withdraw"  # actions in the audit trail
+MAX_KEPT = 100  # corrections of one follower, and as many excuses that can be withdrawn
+
+
+class Values(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """What a follower should have had. None leaves a value as it was. Weight 0 earns nothing.
+
+    enrolled: the time in which the follower was retired counts as maintenance."""
+
+    weight: int | None = None
+    group: str | None = None
+    owner: str | None = None
+    enrolled: bool = False
+
+    def in_words(self, name_of: Callable[[str], str] = str) -> str:
+        """Return the values as in "weight 1, owner ann". name_of: for the owner's id."""
+        words = [] if self.weight is None else [f"weight {self.weight}"]
+        if self.group is not None:
+            words.append(f"group {self.group}" if self.group else "no group")
+        if self.owner is not None:
+            words.append(f"owner {name_of(self.owner)}")
+        if self.enrolled:
+            words.append("not retired")
+        return ", ".join(words)
+
+
+class Withdrawal(msgspec.Struct, frozen=True, gc=False):
+    """The end of a correction or an excuse. begins_at: the time before that was already paid with it."""
+
+    at: int
+    user: str
+    reason: str
+    begins_at: int = msgspec.field(name="from")
+
+
+class Amendment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A correction, which has `values`, or an excuse, which has `outages`.
+
+    usual_weight: the follower's at that moment, for a part of a period in which it was never enrolled."""
+
+    id: str
+    at: int
+    user: str
+    reason: str
+    begins_at: int = msgspec.field(name="from")
+    until: int
+    values: Values | None = None
+    usual_weight: int = 1
+    outages: tuple[tuple[int, int, int], ...] = ()  # the fields of Outage
+    withdrawal: Withdrawal | None = None
+
+    @property
+    def counts_until(self) -> int:
+        """The end of the time for which it is in force."""
+        return self.withdrawal.begins_at if self.withdrawal else self.until
+
+    def corrects(self, period: Period) -> bool:
+        """Whether it is a correction that is in force for some of a period."""
+        overlaps = max(self.begins_at, period.begins_at) < min(self.counts_until, period.until)
+        return self.values is not None and overlaps
+
+
+class Amendments:
+    """by_follower: oldest first. first_enrolled: when each follower began that has since been retired and
+    enrolled again."""
+
+    def __init__(self) -> None:
+        self.by_follower: dict[str, tuple[Amendment, ...]] = {}
+        self.first_enrolled: dict[str, int] = {}
+
+    def of(self, name: str) -> tuple[Amendment, ...]:
+        """Return a follower's records."""
+        return self.by_follower.get(name, ())
+
+    def find(self, name: str, its_id: str) -> Amendment | None:
+        """Return a follower's latest record with this id."""
+        return next((each for each in reversed(self.of(name)) if each.id == its_id), None)
+
+    def unexpired(self, name: str, periods: Periods) -> list[Amendment]:
+        """Return a follower's records that concern a period whose figures are kept."""
+        return [each for each in self.of(name) if periods.overlapping(((each.begins_at, each.until),))]
+
+    def add(self, name: str, amendment: Amendment, periods: Periods) -> None:
+        """Keep a new record, and forget the expired records and the oldest excuse beyond the bound."""
+        kept = [*self.unexpired(name, periods), amendment]
+        excuses = [each for each in kept if each.outages and not each.withdrawal]
+        if len(excuses) > MAX_KEPT:
+            kept.remove(excuses[0])
+        self.by_follower[name] = tuple(kept)
+
+    def withdraw(self, name: str, amendment: Amendment, withdrawal: Withdrawal) -> None:
+        """Add a withdrawal to one of a follower's records."""
+        withdrawn = replace(amendment, withdrawal=withdrawal)
+        self.by_follower[name] = tuple(withdrawn if each is amendment else each for each in self.of(name))
+
+    def excused(self, name: str) -> Spans:
+        """Return the downtime that a follower's recorded excuses cover."""
+        return tuple((it[0], min(it[1], each.counts_until)) for each in self.of(name) for it in each.outages)
+
+    def enrolled_since(self, name: str, timesheet: Timesheet) -> int:
+        """Return when a follower's time was first counted."""
+        return self.first_enrolled.get(name, timesheet.until - sum(timesheet.times))
+
+    def forget(self, name: str) -> None:
+        """The ledger forgets a follower."""
+        self.by_follower.pop(name, None)
+        self.first_enrolled.pop(name, None)
+
+
+def corrected(figures: Figures, period: Period, amendments: Iterable[Amendment]) -> Figures:
+    """Return a follower's figures with its corrections. The result has the same number of parts."""
+    parts = [*map(copy, figures.parts)]
+    for amendment in amendments:
+        begin = max(period.begins_at, amendment.begins_at)
+        for part in parts if amendment.corrects(period) else ():
+            if amendment.begins_at < part.until <= amendment.counts_until:
+                _correct(part, part.until - begin, amendment)
+                begin = part.until
+    return Figures(figures.period, figures.gained_before, parts)
+
+
+def _correct(part: Part, length_ms: int, amendment: Amendment) -> None:
+    values, enrolled_ms = amendment.values or Values(), part.enrolled_ms
+    if values.enrolled and length_ms > enrolled_ms:
+        retired_ms = length_ms - enrolled_ms
+        part.maintenance_ms += retired_ms
+        if enrolled_ms:
+            part.add_weight_ms(part.exact_weight_ms * retired_ms // enrolled_ms)
+        else:
+            part.add_weight_ms(amendment.usual_weight * retired_ms)
+    if values.weight is not None:
+        part.add_weight_ms(values.weight * part.enrolled_ms - part.exact_weight_ms)
+    if values.group is not None:
+        part.group = values.group
+    if values.owner is not None:
+        part.owner = values.owner
+
+
+def divided(part: Part, begin: int, at_ms: int, down: Spans, excused: Spans) -> tuple[Part, Part]:
+    """Divide a part that starts at `begin`. Downtime and excused time go to their own side of at_ms.
+
+    The ledger does not keep when the other figures arose, so they are divided in proportion."""
+
+    def after(spans: Spans, total_ms: int, room_before_ms: int) -> int:
+        known_ms = overlap_ms(spans, part.until) - overlap_ms(spans, at_ms)
+        return min(max(known_ms, total_ms - room_before_ms), total_ms)
+
+    late = Part(part.owner, part.until, group=part.group)
+    late.down_ms = after(down, part.down_ms, at_ms - begin)
+    late.excused_ms = after(excused, part.excused_ms, at_ms - begin - (part.down_ms - late.down_ms))
+    late.up_ms, announced_ms, late.unmeasured_ms, late.points = _in_proportion(
+        (part.up_ms, part.maintenance_ms - part.excused_ms, part.unmeasured_ms, part.points),
+        part.until - at_ms - late.down_ms - late.excused_ms,
+        part.until - begin - part.down_ms - part.excused_ms,
+    )
+    late.maintenance_ms = announced_ms + late.excused_ms
+    late.add_weight_ms(part.exact_weight_ms * late.enrolled_ms // (part.enrolled_ms or 1))
+    return replace(part.plus(late, sign=-1), until=at_ms), late
+
+
+def _in_proportion(amounts: Sequence[int], share: int, whole: int) -> list[int]:
+    """Return share ÷ whole of each amount. The running sum is rounded, so that no millisecond is lost."""
+    sums = (each * share // (whole or 1) for each in accumulate(amounts, initial=0))
+    return [second - first for first, second in pairwise(sums)]

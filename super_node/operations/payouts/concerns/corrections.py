@@ -1,0 +1,49 @@
+"""The corrections and withdrawals that have changed a payout's period, and the maintenance that it pays."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+import msgspec
+
+from super_node.ledger.money.amendments import CORRECTED, WITHDRAWN, Values
+from super_node.operations.payouts.concern import Code, Concern
+from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.pay.history import Entry
+from super_node.runtime.wording import moment_label, owner_label, service_label
+
+_LONG_PERCENT = 10  # of a service's time; less maintenance is routine
+
+
+def corrections_in(payout: PeriodPayout, entries: Sequence[Entry]) -> Iterator[Concern]:
+    """Yield one concern for all services that got the same correction or withdrawal."""
+    period = payout.period
+    alike: dict[tuple[str, str], list[Entry]] = defaultdict(list)
+    for each in entries:
+        if each.action in (CORRECTED, WITHDRAWN) and each.concerns(period.info):
+            alike[each.new["id"], _what(each)].append(each)
+    for (_, what), parts in alike.items():
+        first = parts[0]
+        services = some([each.follower or "" for each in parts], service_label)
+        since = f" from {moment_label(first.new['from'])}" if first.new["from"] > period.begins_at else ""
+        owners = {each.owner for each in parts} | {first.new.get("values", {}).get("owner")}
+        text = f"for {services}, {what}{since} by {first.user} on {moment_label(first.at)}"
+        yield Concern(Code.CORRECTION, f"{text}: {first.new['reason']}", sorted(filter(None, owners)))
+    yield from _long_maintenance(payout)
+
+
+def _what(entry: Entry) -> str:
+    if entry.action == WITHDRAWN:
+        return f"the {entry.new['kind']} was withdrawn"
+    return f"the period was corrected to {msgspec.convert(entry.new['values'], Values).in_words(owner_label)}"
+
+
+def _long_maintenance(payout: PeriodPayout) -> Iterator[Concern]:
+    """Nothing is measured during maintenance, so a long window would also pay a dead service."""
+    for line in payout.result.lines if payout.plan.basis == "time" else ():
+        percent = 100 * (line.maintenance_ms - line.excused_ms) // (line.enrolled_ms or 1)
+        if percent >= _LONG_PERCENT and line.factor != "0":
+            text = f"service {service_label(line.follower)} is paid for maintenance in {percent}% of its time"
+            yield Concern(Code.MAINTENANCE, text, [line.owner] if line.owner else [])

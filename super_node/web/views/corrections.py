@@ -1,0 +1,139 @@
+"""/corrections: correct an unpaid period, and withdraw a correction or an excuse."""
+
+from __future__ import annotations
+
+from flask import abort, request, url_for
+from werkzeug import Response
+from wtforms import BooleanField, DateTimeLocalField, SelectChoice, SelectField, StringField, TextAreaField
+from wtforms.validators import DataRequired, Optional
+
+from super_node.ledger import arguments
+from super_node.ledger.enrollment.services import MAX_WEIGHT
+from super_node.ledger.money.amendments import Values
+from super_node.operations import corrections
+from super_node.operations.corrections import Correction, Listed
+from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
+from super_node.operations.own_maintenance import local_ms
+from super_node.operations.payouts.money_list import some
+from super_node.runtime.wording import service_label
+from super_node.web.forms import SUGGESTED, Form, Paged, Previewed, done, one_line, refusals, refuse, show
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+_READ = ("FLEET CORRECTIONS", "FLEET LIST", "OWNER LIST")
+_REASON = one_line(arguments.MAX_REASON_BYTES, required=True)
+_WHO_READS = "The treasurer and the owners concerned read it."
+
+pages = Routes("corrections")
+
+
+class CorrectionForm(Previewed):
+    """What some services should have had."""
+
+    services = TextAreaField("Services", [DataRequired()], description="One name on each line.")
+    period = SelectField("Period")
+    begins = DateTimeLocalField("Start", [Optional()], description="Leave it empty for the whole period.")
+    onward = BooleanField(
+        "Also in later periods, and from now on",
+        default=True,
+        description="A correction of the running period always holds from now on.",
+    )
+    weight = StringField("Weight", description="0 takes away the pay up to now.")
+    group = StringField("Group", description="A service's last group counts for the whole period.")
+    no_group = BooleanField("It should have had no group")
+    owner = StringField("Owner")
+    enrolled = BooleanField(
+        "It was retired by mistake",
+        description="That time is paid like maintenance, at the uptime of the rest of the period.",
+    )
+    reason = StringField("Reason", description=_WHO_READS, **_REASON)
+
+
+class WithdrawalForm(Form):
+    """Withdraws a correction or an excuse."""
+
+    reason = StringField("Reason", description=_WHO_READS, **_REASON)
+
+
+def _services(listed: Listed) -> str:
+    return some([*listed.records], service_label)
+
+
+@pages.get("/corrections", Needs(*_READ), slow=True)
+def index() -> Response:
+    paged = Paged(corrections.list_corrections(visit.cluster))
+    return show("corrections/index.html", paged=paged, services=_services)
+
+
+@pages.form("/corrections/new", Needs(*_READ, "FLEET PREVIEW", "FLEET CORRECT"), slow=True)
+def new() -> Response:
+    roster = read_roster(visit.cluster)
+    form = CorrectionForm(
+        services=roster.label(request.args.get("service", "")), period=request.args.get("period")
+    )
+    form.period.choices = [
+        SelectChoice(each.name, f"{each.name} ({'running' if each.state == 'running' else 'ended'})")
+        for each in corrections.unpaid_periods(visit.cluster)
+    ]
+    if form.validate_on_submit():
+        correction, commands = _commands(form, roster)
+        if not form.errors:
+            with refusals(form):
+                previews = corrections.preview_correction(visit.cluster, correction, commands, visit.progress)
+                if form.is_confirmed:
+                    corrections.send(visit.cluster, commands, visit.progress)
+                    return done("The correction is applied.", url_for("corrections.index"))
+                form.previews = previews
+    owners = sorted(each.name for each in roster.owners.values())
+    return show(
+        "corrections/new.html", form=form, owners=owners[:SUGGESTED], groups=roster.groups()[:SUGGESTED]
+    )
+
+
+def _commands(form: CorrectionForm, roster: Roster) -> tuple[Correction, list[corrections.Command]]:
+    """Return the correction and its commands, and refuse each field that is invalid."""
+    services, begin, values = [], "", _values(form, roster)
+    with refusals(form, form.services):
+        names = filter(None, map(str.strip, form.data["services"].splitlines()))
+        services = [roster.follower(each).id for each in names]
+    if form.begins.data:
+        with refusals(form, form.begins):
+            begin = str(local_ms(form.begins.data, visit.zone))
+    correction = Correction(visit.short_key, form.period.data, form.data["reason"], begin, form.onward.data)
+    return correction, [correction.command(each, values) for each in dict.fromkeys(services)]
+
+
+def _values(form: CorrectionForm, roster: Roster) -> Values:
+    weight = owner = None
+    if typed := (form.weight.data or "").strip():
+        with refusals(form, form.weight):
+            weight = arguments.whole(typed.encode(), "weight", 0, MAX_WEIGHT)
+    if typed := (form.owner.data or "").strip():
+        with refusals(form, form.owner):
+            owner = roster.owner(typed).id
+    group = roster.spelled((form.group.data or "").strip())
+    if group and form.no_group.data:
+        refuse(form, form.group, "Enter a group or choose no group, but not both.")
+    values = Values(weight, "" if form.no_group.data else group or None, owner, form.enrolled.data)
+    if values == Values() and not form.errors:
+        refuse(form, form.weight, "Enter a weight, a group or an owner, or tick a box.")
+    return values
+
+
+@pages.form("/corrections/withdraw", Needs(*_READ, "FLEET PREVIEW", "FLEET WITHDRAW"), slow=True)
+def withdraw() -> Response:
+    try:
+        listed = corrections.find_correction(visit.cluster, request.args.get("id", ""))
+    except NotFoundError:
+        abort(404, "there is no such excuse or correction, or a payout already includes it")
+    message = f"The {'excuse' if listed.first.outages else 'correction'} is withdrawn."
+    if listed.first.withdrawal:
+        return done(message, url_for("corrections.index"))
+    form, found = WithdrawalForm(), None
+    is_valid = form.validate_on_submit()
+    with refusals(form):
+        found = corrections.preview_withdrawal(visit.cluster, listed, visit.progress)
+        if is_valid:
+            corrections.send(visit.cluster, listed.withdrawals(form.data["reason"]), visit.progress)
+            return done(message, url_for("corrections.index"))
+    return show("corrections/withdraw.html", form=form, it=listed, found=found, services=_services)

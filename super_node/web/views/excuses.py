@@ -1,0 +1,163 @@
+"""The form "This time does not count". It excuses the past part of a window, and plans the future part."""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from typing import NamedTuple
+
+from flask import request, url_for
+from werkzeug import Response
+from wtforms import BooleanField, DateTimeLocalField, SelectChoice, SelectField, StringField
+from wtforms.validators import Optional
+
+from super_node.ledger.arguments import MAX_REASON_BYTES
+from super_node.ledger.measurement.windows import MAX_WEEKLY_S
+from super_node.ledger.times import YEAR_S
+from super_node.operations.corrections import preview_excuse
+from super_node.operations.fleet.maintenance import (
+    announce_window,
+    excuse_downtime,
+    list_windows,
+    services_of,
+)
+from super_node.operations.fleet.roster import Roster, read_roster
+from super_node.operations.own_maintenance import local_ms
+from super_node.operations.plans import find_plan
+from super_node.runtime.asking import ClusterError
+from super_node.runtime.formatting import counted, duration
+from super_node.web.forms import SUGGESTED, Previewed, done, one_line, refusals, refuse, show
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+# The cluster checks the permissions for an excuse. A user without them can still plan maintenance.
+_PLAN = Needs("FLEET ANNOUNCE", "FLEET WINDOWS", "FLEET LIST", "OWNER LIST")
+_SLACK_S = 300  # a weekly window's start that has passed while the user was typing means now
+
+pages = Routes("excuses")
+
+
+class WindowForm(Previewed):
+    """A time that does not count."""
+
+    group = SelectField("Services")
+    service = StringField("Only this service", description="Leave it empty for all of the services above.")
+    begins = DateTimeLocalField("Start", [Optional()], description="Leave it empty to start now.")
+    ends = DateTimeLocalField("End", [Optional()], description="Leave it empty to end now.")
+    weekly = BooleanField("Repeat every week")
+    reason = StringField(
+        "Reason",
+        description="Owners see the reason. The public sees only the time and group of planned maintenance.",
+        **one_line(MAX_REASON_BYTES, required=True),
+    )
+
+
+class _Window(NamedTuple):
+    """A valid form. The times are Unix times."""
+
+    now_s: int
+    begin_s: int
+    end_s: int
+    follower: str | None
+    group: str | None
+
+
+@pages.form("/excuses/new", _PLAN, slow=True)
+def new() -> Response:
+    roster = read_roster(visit.cluster)
+    form = WindowForm(group=request.args.get("group"), service=roster.label(request.args.get("service", "")))
+    form.group.choices = [
+        SelectChoice(each, f"Group {each}" if each else "All services") for each in ("", *roster.groups())
+    ]
+    if form.validate_on_submit() and (window := _window(form, roster)):
+        with refusals(form):
+            if window.begin_s >= window.now_s:
+                return done(_announce(form, window), url_for("announcements.index"))
+            if form.is_confirmed:
+                # In this order, no downtime remains between the two parts.
+                planned = _announce(form, window) if window.end_s > window.now_s else ""
+                return done(f"{_excuse(form, window)} {planned}", url_for("corrections.index"))
+            services = services_of(roster, window.follower, window.group)
+            span = 1000 * window.begin_s, 1000 * min(window.end_s, window.now_s)
+            form.previews = preview_excuse(visit.cluster, services, *span, visit.progress)
+    names = sorted(each.name for each in roster.select())[:SUGGESTED]
+    return show("corrections/excuse.html", form=form, names=names, pays_points=_pays_points())
+
+
+@pages.form("/announcements/maintenance", _PLAN, slow=True)
+def plan_maintenance() -> Response:
+    """The form's address in 0.10.0."""
+    return new()
+
+
+def _pays_points() -> bool:
+    with suppress(ClusterError):
+        plan = find_plan(visit.cluster, None).plan
+        return plan is not None and plan.basis == "points"
+    return False
+
+
+def _window(form: WindowForm, roster: Roster) -> _Window | None:
+    """Return None if a field is refused."""
+    now_s, follower = int(time.time()), None
+    if name := (form.service.data or "").strip():
+        with refusals(form, form.service):
+            follower = roster.follower(name).id
+    begin_s, end_s = (_seconds(form, each) or now_s for each in (form.begins, form.ends))
+    if form.weekly.data and begin_s < now_s - _SLACK_S:
+        refuse(form, form.begins, "A weekly window starts now or later.")
+    elif abs(begin_s - now_s) > YEAR_S:
+        refuse(form, form.begins, "Choose a start within a year from now.")
+    if form.weekly.data:
+        begin_s = max(begin_s, now_s)
+    most_s = MAX_WEEKLY_S if form.weekly.data else YEAR_S
+    if not 0 < end_s - begin_s <= most_s and not form.errors:
+        refuse(form, form.ends, f"Choose an end after the start, and within {most_s // 86_400} days of it.")
+    group = None if follower else form.group.data or None
+    return None if form.errors else _Window(now_s, begin_s, end_s, follower, group)
+
+
+def _seconds(form: WindowForm, field: DateTimeLocalField) -> int | None:
+    """Return a field's local time as Unix time."""
+    if field.data:
+        with refusals(form, field):
+            return local_ms(field.data, visit.zone) // 1000
+    return None
+
+
+def _announce(form: WindowForm, window: _Window) -> str:
+    if all(each["id"] != visit.short_key for each in list_windows(visit.cluster)):
+        announce_window(
+            visit.cluster,
+            visit.short_key,
+            str(window.begin_s) if window.begin_s > window.now_s else "now",
+            str(window.end_s - max(window.begin_s, window.now_s)),
+            form.data["reason"],
+            follower=window.follower,
+            group=window.group,
+            weekly=visit.zone if form.weekly.data else None,
+        )
+    return "The maintenance is planned."
+
+
+def _excuse(form: WindowForm, window: _Window) -> str:
+    excuse = excuse_downtime(
+        visit.cluster,
+        visit.short_key,
+        str(window.begin_s),
+        str(window.end_s) if window.end_s < window.now_s else "now",
+        form.data["reason"],
+        follower=window.follower,
+        group=window.group,
+        progress=visit.progress,
+    )
+    message = "There was no downtime to excuse."
+    if excuse.followers:
+        downtime = duration(str(excuse.excused_ms / 1000))
+        message = f"The downtime is excused: {downtime} of {counted(excuse.followers, 'service')}."
+    if excuse.incomplete:
+        message += (
+            f" {counted(excuse.incomplete, 'service')} may have had more downtime then, which is too old to "
+            "excuse: a bonus can make up for it."
+        )
+    return message

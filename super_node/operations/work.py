@@ -192,7 +192,7 @@ def _of_people(facts: WorkFacts) -> Iterator[Task]:
             yield Task(Step.REPAY, payee.name, f"/payouts/owed?{query}", payee.since)
         else:
             yield Task(Step.RETURNED, payee.name, f"/owners/{payee.id}/edit", payee.since)
-    for payee in {each.id: each for each in facts.without_account}.values():
+    for payee in facts.without_account:
         yield Task(Step.ACCOUNT, payee.name, f"/owners/{payee.id}/edit")
     for each in facts.proposals:
         yield Task(Step.STAFF, each.name, "/people/proposals", each.since, Mail.AS_REMINDER, each.by)

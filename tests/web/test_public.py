@@ -237,7 +237,7 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
     expect(page.locator("#health")).to_have_text("The current status is unknown")
     expect(page.locator("#key")).to_have_text("The daily uptime is unavailable at the moment.")
     expect(page.locator("#posts :is(h3, p)")).to_have_text([EVIL, EVIL])
-    expect(page.locator("a")).to_have_attribute("href", "/public/feed.atom")
+    expect(page.locator("main a")).to_have_attribute("href", "/public/feed.atom")
     page.locator("#embed summary").click()
     picture = f'<img src="{NODE}/public/badge/{badge_key("api")}.svg" alt="Status of api">'
     expect(page.get_by_label("HTML to copy")).to_have_value(f'<a href="{NODE}/public">{picture}</a>')

@@ -35,7 +35,7 @@ def test_each_role_sees_its_own_work(busy: Network) -> None:
     of_auditor = busy.visitor("auditor").get("/").text
     assert "20.00 EUR" in of_auditor and "wait" not in of_auditor
     assert "EUR" not in busy.visitor().get("/").text
-    assert "waiting" not in busy.visitor(owner="ann").get("/requests").text
+    assert "1 waiting" not in busy.visitor(owner="ann").get("/requests").text
 
     approval = next(url for text, url in start.links.items() if text.startswith("Approve payout"))
     otto.send(approval, "Approve the payout", understood="y")

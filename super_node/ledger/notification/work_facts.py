@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import islice
+from itertools import filterfalse, islice
 from operator import attrgetter
 
 import msgspec
@@ -167,10 +167,13 @@ def _interrupted(ledger: Ledger) -> Iterator[Item]:
 
 
 def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Iterator[Payout]:
+    """An approval lapses only when an owner changes. Only then must its payments be hashed."""
+    changed = max(map(attrgetter("applied_index"), ledger.owners.values()), default=0)
     hashed = 0
     for book in books:
         lacks_approval = False
-        if book.states[journal.DUE] and (hashed < _MOST_HASHED or not book.approved):
+        is_approved = book.approved and (changed < book.approved.applied_index or hashed >= _MOST_HASHED)
+        if book.states[journal.DUE] and not is_approved:
             lacks_approval = approval.lacks_approval(ledger, context, book)
             hashed += len(book.payments) if book.approvals else 0
         steps = (book.opened, *book.approvals, *(export for export, _ in book.exports))
@@ -200,9 +203,11 @@ def _returned(ledger: Ledger, books: list[PayoutBook]) -> Iterator[Payee]:
 
 
 def _without_account(ledger: Ledger) -> Iterator[Payee]:
-    for balance in reversed(ledger.books.in_order):
-        if balance.owed > 0 and (owner := ledger.owners.get(balance.owner)) and not owner.account:
-            yield Payee(owner.id, owner.name or owner.id, balance.currency)
+    for owner in filterfalse(attrgetter("account"), reversed(ledger.owners.values())):
+        for currency in ledger.books.balances:
+            if ledger.books.owed(owner.id, currency) > 0:
+                yield Payee(owner.id, owner.name or owner.id, currency)
+                break
 
 
 def _totals(ledger: Ledger) -> Iterator[Totals]:

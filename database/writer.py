@@ -45,7 +45,9 @@ from super_node.database.documents import (
 )
 from super_node.database.faults import DUPLICATE_KEY
 from super_node.database.turn_documents import SimilarDocuments, follower_documents, interval_documents
+from super_node.ledger.enrollment.audit import erased_value
 from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DailyTotals
@@ -194,7 +196,29 @@ class LedgerWriter:
                 changed += count
                 for document in _sample([each for each in refused if each.get("accepted")]):
                     self._compare(collection, {"_id": document["_id"]}, document, ("at", "applied_index"))
+        self._erase_audit(rows)
         return changed
+
+    def _erase_audit(self, rows: Sequence[Row | Terms]) -> None:
+        """Clear the audit entries of the erased owners among the rows, also those that the ledger has
+        dropped. The entries keep their applied_index, so the fence stops a replay of their former values."""
+        erased = {
+            each.id: each.erased_index for each in rows if isinstance(each, Owner) and each.erased_index
+        }
+        if not erased:
+            return
+        audit, of_owners = self._database["audit"], {"owner": {"$in": [*erased]}}
+        services = {each["_id"]: each["owner"] for each in self._database["terms"].find(of_owners)}
+        updates = []
+        for entry in audit.find({"$or": [of_owners, {"owner": None, "follower": {"$in": [*services]}}]}):
+            values = {
+                it: erased_value(entry["action"], entry["follower"], entry[it]) for it in ("old", "new")
+            }
+            is_earlier = entry["applied_index"] <= erased[entry["owner"] or services[entry["follower"]]]
+            if is_earlier and entry | values != entry:
+                updates.append(UpdateOne({"_id": entry["_id"]}, {"$set": values}))
+        for some in self._chunks(updates):
+            audit.bulk_write(list(some), ordered=False)
 
     def write_rewards(self, followers: Sequence[Follower]) -> int:
         """Bring followers and their days up to date, behind the fence. Returns how many followers changed."""
@@ -235,6 +259,7 @@ class LedgerWriter:
         for some_rows in self._chunks([*rows, *outages, *shares]):
             for name, named in groupby(map(row_document, some_rows), itemgetter(0)):
                 lacked += self._complete(self._database[name], [document for _, document in named])
+        self._erase_audit(rows)
         return lacked
 
     def write_checkpoint(

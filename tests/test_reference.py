@@ -171,6 +171,7 @@ SETTINGS SET web.public true / SETTINGS SHOW / SETTINGS SECRETS / LOGIN PROPOSAL
 NODE SITE 1 Bern / NODE SITES
 NODE INVITE abababababababababababababababababababababababababababababababab 60 0
 MONEY PAGE p 0 / PLAN SHOW 2026-01 / MONEY BOOK / MONEY PAYOUT p / MONEY APPROVE p a / {export}
+MONEY CONFIRM {payment} / MONEY REOPEN {payment} a / OWNER SET left / OWNER UNSETTLED left / OWNER ERASE left
 MONEY RECONCILE DEBIT a {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {payment} a / MONEY BANK {lines}
 MONEY ADJUST a 2 EUR a a{round} / MONEY MOVE a b 1 EUR a m{round} / MONEY OWED o {plan} run / REWARD UNDO o 0
 MONEY BALANCES 0 / MONEY PAYMENTS 0 / MONEY FIND {payment} / MONEY FIND {too_many} / MONEY JOURNAL 0

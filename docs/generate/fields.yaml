@@ -689,6 +689,24 @@ commands:
       COUNTRY code: The country's ISO 3166 code, such as `DE` or `GB`.
     reply: OK
     errors: *invalid
+  OWNER UNSETTLED:
+    reply: unsettled
+    fields:
+      unsettled: >-
+        (string) JSON with the enrolled `services`, the retired services whose last turn is open (`checking`), the open
+        `disputes`, the `periods` that have yet to pay the owner, what is `owed` by currency, the `payouts` with an open
+        payment, and `is_erased`
+    errors:
+      ERR: The owner is unknown.
+  OWNER ERASE:
+    notes: >-
+      See [Personal data](../operating/personal-data.md). A retry only adds an audit entry. Unlike the page, the command
+      does not check for back pay that no payout has included yet.
+    reply: kept
+    fields:
+      kept: (array) A sentence for each kind of data that stays
+    errors:
+      ERR: The owner is unknown, `OWNER UNSETTLED` lists something, or a payout is incomplete.
   OWNER LIST:
     arguments:
       cursor: &json_cursor 0 for the first page, then the `cursor` of the previous reply, until that is null.
@@ -1133,6 +1151,15 @@ commands:
     reply: OK
     errors:
       ERR: The payment is unknown or cancelled, or the reason is invalid.
+  MONEY REOPEN:
+    notes: >-
+      The payment is exported again, or due if no file has it. An open payment does not change. The payout loses its
+      approval. Once none of its payments is paid, it is no longer marked as paid, and can be undone.
+    arguments:
+      payment: *payment_id
+    reply: OK
+    errors:
+      ERR: The payment is unknown, was ever returned or cancelled, or the bank has debited it; or the reason is invalid.
   MONEY BANK:
     notes: >-
       The command is idempotent. Reports with the same payment, `action`, `day` and `number` are one booking. A booking
@@ -2103,6 +2130,7 @@ collections:
       postcode: (string) The postcode; may be empty
       town: (string) The town; empty if the owner has no postal address
       country: (string) The country's ISO 3166 code; empty if the owner has no postal address
+      erased_index: (int64) The log index of the latest `OWNER ERASE`; 0 if there was none
   audit:
     for: each entry of the audit trail
     notes: Times inside `old` and `new` are milliseconds since the epoch.
@@ -2305,12 +2333,12 @@ collections:
       user: (string) Who made it; `(ledger)` if the ledger has completed the books by itself
       action: >-
         (`open`, `import`, `book`, `approve`, `approve part`, `approve token`, `prepare`, `export`, `mark`, `settle`, `undo`, `cancel`, `confirm`, `take back`,
-        `revive`, `debit`, `reject`, `return`, `unmatched`, `redate`, `doubt`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release
+        `revive`, `reopen`, `debit`, `reject`, `return`, `unmatched`, `redate`, `doubt`, `adjust` or `move`) `open` begins a payout, and `import` a payout from release
         0.9.0 or from a list; `book` has its entries. `mark` is `payout --paid`, with its entries in `settle`. `undo` has its
         entries in `cancel`. `prepare` has the recipients of an `export`. `take back` is `money return`, and `revive` is
         `money confirm` of a returned or cancelled payment. `debit`, `reject` and `return` come from a bank's reply.
         `doubt` has a restore's [owners to check](../operating/backup.md#owners-to-check), and moves no money.
-        `unmatched` keeps a booking that is in no balance. `redate` moves a payment into the year of the bank's date
+        `reopen` reverses a mistaken `confirm` or `settle`, and has its date. `unmatched` keeps a booking that is in no balance. `redate` moves a payment into the year of the bank's date
       currency: (string) The currency of all entries
       decimals: (int32) The currency's decimals
       payout: (string) The payout's name; may be empty
@@ -2332,7 +2360,7 @@ collections:
       booking.is_duplicate: (boolean) Whether the transfer has come back as a duplicate
       entries: (array) The entries; may be empty
       entries[].kind: >-
-        (`earned`, `back pay`, `reversed`, `adjustment`, `moved`, `carried`, `prepared`, `overpaid`, `refunded`, `noted`, `redated`,
+        (`earned`, `back pay`, `reversed`, `adjustment`, `moved`, `carried`, `prepared`, `overpaid`, `refunded`, `noted`, `redated`, `reopened`,
         `other balance`, `unknown balance`, `other account`, `maybe sent`, `maybe unsent`,
         `missing entries`, `due`, `paid`, `returned` or
         `cancelled`) The last four are a payment's new state. `reversed` takes back a credit of an undone payout.
@@ -2506,7 +2534,7 @@ since:
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]
   0.11.0: [FLEET CORRECT, FLEET CORRECTIONS, FLEET PREVIEW, FLEET WITHDRAW,
-    NOTICE INVITE, NOTICE WORK,
+    NOTICE INVITE, NOTICE WORK, OWNER ERASE, OWNER UNSETTLED, MONEY REOPEN,
     SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]

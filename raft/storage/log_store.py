@@ -64,6 +64,7 @@ class LogStore:
         self._directory = directory
         self._segment_bytes = segment_bytes
         self._fsync = fsync
+        self._sealed_index = 0
         self._failure: StorageError | None = None
         found = Recovery(disk, directory, snapshot_index, snapshot_term)
         found.run(fsync)
@@ -122,7 +123,7 @@ class LogStore:
         size, seconds = 0, 0.0
         while self.last_index < index:
             rest, synced = entries[self.last_index - before :], self.last_index if self._fsync else 0
-            if not self._segments:
+            if not self._segments or self._is_sealed():
                 self._roll(rest[0], synced, before)
             segment = self._segments[-1]
             pieces, offsets, end = encode_records(rest, synced, segment.end, segment.capacity)
@@ -144,6 +145,15 @@ class LogStore:
                 if entry.kind == _CONFIGURATION:
                     terms.configurations.append(entry.index)
         return size, seconds
+
+    def seal(self) -> None:
+        """Have the next entry begin a new file, so that truncate_prefix can remove all present entries."""
+        self._sealed_index = self.last_index
+
+    def _is_sealed(self) -> bool:
+        """On a full disk, the rest of the last file is still used."""
+        ends_here = self._segments[-1].first_index <= self._sealed_index <= self.last_index
+        return ends_here and self.room()[0] is None
 
     def _write_failed(self, segment: Segment, error: OSError, before: int) -> Exception:
         """What append() raises. A full disk is outlived unless the fdatasync told of it: then bytes that

@@ -157,6 +157,11 @@ class SnapshotStore:
         """The file's raw bytes, for a follower or a backup. Raises StorageError."""
         return RawReader(self._disk, info.path)
 
+    def has_before(self, index: int) -> bool:
+        """Whether a snapshot from before this entry is still on disk. Raises StorageError."""
+        with _trying(self._directory, "list the snapshots"):
+            return any(each < index for each, _ in self._list())
+
     def prune(self, keep: int = KEEP) -> None:
         """Remove all but the newest `keep` sound snapshots. Raises StorageError."""
         if self._latest is None:

@@ -5,6 +5,8 @@ with RAFT SNAPSHOT, or when the entries since the last one are too many, too lar
 replay. The last two limits grow with the state, because the cost of a snapshot does. Once it is durable
 the log is given up as far as the snapshot BEFORE it reaches, one file at a time: should the newest turn out
 damaged, the one before stands in for it, and a follower that was away for a moment finds its entries.
+
+After OWNER ERASE, two snapshots in a row replace all files that have the erased data.
 """
 
 from __future__ import annotations
@@ -78,6 +80,8 @@ class Snapshots:
         self._retry_at = self._rested_at = 0.0
         self._compact_to = 0  # entries up to here may go; 0: there is nothing left to do
         self._compact_at = 0.0
+        self._erased_index = 0  # the latest erasure that _note_erasure has seen
+        self._purge_to = 0  # snapshots are due until the log may go up to here; 0: they are not
 
     @property
     def index(self) -> int:
@@ -94,7 +98,8 @@ class Snapshots:
     def busy(self) -> bool:
         """Whether advance() may have something to do."""
         is_working = self._child is not None or self._compact_to > 0
-        return is_working or bool(self._waiters) or self._is_log_long(rested=True)
+        has_erasure = self._machine.ledger.erased_index > self._erased_index or self._is_purge_due()
+        return is_working or has_erasure or bool(self._waiters) or self._is_log_long(rested=True)
 
     def take(self, request: Request, _now: float) -> None:
         """Answered OK once a durable snapshot covers all that this node has applied by now."""
@@ -109,6 +114,8 @@ class Snapshots:
             self._answer(self.index, OK)
         if self._child is not None and now >= self._poll_at:
             self._poll(self._child, now)
+        if self._machine.ledger.erased_index > self._erased_index:
+            self._note_erasure(self._machine.ledger.erased_index)
         if self._child is None and self._is_due(now):
             self._begin(now)
         if self._compact_to and now >= self._compact_at:
@@ -139,7 +146,19 @@ class Snapshots:
     def _is_due(self, now: float) -> bool:
         if self._waiters:
             return True
-        return now >= self._retry_at and self._is_log_long(rested=now >= self._rested_at)
+        return now >= self._retry_at and (
+            self._is_purge_due() or self._is_log_long(rested=now >= self._rested_at)
+        )
+
+    def _note_erasure(self, index: int) -> None:
+        """The files show whether work is left, so a restart continues it."""
+        self._erased_index = index
+        if self._log.first_index <= index or self._store.has_before(index):
+            self._log.seal()
+            self._purge_to = self._log.last_index
+
+    def _is_purge_due(self) -> bool:
+        return self._purge_to > 0 and self._machine.applied_index >= max(self._purge_to, self.index + 1)
 
     def _is_log_long(self, *, rested: bool) -> bool:
         """Return whether the applied entries since the last snapshot have reached one of the limits."""
@@ -201,6 +220,8 @@ class Snapshots:
         self._rested_at = now + REST * 1000 * outcome.seconds
         if info.index == index and before < index:  # else a leader's newer one came meanwhile
             self._compact_to, self._compact_at = before, now
+            if before >= self._purge_to:
+                self._purge_to = 0
         self._answer(info.index, OK)
 
     def _put_off(self, index: int, problem: str, advice: str, now: float) -> None:

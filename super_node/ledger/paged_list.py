@@ -37,6 +37,7 @@ class PagedList(Sequence[_Row]):
         self._decode_row, self._decode_page = _decoder(kind).decode, _decoder(list[kind]).decode
         self._rows_a_page, self._most_newest = rows_a_page, (KEPT_PAGES + 1) * rows_a_page
         self._pages = new_pages()
+        self._rewritten: dict[int, bytes] = {}  # these replace the pages with their numbers
         self._begin = self._end = 0  # the pages' rows that are still in the list
         self._newest: list[_Row] = []
 
@@ -59,6 +60,20 @@ class PagedList(Sequence[_Row]):
         if count and self._begin >= self._end:
             del self._newest[: self._begin - self._end]
             self._pages, self._begin, self._end = new_pages(), 0, 0
+            self._rewritten = {}
+
+    def rewrite(self, markers: Sequence[bytes], change: Callable[[_Row], _Row]) -> None:
+        """Replace each row. For speed, `change` must keep a row whose msgpack has none of the markers."""
+        for number in range(self._begin // self._rows_a_page, self._end // self._rows_a_page):
+            page = self._page(number)
+            if any(map(page.__contains__, markers)):
+                rows = self._decode_page(page)
+                if (changed := [*map(change, rows)]) != rows:
+                    self._rewritten[number] = msgspec.msgpack.encode(changed)
+        self._newest = [*map(change, self._newest)]
+
+    def _page(self, number: int) -> bytes:
+        return self._rewritten.get(number) or self._pages[number]
 
     def __len__(self) -> int:
         return self._end - self._begin + len(self._newest)
@@ -66,7 +81,7 @@ class PagedList(Sequence[_Row]):
     def __iter__(self) -> Iterator[_Row]:
         first, skipped = divmod(self._begin, self._rows_a_page)
         for number in range(first, self._end // self._rows_a_page):
-            yield from self._decode_page(self._pages[number])[skipped:]
+            yield from self._decode_page(self._page(number))[skipped:]
             skipped = 0
         yield from self._newest
 
@@ -86,7 +101,7 @@ class PagedList(Sequence[_Row]):
         if place >= self._end:
             return self._newest[place - self._end]
         number, at = divmod(place, self._rows_a_page)
-        row: _Row = self._decode_row(_split(self._pages[number])[at])
+        row: _Row = self._decode_row(_split(self._page(number))[at])
         return row
 
 

@@ -269,6 +269,7 @@ class Ledger:
         self.books = Books()
         self.terms = AllTerms()
         self.owners: dict[str, Owner] = {}  # by id, for ever
+        self.erased_index = 0  # derived: the highest of the owners
         self.requests = Requests()
         self.logins = Logins()
         self.pushes = Pushes()
@@ -798,6 +799,7 @@ class Ledger:
         self.terms.restored()
         self.pushes.restored()
         self.requests.restored()
+        self.erased_index = max((each.erased_index for each in self.owners.values()), default=0)
         self.own_claims.restored(self.claims.own.values())
         self.periods.restored()
         self.books.restored()

@@ -361,6 +361,8 @@ def list_logins(directory: Directory, words: Words) -> Reply:
     for name in islice(names, begin, end):
         owner, user = (ledger.owners[name], OWNER_PREFIX + name) if of_owners else (None, name)
         login, exists = directory.login(user), owner is None or user in directory.users.lines
+        if owner and owner.is_erased:
+            continue
         if owner or login.role != OWNER:
             found.append(
                 {

@@ -50,7 +50,7 @@ from super_node.ledger.points import own_claims, payouts, rewards  # noqa: F401
 from super_node.ledger.state import IN_BROWSER, UNNAMED, Actor, Context, Ledger
 from super_node.ledger.state import InvariantError as InvariantError  # Machine.digest raises it
 from super_node.ledger.views import pages  # noqa: F401
-from super_node.machine import keyspace, script_table, snapshot, staff  # noqa: F401  # these describe commands
+from super_node.machine import keyspace, leaving, script_table, snapshot, staff  # noqa: F401  # for commands
 from super_node.machine.logins import Directory
 from super_node.machine.revocations import complete_revocations, remember_deleted_owners
 from super_node.machine.sessions import (

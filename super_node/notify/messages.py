@@ -30,7 +30,7 @@ DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how ma
 IN_FULL, LISTED = 10, 200  # different events of one message that get advice; events in all
 Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
 # In these, `about` is an owner's name, and `address` the recipient.
-OF_OWNER = (notices.ACCOUNT, notices.EMAIL, notices.RETURNED, notices.SENT)
+OF_OWNER = (notices.ACCOUNT, notices.EMAIL, notices.RETURNED, notices.REOPENED, notices.SENT)
 _SENT = "The money has been sent. If it does not arrive, contact the fleet's operator."
 # The most urgent first.
 _FOR_TITLE = (notices.STAFF, *OF_OWNER, watch.DOWN, watch.STILL_DOWN, watch.FLAPPING, notices.BAN)
@@ -377,11 +377,14 @@ def _told_about_payment(event: Event, payment: Payment, network: Network) -> tup
 
 def _told_about_owner(event: Event) -> tuple[str, list[str]]:
     name, change = as_text(event.about), " ".join(map(as_text, event.text.split()))
-    if event.kind in (notices.SENT, notices.RETURNED):
+    if event.kind in (notices.SENT, notices.RETURNED, notices.REOPENED):
         amount, currency, payout = event.text.split(" ", 2)
         money = f"{amount} {as_text(currency)}"
         if event.kind == notices.SENT:
             return f"payout {as_text(payout)} has paid {money} to {name}", [_SENT]
+        if event.kind == notices.REOPENED:
+            more = f"It was marked as paid by mistake, and remains part of payout {as_text(payout)}."
+            return f"the payment of {money} to {name} is still pending", [more]
         return f"the payment of {money} to {name} did not arrive", [
             f"It was part of payout {as_text(payout)}. You are owed the amount again, and a later payout "
             "pays it.",

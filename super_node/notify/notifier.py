@@ -22,6 +22,7 @@ import msgspec
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification.notices import (
     DOWN_AFTER_MARK,
+    ERASED,
     LOGIN,
     MOST_NOTICES,
     OF_ENROLLMENT,
@@ -381,7 +382,7 @@ class Notifier:
         return int(self._marks.values.get(f"waits {key_of(address)}", place))
 
     def _addressed(self, notice: Event) -> Iterator[tuple[str, Event]]:
-        if not notice.is_wanted(self.settings.bans, self.network):
+        if notice.kind == ERASED or not notice.is_wanted(self.settings.bans, self.network):
             return
         if notice.kind in OF_FOLLOWER:
             for address in self.addresses.of(notice.about, notice.address):

@@ -11,12 +11,13 @@ from super_node.ledger.money import journal
 from super_node.ledger.money.books import Balance
 from super_node.ledger.money.journal import Entry, as_decimal
 from super_node.ledger.money.payments import UNOWNED
+from super_node.ledger.money.transfer_count import TransferCount
 from super_node.pay import books
 from super_node.pay.books import PaymentState, Transaction
 from super_node.pay.plan import currency_of, typed_amount
 from super_node.pay.reading import Owner, list_periods, read_owners
 from super_node.runtime.asking import Asker, ClusterError
-from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.wording import worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
@@ -214,3 +215,27 @@ def settle(cluster: Asker, payment: str, *, is_paid: bool, reason: str | None) -
     )
     found = books.find_payments(cluster, [payment.strip()])[0]
     return found, _owed(cluster, found.owner, found.currency)
+
+
+def can_reopen(payment: PaymentState) -> bool:
+    """Whether MONEY REOPEN would put back a payment from `find_payments`."""
+    return payment.state == journal.PAID and TransferCount(payment.history or ()).is_only_marked
+
+
+def reopen(
+    cluster: Asker, payment: str, reason: str, *, whole_payout: bool = False, progress: Progress = quiet
+) -> list[PaymentState]:
+    """Put back a payment that was marked as paid by mistake, and return the payments that were put back.
+
+    whole_payout: also all payments that are paid only because its payout was marked as paid."""
+    ids = [payment.strip()]
+    cluster.ask("MONEY", "REOPEN", ids[0], reason)
+    if whole_payout:
+        payments = list_payments(cluster, books.find_payments(cluster, ids)[0].payout)
+        marked = books.find_payments(cluster, [each.id for each in payments if each.action == journal.SETTLE])
+        advance = begin_step(progress, "reopening", len(marked))
+        for each in filter(can_reopen, marked):
+            cluster.ask("MONEY", "REOPEN", each.id, reason)
+            ids.append(each.id)
+            advance(1)
+    return books.find_payments(cluster, ids)

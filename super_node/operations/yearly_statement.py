@@ -72,5 +72,6 @@ def _text(transaction: Transaction, entry: Entry) -> str:
         journal.RETURNED: f"Returned from payout {payout}: {reason}",
         journal.OVERPAID: f"Paid once more to {entry.account}, payout {payout}",
         journal.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
+        journal.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",
         journal.REDATED: f"Payment of payout {payout}, {reason}",
     }.get(entry.kind, f"Payout {payout} was undone")

@@ -202,6 +202,8 @@ def _changed(entry: Entry) -> Iterator[tuple[str, Change]]:
 
 def _sentence(action: str, old: Any, new: Any) -> str:
     """Return "" for an action that is not for statements."""
+    if old == new and (setting := _SETTINGS.get(action) or _PRIVATE_SETTINGS.get(action)):
+        return f"{setting} changed"  # the values are erased
     if action in _SETTINGS:
         return f"{_SETTINGS[action]} changed from {old or 'none'} to {new or 'none'}"
     if action in _PRIVATE_SETTINGS:

@@ -99,6 +99,8 @@ def _once(route: Route, arguments: Mapping[str, Any]) -> Any:
     user, key = visit.user.name, hash_of(visit.key)
     if outcome := sessions.ask("~TICKET", user, "form", key):
         return done(*msgspec.json.decode(outcome))
+    if outcome is not None:  # OWNER ERASE has removed its message
+        return done("This form was already sent.", visit.next_url)
     response: Response = make_response(route.view(**arguments))
     visit.site.work.expire()
     if response.status_code == 303 and (messages := session.get("_flashes")):

@@ -82,6 +82,7 @@ class Treasury(FaultyOffice):
             self.let_the_bank_work: 6,
             self.read: 12,
             self.return_by_hand: 1,
+            self.put_back: 2,
             self.audit: 1,
         }
         (chosen,) = self.rng.choices([*weights], [*weights.values()])
@@ -121,6 +122,17 @@ class Treasury(FaultyOffice):
         payment = self.rng.choice(books.list_payments(self.cluster))
         self._run(lambda: books.settle(self.cluster, payment.id, is_paid=False, reason="it seems lost"))
         self.mistaken.add(payment.id)
+
+    def put_back(self) -> None:
+        """A mark that is put back leaves no trace in the comparison with the bank, or in any year."""
+        payment = self.rng.choice(books.list_payments(self.cluster))
+        if payment.state == "exported":
+            self.cluster.ask("MONEY", "CONFIRM", payment.id)
+        elif payment.action != "settle" or any(each.sign < 0 for each in self.bank.of_payment(payment.id)):
+            return
+        self._run(lambda: books.reopen(self.cluster, payment.id, "too early"))
+        assert self._paid()[payment.id] == 0
+        self.cases["put back"] += 1
 
     def read(self) -> None:
         self._reconcile([self.bank.any_message(self.rng)])

@@ -49,7 +49,7 @@ ADMITTED = {
     "payouts.make payouts.owed payouts.approve payouts.mark_paid payouts.undo exports.payment_file": STAFF,
     "books.adjust books.payment books.bank": STAFF,
     "sheet.upload services.* requests.decide plan.change announcements.* settings.*": OPERATOR,
-    "people.index people.invite* people.link people.revoke people.restore": OPERATOR,
+    "people.index people.invite* people.link people.revoke people.restore leaving.leave": OPERATOR,
     "people.proposals people.decide": STAFF,
     "corrections.index": BOOKS,
     "corrections.new corrections.withdraw excuses.*": OPERATOR,

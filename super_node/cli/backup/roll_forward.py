@@ -22,6 +22,7 @@ from super_node.database.later import (
     read_later,
 )
 from super_node.ledger import sites
+from super_node.ledger.enrollment.audit import ERASE
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.measurement import pushes
 from super_node.ledger.money import doubts, journal
@@ -151,6 +152,10 @@ def _rules(in_backup: int, later: Later | None) -> int:
         needed.append(Rules.SHARED_SETTINGS)
     if any(each.action == sites.AUDITED for each in later.audit):
         needed.append(Rules.SITE_NAMES)
+    if any(each.action == ERASE for each in later.audit):
+        needed.append(Rules.ERASURE)
+    if any(each.action == journal.REOPEN for each in later.journal):
+        needed.append(Rules.REOPENED_PAYMENTS)
     return max(needed)
 
 
@@ -288,9 +293,9 @@ def to_warning(later: RecoveredChanges) -> str:
         f"{later.warning}. Payouts and claims since the backup that are not named here are unknown and would "
         "be paid again. If there were any, remove the new directories and restore again: "
         f"{with_mongodb}with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
-        "changes of accounts, checks, push tokens, weights, maintenance and the plan, and mark own claims "
-        "that were paid since as paid again. A list has the balances as of its payout: repeat only the "
-        "adjustments and returns that came after the last list"
+        "erasures and changes of accounts, checks, push tokens, weights, maintenance and the plan, and mark "
+        "own claims that were paid since as paid again. A list has the balances as of its payout: repeat "
+        "only the adjustments and returns that came after the last list"
     )
 
 

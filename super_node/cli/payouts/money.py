@@ -74,10 +74,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     confirm = add("confirm", _settle, "mark one payment as paid")
     confirm.add_argument("--reason", metavar="TEXT", help="required if the payment is returned or cancelled")
     returned = add("return", _settle, "mark one payment as returned, so that its amount is owed again")
-    returned.add_argument(
-        "--reason", required=True, metavar="TEXT", help="why; the owner's statement shows it"
-    )
-    for each in (confirm, returned):
+    reopen = add("reopen", _reopen, "put back a payment that was marked as paid by mistake")
+    reopen.add_argument("--all", action="store_true", help="also all that its payout's --paid has marked")
+    for each in (returned, reopen):
+        each.add_argument(
+            "--reason", required=True, metavar="TEXT", help="why; the owner's statement shows it"
+        )
+    for each in (confirm, returned, reopen):
         each.add_argument("payment", metavar="PAYMENT", help="an id from `money payments`")
     bank = add("reconcile", _reconcile, "mark payments as paid or returned, as the bank's reply reports them")
     bank.add_argument(
@@ -151,6 +154,20 @@ def _settle(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
             f"{payment.state}"
         )
         _print_owed(payment.owner, owed, payment.currency, options)
+
+
+def _reopen(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
+    with step_bar() as progress:
+        payments = books.reopen(
+            cluster, options.payment, options.reason, whole_payout=options.all, progress=progress
+        )
+    if options.json:
+        print_json({"payments": [payment_as_json(each) for each in payments]})
+    else:
+        for each in payments:
+            print(
+                f"payment {each.id} of {display(each.amount, each.currency)} to {each.owner} is {each.state}"
+            )
 
 
 def _print_owed(owner: str, owed: str, currency: str, options: argparse.Namespace) -> None:

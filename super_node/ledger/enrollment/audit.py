@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from operator import attrgetter
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 
@@ -14,6 +14,13 @@ from super_node.runtime.rules import Rules
 MAX_AUDIT_ENTRIES = 250_000  # in the ledger; MongoDB keeps all
 _DROPPED_AT_ONCE = 5000
 BY_OWNERS = "maintenance"  # the action of FOLLOWER AWAY and BACK
+ERASE = "owner.erase"
+# The actions whose values are personal as a whole, and the personal keys in the values of other actions.
+_PERSONAL = {"check", "notify", "owner.name", "owner.email", "owner.account", "owner.holder", "owner.address"}
+_PERSONAL_KEYS = {
+    "add": ("name", "check"),
+    "owner.request": ("note", "value", "holder", "old", "old_holder", "reason"),
+}
 
 
 class AuditEntry(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="audit"):
@@ -32,6 +39,21 @@ class AuditEntry(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="au
     new: bytes
     applied_index: Long
     in_browser: Annotated[bool, Rules.BROWSER_EDITS] = False  # by a form, and not by an uploaded sheet
+
+
+def erased_value(action: str, follower: str | None, value: Any) -> Any:
+    """Return what OWNER ERASE leaves of an entry's old or new value, in the ledger and in MongoDB."""
+    if value is None or action in _PERSONAL:
+        return None
+    if action == "owner.add":
+        return {}
+    if action == "name":
+        return follower
+    if action == BY_OWNERS:
+        return value | {"reason": ""}
+    if action in _PERSONAL_KEYS:
+        return {key: each for key, each in value.items() if key not in _PERSONAL_KEYS[action]}
+    return value
 
 
 class AuditTrail:

@@ -49,6 +49,13 @@ class Edits:
         """Remove all edits of a FOLLOWER or an OWNER."""
         self.by_subject.pop(f"{kind} {its_id}", None)
 
+    def keep_only(self, kind: str, its_id: str, field: str) -> None:
+        """Remove the edits of all other fields."""
+        kept = tuple(each for each in self.of(kind, its_id) if each.field == field)
+        self.forget(kind, its_id)
+        if kept:
+            self.by_subject[f"{kind} {its_id}"] = kept
+
     def note(self, entry: AuditEntry) -> None:
         """Record a change from a browser form. Any other change of the field removes the record."""
         if entry.action not in _CHANGED:

@@ -57,6 +57,12 @@ class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="owner")
     postcode: Annotated[str, Rules.PAYEE_DETAILS] = ""
     town: Annotated[str, Rules.PAYEE_DETAILS] = ""
     country: Annotated[str, Rules.PAYEE_DETAILS] = ""
+    erased_index: Annotated[Long, Rules.ERASURE] = 0  # the log entry of the latest OWNER ERASE
+
+    @property
+    def is_erased(self) -> bool:
+        """Whether the details were erased, and nothing was entered since."""
+        return 0 < self.erased_index == self.applied_index
 
     @property
     def address(self) -> Address | None:

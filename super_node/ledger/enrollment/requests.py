@@ -94,6 +94,13 @@ class Requests:
             if len(kept) > most and (oldest := next((it for it in kept.values() if it.state != OPEN), None)):
                 del self.by_id[oldest.id], self._by_owner[oldest.owner][oldest.id]
 
+    def forget(self, owner: str) -> None:
+        """Remove all requests of an owner."""
+        for request_id in self._by_owner.pop(owner, {}):
+            del self.by_id[request_id]
+            self.open.pop(request_id, None)
+        self._disputed = None
+
     def recover(self, entry: AuditEntry) -> None:
         """Take over a request from an audit entry that is newer than the backup."""
         request = msgspec.json.decode(entry.new, type=Request)

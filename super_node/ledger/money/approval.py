@@ -4,6 +4,7 @@
 | --- | --- |
 | an amount | the payout's maker, and whoever approves the payout |
 | an account and its holder | whoever entered it, and whoever makes or approves the payout after that |
+| that a paid payment is open again | whoever reopened it, and whoever approves the payout after that |
 | a Safe file's token | whoever approves that token, and whoever exports the file |
 
 So an approval does not cover the approver's own changes. It is then recorded as APPROVE_PART, and any other
@@ -55,6 +56,8 @@ def is_current(ledger: Ledger, context: Context, book: PayoutBook, approval: Tra
         return False
     if context.rules < Rules.TWO_PEOPLE:
         return True
+    if book.reopened and approval.serial < book.reopened[-1].serial:
+        return False
     owners = {each.owner for each in book.in_order if each.state in OPEN_STATES}
     return all(action == _ACCOUNT for _, action, _ in _changes(ledger, owners, approval))
 
@@ -68,6 +71,8 @@ def require_approval(ledger: Ledger, context: Context, book: PayoutBook) -> None
     """Raise RefusedError if the payout needs an approval that it does not have."""
     if lacks_approval(ledger, context, book):
         why = "an account has changed since its approval" if book.approvals else "the plan requires approval"
+        if book.reopened and book.approved and book.approved.serial < book.reopened[-1].serial:
+            why = "a payment was reopened since its approval"
         other = excluded_user(ledger, context, book)
         who = f"a user other than {other}" if other else "a user who has not changed it"
         raise RefusedError(
@@ -85,8 +90,10 @@ def excluded_user(ledger: Ledger, context: Context, book: PayoutBook) -> str:
 
 
 def has_own_changes(ledger: Ledger, book: PayoutBook, user: str) -> bool:
-    """Whether the payout has an account or a holder that this user may be the only one to have seen."""
+    """Whether the payout has a change that this user may be the only one to have seen."""
     seen = next((each for each in reversed(book.approvals) if each.user != user), book.opened)
+    if any(each.user == user and each.serial > seen.serial for each in book.reopened):
+        return True
     owners = {
         each.owner
         for each in book.in_order

@@ -35,6 +35,7 @@ from super_node.ledger.money.journal import (
     as_decimal,
     exact,
 )
+from super_node.ledger.money.transfer_count import TransferCount
 from super_node.ledger.notification import notices
 from super_node.ledger.points import payouts
 from super_node.ledger.settings import FROM_EXPORT, PAYER_IBAN, PAYER_KEYS
@@ -214,6 +215,40 @@ def return_payment(ledger: Ledger, context: Context, words: Words) -> Reply:
         post_changes(ledger, context, journal.TAKE_BACK, payment.payout, entries, reason=reason)
     elif payment.state != RETURNED:
         _settle(ledger, context, journal.TAKE_BACK, payment, reason)
+    return OK
+
+
+@_admin(
+    "MONEY REOPEN payment reason",
+    words=4,
+    rules=Rules.REOPENED_PAYMENTS,
+    granted_with="money|return",
+    help="Puts back a payment that was marked as paid by mistake, so that it is pending again",
+)
+def reopen(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """Nothing becomes owed, so no other payout can pay the amount. A new file requires a new approval."""
+    payment, reason = known_payment(ledger, words[2]), arguments.reason(words[3])
+    if payment.state in journal.OPEN_STATES:
+        return OK
+    if payment.state != PAID:
+        raise RefusedError(
+            f"ERR payment {payment.id} is {payment.state}: only a paid payment can be reopened"
+        )
+    if not TransferCount(payment.events()).is_only_marked:
+        raise RefusedError(
+            f"ERR the bank has debited payment {payment.id}, or it was returned or cancelled before: "
+            "mark it as returned if the owner does not have the money"
+        )
+    name, marked = payment.payout, payment.changed
+    record = ledger.payout_records[name]
+    entries = [payment.entry(journal.REOPENED, PAID, PENDING)]
+    booking.post(ledger, context, journal.REOPEN, entries, payout=name, date=marked.date, reason=reason)
+    shown = {"name": name, "amount": payment.amount, "currency": marked.currency, "reason": reason}
+    ledger.audit(context, "money.reopen", None, shown, owner=payment.owner)
+    if record.paid_at is not None:  # otherwise the owner has not been notified that it was paid
+        booking.notify(ledger, context, payment, notices.REOPENED)
+        if not ledger.books.payouts[name].states[PAID]:
+            payouts.keep(ledger, context, record, paid_at=None)
     return OK
 
 

@@ -299,9 +299,10 @@ def before_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     require_current(ledger)
     book = ledger.books.payouts[record.name]
     covers_due = book.states[DUE] and has_unrecorded_files(context, record)
-    if record.paid_at is None and not book.exports:
+    covers_reopened = book.states[DUE] and book.reopened and not book.exports
+    if (record.paid_at is None and not book.exports) or covers_reopened:
         require_approval(ledger, context, book)
-    elif record.paid_at is not None and (book.states[journal.EXPORTED] or covers_due):
+    if record.paid_at is not None and (book.states[journal.EXPORTED] or covers_due or covers_reopened):
         _mark(ledger, context, record, context.at_ms)
         payout_changed(ledger, context, record.name)
 

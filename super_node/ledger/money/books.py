@@ -105,6 +105,7 @@ class PayoutBook:
         self.approved: Transaction | None = None  # the latest complete approval
         self.approvals: list[Transaction] = []  # complete or in part
         self.tokens: list[Transaction] = []  # APPROVE_TOKEN
+        self.reopened: list[Transaction] = []
         self.prepared: dict[str, dict[int, PreparedPage]] = {}
         self.exports: list[tuple[Transaction, list[int]]] = []
         self.unmatched: set[journal.Booking | None] = set()
@@ -129,6 +130,11 @@ class PayoutBook:
         if entry.kind in journal.ACCOUNT_OF_STATE:
             payment.account = entry.account
             self.set_state(payment, entry.kind, by)
+        elif entry.kind == journal.REOPENED:
+            self.set_state(payment, EXPORTED if payment.exports else DUE, by)
+            self.reopened.append(by)
+            if not self.states[journal.PAID]:
+                self.marked = None
         elif entry.kind == journal.OVERPAID:
             payment.overpaid += (by.date,)
         elif entry.kind == journal.REFUNDED:

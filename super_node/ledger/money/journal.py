@@ -39,6 +39,7 @@ MOVED, CARRIED, PREPARED = "moved", "carried", "prepared"
 # These name a payment without changing its state: a further debit, its return, a report that moves no money,
 # and a move into the year of the bank's date.
 OVERPAID, REFUNDED, NOTED, REDATED = "overpaid", "refunded", "noted", "redated"
+REOPENED = "reopened"  # reverses a mistaken PAID: the payment is exported again, or due if no file has it
 
 # What a transaction does. OPEN, IMPORT, MARK and UNDO have no entries: they begin work that ledger/money/
 # booking.py does in the transactions BOOK, SETTLE and CANCEL.
@@ -48,6 +49,7 @@ APPROVE, PREPARE, EXPORT = "approve", "prepare", "export"
 APPROVE_PART, APPROVE_TOKEN = "approve part", "approve token"  # see ledger/money/approval.py
 ADJUST, MOVE = "adjust", "move"
 CONFIRM, TAKE_BACK, REVIVE = "confirm", "take back", "revive"  # by hand: paid, returned, and paid after all
+REOPEN = "reopen"  # by hand: not paid after all; it has the date of the transaction that it reverses
 DEBIT, REJECT, RETURN = "debit", "reject", "return"  # from a bank's reply
 REDATE = "redate"  # several that add up to nothing precede the booking that has caused them
 UNMATCHED = "unmatched"  # a booking that only the user can settle; it has no entries

@@ -70,6 +70,12 @@ class TransferCount:
         """Whether the bank has reported that the money has left the account."""
         return self._reported[DEBIT] > 0
 
+    @property
+    def is_only_marked(self) -> bool:
+        """Whether nothing but a user's mark says that the payment has left the account."""
+        was_returned = any(each.action in (journal.REVIVE, journal.TAKE_BACK) for each in self.history)
+        return self.transfers == 1 and not (self.is_debited or self._held or was_returned)
+
     def has(self, event: Event) -> bool:
         """Whether the history has this very report."""
         return any((each.action, each.booking) == (event.action, event.booking) for each in self.history)
@@ -130,6 +136,8 @@ class TransferCount:
             is_corrected = any(each.action in (journal.REVIVE, journal.TAKE_BACK) for each in self.history)
             if not self.is_debited and not is_corrected:
                 self._anticipated[DEBIT] = []
+        elif event.action == journal.REOPEN:
+            self._anticipated[DEBIT] = []
         elif event.action in (journal.CONFIRM, journal.SETTLE, journal.REVIVE, journal.TAKE_BACK):
             if not self.transfers:
                 self._anticipated[DEBIT].append(event.date)

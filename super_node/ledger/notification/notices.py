@@ -29,6 +29,8 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     account    an owner's name                                    from and to which account, abbreviated
     email      an owner's name                                    to which address, abbreviated
     sent       an owner's name                                    amount, currency, payout; also `returned`
+    reopened   an owner's name                                    likewise
+    erased     -                                                  what OWNER ERASE leaves of a notice
     staff      the acting user                                    a StaffNews, a space, and its subject
 """
 
@@ -75,7 +77,8 @@ WARNING, BAN, BAN_OVER, PARDON = "warning", "ban", "ban over", "pardon"
 PAYOUT, PAID, UNDONE = "payout", "paid", "undone"
 EXCUSED, COUNTED, OUTBOX = "excused", "counted", "outbox"
 NO_PERIOD = "none"  # of a payout that only pays what is owed
-SENT, RETURNED = "sent", "returned"
+SENT, RETURNED, REOPENED = "sent", "returned", "reopened"
+ERASED = "erased"
 EXPIRING, EXPIRED = "expiring", "expired"
 LOGIN, INVITED = OF_LOGIN = "login", "invited"
 ACCOUNT, EMAIL = "account", "email"

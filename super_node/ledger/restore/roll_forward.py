@@ -16,8 +16,8 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger import settings, sites
-from super_node.ledger.enrollment import requests
-from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.enrollment import erasure, requests
+from super_node.ledger.enrollment.audit import ERASE, AuditEntry
 from super_node.ledger.enrollment.followers import (
     ACTIVE,
     BANNED,
@@ -107,6 +107,9 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     """context: an entry after all that the database has. Raises InvariantError if the rows contradict
     themselves: the ledger is then of no use."""
     ledger.outbox.trim(later.projected_index)
+    erased = _erasures(later)
+    for owner in filter(ledger.owners.__contains__, erased):
+        erasure.erase_history(ledger, owner)
     in_backup = {each.id: ledger.timesheet_of(each) for each in ledger.followers.in_order if each.daily}
     _take_intervals(ledger, later)
     _take_followers(ledger, later, context)
@@ -128,7 +131,16 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     _doubt_missing_entries(ledger, later, context)
     _take_notices(ledger, later, context)
     _put_in_order(ledger)
+    for owner, index in erased.items():
+        if owner in ledger.owners and ledger.owners[owner].applied_index <= index:  # not entered again since
+            erasure.erase(ledger, context, owner)
     ledger.follow_database_setting(context)
+
+
+def _erasures(later: Later) -> dict[str, int]:
+    """Return the log index of each owner's erasure since the backup. Either record of it may be missing."""
+    found = {each.id: each.erased_index for each in later.owners if each.erased_index > later.since}
+    return found | {it.owner: it.applied_index for it in later.audit if it.action == ERASE and it.owner}
 
 
 def _take_intervals(ledger: Ledger, later: Later) -> None:

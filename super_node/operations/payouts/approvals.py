@@ -34,7 +34,7 @@ def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, to
     after = read_payout_state(cluster, payout.name)
     if after is None or not after.lacks_approval:
         return ""
-    return f"nobody else has seen a change of an account yet, so {after.next_approver} must approve too"
+    return f"nobody else has seen the latest change yet, so {after.next_approver} must approve too"
 
 
 def approve_token(cluster: Asker, books: PayoutState, token: str) -> None:
@@ -71,7 +71,9 @@ def require_approval(books: PayoutState) -> None:
     """Raise PaymentFileError if the payout needs an approval that it does not have."""
     if not books.lacks_approval:
         return
-    why = "an account has changed since the approval" if books.was_approved else "payouts require an approval"
+    why = "payouts require an approval"
+    if books.was_approved:
+        why = "an account has changed since the approval, or a payment was put back"
     fix = worded("run `payout NAME --approve`; then repeat this command", page="approve the payout")
     if books.excluded_approver == "default":
         fix += ". A cluster without users has only that one: create users, or set `approval: false`"

@@ -26,8 +26,8 @@ def _running_plan(cluster: Asker) -> PeriodPlan | None:
     return planned if planned and planned.has_rules_11 else None
 
 
-def waiting_back_pay(cluster: Asker, progress: Progress) -> dict[str, str]:
-    """Return the back pay that a payout of what is owed can pay, by currency."""
+def waiting_back_pay(cluster: Asker, progress: Progress, owner: str = "") -> dict[str, str]:
+    """Return the back pay that a payout of what is owed can pay to one owner or to all, by currency."""
     settlement = Settlement(cluster, Period.unknown("", None), progress)
     try:
         payouts = settlement.earlier_payouts() if _running_plan(cluster) else []
@@ -35,6 +35,8 @@ def waiting_back_pay(cluster: Asker, progress: Progress) -> dict[str, str]:
         found = {each: settlement.unpaid_back_pay(each, payouts) for each in currencies}
     except (OldRulesError, NoPermissionError):
         return {}
+    if owner:
+        found = {currency: [it for it in rows if it.owner == owner] for currency, rows in found.items()}
     return {currency: _total(rows) for currency, rows in found.items() if rows}
 
 

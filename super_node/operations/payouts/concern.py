@@ -28,6 +28,7 @@ class Code(StrEnum):
     PAYEE = auto()
     CHANGED_TOKEN = auto()
     SETTLED_BY_HAND = auto()
+    REOPENED = auto()
 
     FAILED_ACCOUNT = auto()
     REPLACED_ACCOUNT = auto()
@@ -78,6 +79,7 @@ _HEADINGS = {
 }
 _NEED_CONSENT = {
     Code.RESTORED,
+    Code.REOPENED,
     Code.FAILED_ACCOUNT,
     Code.REPLACED_ACCOUNT,
     Code.PROPOSED_ACCOUNT,

@@ -25,6 +25,7 @@ MODULES = (
     "plan",
     "announcements",
     "people",
+    "leaving",
     "settings",
     "public",
     "login",

@@ -12,13 +12,22 @@ from wtforms import FileField, HiddenField, RadioField, SelectChoice, SelectFiel
 from wtforms.validators import DataRequired, InputRequired, Regexp
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
-from super_node.ledger.money.journal import CANCELLED, DEBIT, DUE, OPEN_STATES, PAID, RETURNED
+from super_node.ledger.money.journal import (
+    CANCELLED,
+    DEBIT,
+    DUE,
+    OPEN_STATES,
+    PAID,
+    PENDING,
+    RETURNED,
+    SETTLE,
+)
 from super_node.operations import books
 from super_node.operations.payouts import downloads
 from super_node.operations.reconcile import reconcile
 from super_node.pay.bank_archives import MOST_BYTES_IN_NODE
 from super_node.pay.bank_replies import BankReplyError
-from super_node.pay.books import find_payments, read_currencies, read_entries, read_payout_state
+from super_node.pay.books import PaymentState, find_payments, read_currencies, read_entries, read_payout_state
 from super_node.pay.money import display
 from super_node.pay.reading import read_owners
 from super_node.runtime.formatting import counted
@@ -47,6 +56,7 @@ from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
 MOST_SHOWN = 500  # suggested owners, and rows of each table in the preview of a bank's reply
+_ALL_PENDING = "all pending"
 
 pages = Routes("books")
 
@@ -125,7 +135,7 @@ class PaymentForm(Reviewed):
     outcome = RadioField("What has happened?", [InputRequired("Choose what has happened.")])
     reason = StringField(
         "Reason",
-        description="Required for a return, or to correct one. The owner's statement shows it.",
+        description="Required for a return or a correction. The owner's statement shows it.",
         **one_line(MAX_REASON_BYTES),
     )
 
@@ -135,33 +145,47 @@ def payment() -> Response:
     found = next(iter(find_payments(visit.cluster, [request.args.get("id", "")])), None)
     if found is None:
         abort(404, "there is no such payment")
+    form = PaymentForm()
+    form.outcome.choices = [SelectChoice(*each) for each in _outcomes(found).items()]
+    if form.confirms(f"{found.state} {found.at} {found.account} {found.overpaid}"):
+        if not form.reason.data and not (form.outcome.data == PAID and found.state in OPEN_STATES):
+            refuse(form, form.reason, "Enter a reason.")
+        else:
+            with refusals(form):
+                return done(
+                    _change(found, form.outcome.data, form.reason.data or ""), payout_url(found.payout)
+                )
+    return show("money/payment.html", form=form, payment=found, name=owner_label(found.owner))
+
+
+def _outcomes(found: PaymentState) -> dict[str, str]:
     state = read_payout_state(visit.cluster, found.payout) if found.state == DUE else None
     choices = {}
     if found.state != PAID and not (state and state.lacks_approval):
         choices[PAID] = "Paid: the owner has the money"
+    if books.can_reopen(found):
+        choices[PENDING] = "Pending: it was marked as paid by mistake"
+        if found.action == SETTLE:
+            choices[_ALL_PENDING] = "All pending: the whole payout was marked as paid by mistake"
     if found.overpaid:
         choices[RETURNED] = "Returned: one overpayment came back, and the payment stays paid"
     elif found.state not in (RETURNED, CANCELLED):
-        choices[RETURNED] = "Returned: the money came back, or was never sent"
-    form = PaymentForm()
-    form.outcome.choices = [SelectChoice(*each) for each in choices.items()]
-    if form.confirms(f"{found.state} {found.at} {found.account} {found.overpaid}"):
-        is_paid, reason = form.outcome.data == PAID, form.reason.data or None
-        if reason is None and not (is_paid and found.state in OPEN_STATES):
-            refuse(form, form.reason, "Enter a reason.")
-        else:
-            with refusals(form):
-                after, _ = books.settle(visit.cluster, found.id, is_paid=is_paid, reason=reason)
-                if not is_paid and after.state == PAID:
-                    return done(
-                        "The overpayment is returned. The payment stays paid.", payout_url(found.payout)
-                    )
-                outcome = "paid" if is_paid else "returned, and is owed again"
-                return done(
-                    f"The payment to {owner_label(found.owner)} is marked as {outcome}.",
-                    payout_url(found.payout),
-                )
-    return show("money/payment.html", form=form, payment=found, name=owner_label(found.owner))
+        choices[RETURNED] = "Returned: the money came back, or will not be sent"
+    return choices
+
+
+def _change(found: PaymentState, outcome: str, reason: str) -> str:
+    """Record the outcome, and return the message for the user."""
+    if outcome in (PENDING, _ALL_PENDING):
+        reopened = books.reopen(
+            visit.cluster, found.id, reason, whole_payout=outcome == _ALL_PENDING, progress=visit.progress
+        )
+        return f"Put {counted(len(reopened), 'payment')} back to pending."
+    after, _ = books.settle(visit.cluster, found.id, is_paid=outcome == PAID, reason=reason or None)
+    if outcome == RETURNED and after.state == PAID:
+        return "The overpayment is returned. The payment stays paid."
+    state = "paid" if outcome == PAID else "returned, and is owed again"
+    return f"The payment to {owner_label(found.owner)} is marked as {state}."
 
 
 class BankForm(Form):

@@ -72,7 +72,7 @@ def concerns(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -
         is_new = payout.run.state != "complete"
         undone = before_paying(cluster, payout.period.name, payout.name)
         found += (each._replace(is_warning=is_new) for each in undone)
-    return [*found, *payees.due_payments(payout)]
+    return [*found, *payees.due_payments(payout), *payees.reopened_payments(payout)]
 
 
 def _forbidden(subject: str, permission: str) -> Concern:

@@ -29,7 +29,7 @@ from super_node.pay.reading import Period, frozen_plan
 from super_node.runtime.formatting import duration
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
-_BY_HAND = journal.ADJUST, journal.MOVE, journal.TAKE_BACK, journal.REVIVE
+_BY_HAND = journal.ADJUST, journal.MOVE, journal.TAKE_BACK, journal.REVIVE, journal.REOPEN
 
 
 def _by(change: Transaction | Entry | Change) -> str:
@@ -76,6 +76,8 @@ def _entered(transaction: Transaction) -> tuple[Code, str]:
             f"a {'debt' if is_credit else 'balance'} of {amount} was moved from {owner} to {target}",
         )
     state = "returned" if transaction.action == journal.TAKE_BACK else "paid after all"
+    if transaction.action == journal.REOPEN:
+        state = "pending instead of paid"
     if entry.kind == journal.REFUNDED:
         amount = f"overpaid {amount}"
     return (

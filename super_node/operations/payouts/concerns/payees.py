@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from super_node.ledger.enrollment import requests
 from super_node.ledger.enrollment.owner_commands import OTHER
 from super_node.ledger.money.doubts import EXPLANATIONS
-from super_node.ledger.money.journal import DUE, EXPORTED, PAID, RETURNED, exact, is_zero
+from super_node.ledger.money.journal import DUE, EXPORTED, PAID, REOPEN, RETURNED, exact, is_zero
 from super_node.ledger.money.payments import UNOWNED
 from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.concerns.scope import Scope
@@ -68,6 +68,18 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
             )
         )
         yield warning(Code.STILL_DUE, text, (each.owner for each in due))
+
+
+def reopened_payments(payout: PeriodPayout) -> Iterator[Concern]:
+    """Yield the open payments that were marked as paid before."""
+    for each in payout.payments:
+        if each.action == REOPEN:
+            amount = display(each.amount, each.currency)
+            text = (
+                f"check that {owner_label(each.owner)} has not received {amount}, which {each.user} put back "
+                f"from paid to pending on {moment_label(each.at)}: {each.reason}"
+            )
+            yield Concern(Code.REOPENED, text, [each.owner])
 
 
 def former_accounts(scope: Scope) -> Iterator[Concern]:

@@ -1,0 +1,106 @@
+"""Removes an owner's personal data from the ledger. machine/leaving.py decides when that is allowed.
+
+The journal, the payouts' results, the measurements and all ids stay, so no amount or hash changes.
+`Owner.erased_index` carries the erasure further: database/writer.py clears MongoDB's audit trail, and
+raft/worker/snapshots.py replaces the node's older files.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Collection, Iterable
+
+import msgspec
+from msgspec.structs import replace
+
+from super_node.ledger.enrollment import edits
+from super_node.ledger.enrollment.audit import AuditEntry, erased_value
+from super_node.ledger.enrollment.logins import OWNER_PREFIX
+from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.notification import notices
+from super_node.ledger.notification.notices import Notice
+from super_node.ledger.outbox import Row
+from super_node.ledger.state import Context, Ledger
+
+_ROW_TAGS = [msgspec.msgpack.encode(each.__struct_config__.tag) for each in (Owner, AuditEntry)]
+
+
+def services_of(ledger: Ledger, owner_id: str) -> list[str]:
+    """Return the ids of an owner's services, including the retired services."""
+    return [name for name, terms in ledger.terms.latest.items() if terms.owner == owner_id]
+
+
+def erase(ledger: Ledger, context: Context, owner_id: str) -> None:
+    """Remove the current and the former details of an owner and of their retired services."""
+    erase_history(ledger, owner_id)
+    for follower in map(ledger.known, services_of(ledger, owner_id)):
+        if not ledger.timesheet_of(follower).retired:  # a restore may lack its transfer
+            continue
+        away = tuple(replace(each, reason="") for each in ledger.terms.of(follower.id).away)
+        ledger.put_terms(follower, context, name="", check=None, away=away)
+        ledger.terms.at_open.pop(follower.id, None)
+        ledger.trails.pop(follower.id, None)
+        if follower.address:
+            follower.address = ""
+            ledger.changed(follower, context)
+    # Without a name the id stands in, and a sheet would match a new person of that name with these books.
+    name = f"Erased owner {[*ledger.owners].index(owner_id) + 1}"
+    ledger.owners[owner_id] = Owner(owner_id, name, applied_index=context.index, erased_index=context.index)
+    ledger.for_mongodb(ledger.owners[owner_id])
+    ledger.erased_index = context.index
+
+
+def erase_history(ledger: Ledger, owner_id: str) -> None:
+    """Remove an owner's details from everything that records the past."""
+    services = set(services_of(ledger, owner_id))
+
+    def is_theirs(entry: AuditEntry) -> bool:
+        return entry.owner == owner_id if entry.owner else entry.follower in services
+
+    def erased_row(row: Row) -> Row:
+        if isinstance(row, Owner) and row.id == owner_id:
+            return Owner(owner_id, applied_index=row.applied_index)
+        return _erased_entry(row) if isinstance(row, AuditEntry) and is_theirs(row) else row
+
+    trail = ledger.audit_trail.entries
+    theirs = {place: each for place, each in enumerate(trail) if is_theirs(each)}
+    _erase_notices(ledger, ledger.owners[owner_id], services, theirs.values())
+    for place, entry in theirs.items():
+        trail[place] = _erased_entry(entry)
+    ledger.outbox.rows.rewrite(_ROW_TAGS, erased_row)
+    ledger.requests.forget(owner_id)
+    ledger.edits.forget(edits.OWNER, owner_id)
+    for name in services:
+        ledger.notices.addresses.pop(name, None)
+        ledger.edits.keep_only(edits.FOLLOWER, name, edits.RETIRED)
+    for login in ledger.logins.by_user.values():  # any form's message may name the owner
+        login.forms = [replace(each, value="") for each in login.forms]
+
+
+def _erased_entry(entry: AuditEntry) -> AuditEntry:
+    old, new = (
+        msgspec.json.encode(erased_value(entry.action, entry.follower, msgspec.json.decode(each)))
+        for each in (entry.old, entry.new)
+    )
+    return replace(entry, old=old, new=new)
+
+
+def _erase_notices(ledger: Ledger, owner: Owner, services: set[str], entries: Collection[AuditEntry]) -> None:
+    """Owners may share a name or a mailbox, so a notice must match in both."""
+    subjects = {owner.id, owner.name, OWNER_PREFIX + owner.id, *_former(entries, "name")}
+    subjects.update(services, (each.follower for each in entries if each.follower))
+    emails = {owner.email, owner.earlier_email, *_former(entries, "email")}
+
+    def is_theirs(notice: Notice) -> bool:
+        if notice.to:
+            return notice.to in emails and notice.about in subjects and notice.kind != notices.STAFF
+        if notice.kind == notices.REQUEST:
+            return notice.about in subjects
+        return notice.about in services and notice.kind not in notices.OF_PAYOUT
+
+    kept = (Notice(it.serial, it.at, notices.ERASED) if is_theirs(it) else it for it in ledger.notices.kept)
+    ledger.notices.kept = deque(kept, notices.MOST_NOTICES)
+
+
+def _former(entries: Iterable[AuditEntry], field: str) -> list[str]:
+    return [msgspec.json.decode(each.old) for each in entries if each.action == f"owner.{field}"]

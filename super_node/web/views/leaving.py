@@ -1,0 +1,50 @@
+"""The page that leads an operator through an owner's departure."""
+
+from __future__ import annotations
+
+from flask import abort, url_for
+from werkzeug import Response
+from wtforms import BooleanField
+from wtforms.validators import DataRequired
+
+from super_node.machine.leaving import KEPT
+from super_node.operations import leaving
+from super_node.pay.reading import read_owners
+from super_node.runtime.formatting import counted
+from super_node.runtime.wording import service_label
+from super_node.security.users import hash_of
+from super_node.web.forms import done, refusals, show
+from super_node.web.money_pages import READ, Reviewed
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+pages = Routes("leaving")
+
+
+class EraseForm(Reviewed):
+    """Confirms the erasure."""
+
+    final = BooleanField(
+        "I understand that an erasure is permanent", [DataRequired("Tick this box to erase the details.")]
+    )
+
+
+@pages.form(
+    "/owners/<owner>/leave", Needs(*READ, "OWNER UNSETTLED", "FOLLOWER RETIRE", "OWNER ERASE"), slow=True
+)
+def leave(owner: str) -> Response:
+    cluster, url = visit.cluster, url_for("leaving.leave", owner=owner)
+    found = next((each for each in read_owners(cluster) if each.id == owner), None)
+    if found is None:
+        abort(404, "there is no such owner")
+    departure = leaving.read_departure(cluster, owner, visit.progress)
+    services = departure.unsettled.services
+    form = EraseForm() if departure.is_settled else Reviewed()
+    if form.confirms(hash_of(f"{departure.is_settled} {services}")):
+        with refusals(form):
+            if departure.is_settled:
+                cluster.ask("OWNER", "ERASE", owner)
+                return done("The details are erased.", url)
+            leaving.retire_services(cluster, services, visit.progress)
+            return done(f"Retired {counted(len(services), 'service')}.", url)
+    return show("leave.html", owner=found, departure=departure, form=form, kept=KEPT, name_of=service_label)

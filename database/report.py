@@ -382,6 +382,11 @@ class Records:
         with self._lock:
             return self._connection.client()
 
+    def audit(self, before: int, count: int) -> list[Document]:
+        """Return the audit entries before a serial number, newest first. Times are in ms."""
+        (found,) = self._ask(Query("audit", {"_id": {"$lt": before}}, "-_id", count))
+        return [plain(each) for each in found]
+
     def _ask(self, *queries: Query) -> list[list[Document]]:
         """Return the documents of each query, in one round trip that also checks whose database this is."""
         if not self.is_enabled():

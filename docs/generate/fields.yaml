@@ -1482,7 +1482,7 @@ commands:
     fields:
       json: >-
         (string) JSON with the `staff`, the latest 12 `unpaid` periods, the latest 100 `payouts`, the `totals` of the books, the number of open
-        `requests`, and up to 5 owners each in `returned`, `without_account` and `uninvited`. Other fields are internal.
+        `requests`, and up to 5 owners each in `returned`, `without_account`, `leaving` and `uninvited`. Other fields are internal.
         `null` while a payout is being booked, and until every node has 0.11.0
   NOTICE MARKS:
     arguments:

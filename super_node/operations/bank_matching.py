@@ -119,7 +119,8 @@ class Matcher:
             )
         elif report.outcome == "rejected" and len(exports) > 1:
             fix = worded("use `money return`", page="mark its payments as returned")
-            why = f"payout {name} was exported {len(exports)} times: {fix} if no file was accepted"
+            exported = worded("exported", page="downloaded")
+            why = f"payout {name} was {exported} {len(exports)} times: {fix} if no file was accepted"
         elif not fitting or lacks_amount or any(each != fitting[0] for each in fitting):
             why = (
                 f"the amount is not that of the file of payout {name}: if the bank has rejected payments, "

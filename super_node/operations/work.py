@@ -35,6 +35,7 @@ class Step(StrEnum):
     RETURNED = auto()
     REPAY = auto()
     ACCOUNT = auto()
+    LEAVING = auto()
     STAFF = auto()
     INVITE = auto()
 
@@ -68,6 +69,7 @@ _TEXTS = {
     ),
     Step.REPAY: ("Pay {} again", "A payment was returned, and the account has been changed since."),
     Step.ACCOUNT: ("Enter an account for {}", "This owner is owed money, and cannot be paid."),
+    Step.LEAVING: ("Pay the rest to {}", "This owner has no service left, and is still owed money."),
     Step.STAFF: ("Confirm or reject the login of {}", "A change to the staff requires a second person."),
     Step.INVITE: ("Invite {}", "Without an invitation, an owner cannot open the links in their mails."),
 }
@@ -194,6 +196,9 @@ def _of_people(facts: WorkFacts) -> Iterator[Task]:
             yield Task(Step.RETURNED, payee.name, f"/owners/{payee.id}/edit", payee.since)
     for payee in facts.without_account:
         yield Task(Step.ACCOUNT, payee.name, f"/owners/{payee.id}/edit")
+    for payee in facts.leaving:
+        if all(each.id != payee.id for each in facts.returned):
+            yield Task(Step.LEAVING, payee.name, f"/owners/{payee.id}/leave")
     for each in facts.proposals:
         yield Task(Step.STAFF, each.name, "/people/proposals", each.since, Mail.AS_REMINDER, each.by)
     if count := facts.requests:

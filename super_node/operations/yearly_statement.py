@@ -74,4 +74,4 @@ def _text(transaction: Transaction, entry: Entry) -> str:
         journal.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
         journal.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",
         journal.REDATED: f"Payment of payout {payout}, {reason}",
-    }.get(entry.kind, f"Payout {payout} was undone")
+    }.get(entry.kind, f"Payout {payout} was cancelled")

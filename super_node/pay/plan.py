@@ -143,9 +143,8 @@ def in_words(plan: Plan, period: str) -> str:
     if plan.cap:
         sentences.append(f"An owner earns at most {display(plan.cap, plan.currency)} a {period}.")
     if Decimal(plan.minimum):
-        sentences.append(
-            f"An amount below {display(plan.minimum, plan.currency)} is carried to the next payout."
-        )
+        waits = worded("is carried to", page="stays owed until")
+        sentences.append(f"An amount below {display(plan.minimum, plan.currency)} {waits} the next payout.")
     return " ".join(sentences)
 
 

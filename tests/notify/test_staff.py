@@ -67,6 +67,12 @@ def test_the_command_line_recovers_and_all_staff_are_mailed(command: str, named:
     assert all("root " in body and named in body for body in mails.values()), mails
 
 
+def test_an_auditor_does_not_count_as_the_second_user() -> None:
+    staff = Staff(with_tina=False)
+    staff.page("otto", f"LOGIN ADD audrey auditor {NEW} {people.STAFF_RULES['auditor']}")
+    assert staff.add("otto", "tina", TINA) == "OK"
+
+
 def test_owners_followers_and_clusters_without_approval_cause_no_mail() -> None:
     staff = Staff()
     staff.page("otto", f"LOGIN LINK {USER} {HASH} 60")

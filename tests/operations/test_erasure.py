@@ -12,7 +12,7 @@ from super_node.database.client import new_client
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger import paged_list
-from super_node.operations import books, people, requests
+from super_node.operations import books, people, requests, work
 from super_node.operations.leaving import read_departure
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import pay_period
@@ -67,6 +67,8 @@ class Network(FragileCluster):
         self.live_a_day({})
         pay_period(self, SETTINGS, "next", list_periods(self)[1].name)
         self.refuses("100.00 EUR")
+        tasks = work.pending_work(work.decode_facts(self.ask("NOTICE", "WORK")))
+        assert [each.path for each in tasks if each.step == "leaving"] == ["/owners/o-1/leave"]
         pay_owed(self, SETTINGS, "rest", owners=["o-1"])
         self.refuses("pending")
         self.ok("REWARD", "PAID", "rest")

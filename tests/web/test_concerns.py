@@ -185,7 +185,7 @@ BEFORE_THE_PAYOUT: Causes = {
     Code.EARNS_NOTHING: (r"s-2.* 66\.\d+% uptime", [plan(steps={"90%": 1}), day(s_2=1)]),
     Code.FLAGGED: ("2 services flagged", ["FLEET ANNOUNCE id now 80000 works", day()]),
     Code.NO_BUDGET: ("s-1, s-2", [plan(pool=None, budgets={"gold": {"pool": "9"}}), day()]),
-    Code.NO_OWNER: ("carried: s-3", ["FOLLOWER SET s-3 ENROLL", day()]),
+    Code.NO_OWNER: ("(carried|owed): s-3", ["FOLLOWER SET s-3 ENROLL", day()]),
     Code.SKIPPED_CHECKS: ("1 of 2 services", [day(), skip_checks]),
     Code.PROPOSED_ACCOUNT: (f"{NEW_IBAN}.*moved", [day(), PROPOSAL]),
     Code.DISPUTE: (f"{BOB}.*uplink", [day(s_2=2), DISPUTE, SEND, day()]),
@@ -204,7 +204,7 @@ BEFORE_THE_PAYOUT: Causes = {
     Code.UNMATCHED_BOOKING: ("900.* EUR on 2027-01-04", [debit("900", 1), day()]),
     Code.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
     Code.CLAIMED_POINTS: ("s-1, s-2", [day(), pay("points")]),
-    Code.FORGOTTEN: ("unsent is still due", [day(), make(name="unsent"), day()]),
+    Code.FORGOTTEN: ("unsent is still (due|pending)", [day(), make(name="unsent"), day()]),
     Code.UNDONE_EXPORT: ("sent.xml", [day(), SEND, pay("sent", "--undo")]),
 }
 ONLY_IN_A_PREVIEW: Causes = {
@@ -223,8 +223,12 @@ AFTER_THE_PAYOUT: Causes = {
     ),
     Code.LATE_EXCUSE: ("excused after", [day(s_2=2), make(), EXCUSE]),
     Code.OVERDRAWN: ("-5.00", [day(), make(), "MONEY ADJUST o-2 -5 EUR fee id"]),
+    Code.REOPENED: (
+        "200.00 EUR.* eve .*misclick",
+        [day(), make("--sepa", "a.xml"), pay("second", "--paid"), "MONEY REOPEN {payment} misclick"],
+    ),
     Code.STILL_DUE: (
-        f"still due: {BOB}",
+        f"still (due|pending): {BOB}",
         [f"OWNER SET o-2 ACCOUNT {WALLET}", day(), make("--sepa", "a.xml"), pay("second", "--paid")],
     ),
 }

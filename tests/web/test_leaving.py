@@ -39,5 +39,5 @@ def test_an_owner_is_retired_paid_and_erased_from_every_disk(tmp_path: Path) -> 
         assert len(files_with(tmp_path, "private@")) > 3
         assert "Ann Meyer" not in otto.send(page.url, "Erase", final="y").text
         eventually(lambda: not files_with(tmp_path, "private@"), "the end of the older files")
-        assert ann.get("/o/o-1").url.startswith("/login")
+        assert ann.get("/owners/o-1/payments").url.startswith("/login")
         assert "already sent" in otto.send(fresh, "Retire").text

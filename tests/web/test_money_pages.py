@@ -28,6 +28,7 @@ from super_node.pay import safe
 from super_node.pay.books import read_balances, read_payments
 from super_node.pay.reading import list_payouts, list_periods
 from super_node.pay.record import verify
+from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings, settings_from
 from super_node.web.visit import Visit
@@ -41,6 +42,8 @@ ANN, BOB = "Ann <b>Müller</b>", "Bob Stone"
 NEW_IBAN, WALLET = "AT611904300234573201", "0x" + "1" * 40
 PAYER = {"payer_name": "Net e.V.", "payer_iban": IBAN}
 MAKE, DOWNLOAD = "Make the payout", "Download the file"
+# The pages call money earned, owed, pending, paid, returned or cancelled.
+OTHER_WORDS = re.compile(r"(?i)\b(credited|carried|due|in (?:a|no) (?:\w+ )?file|exported|undone|reversed)\b")
 
 
 class Club(FragileCluster):
@@ -77,6 +80,8 @@ class AsUser:
 
     def ask(self, *command: str) -> Any:
         words = [each.encode() for each in command]
+        if command == ("LOGIN", "PROPOSALS") and self._user.name == "auditor":  # the page does without them
+            raise NoPermissionError("NOPERM")
         assert isinstance(found := lookup(words), Command) and not self._user.refusal(found, words)
         self._club.user = self._user.name
         return self._club.ask(*command)
@@ -107,6 +112,7 @@ def club(monkeypatch: pytest.MonkeyPatch, tess: Visitor, otto: Visitor) -> Club:
     def checked(visitor: Visitor, page: Document) -> Document:
         assert page.code < 500
         assert not re.search(r"`| --[a-z]|\bo-[12]\b|UTC", page.text), page.text
+        assert not OTHER_WORDS.findall(page.text), page.url
         assert ANN.encode() not in page.body or not page.text
         return follow(visitor, page)
 

@@ -9,7 +9,7 @@ from operator import attrgetter
 import msgspec
 
 from super_node.commands import READ, Reply, Words, command
-from super_node.ledger.enrollment.followers import OUTSIDE
+from super_node.ledger.enrollment.followers import LEFT, OUTSIDE
 from super_node.ledger.enrollment.logins import OWNER_PREFIX, PROPOSAL_MS
 from super_node.ledger.money import approval, journal
 from super_node.ledger.money.books import PayoutBook
@@ -88,6 +88,7 @@ class WorkFacts(msgspec.Struct, frozen=True, kw_only=True):
     requests: int
     requested_at: int
     uninvited: list[str]
+    leaving: list[Payee] = []
 
 
 @command(
@@ -122,6 +123,7 @@ def show_work(ledger: Ledger, context: Context, _words: Words) -> Reply:
         payouts=[*_payouts(ledger, context, books)][::-1],
         returned=[*islice(_returned(ledger, books), MOST_OWNERS)],
         without_account=[*islice(_without_account(ledger), MOST_OWNERS)],
+        leaving=[*islice(_leaving(ledger), MOST_OWNERS)],
         totals=[*_totals(ledger)],
         proposals=[
             Item(it.user, it.until - PROPOSAL_MS, it.by) for it in logins.open_proposals(context.at_ms)
@@ -176,7 +178,7 @@ def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Itera
         if book.states[journal.DUE] and not is_approved:
             lacks_approval = approval.lacks_approval(ledger, context, book)
             hashed += len(book.payments) if book.approvals else 0
-        steps = (book.opened, *book.approvals, *(export for export, _ in book.exports))
+        steps = (book.opened, *book.approvals, *book.reopened, *(export for export, _ in book.exports))
         yield Payout(
             name=book.opened.payout,
             since=max(each.at for each in steps),
@@ -208,6 +210,24 @@ def _without_account(ledger: Ledger) -> Iterator[Payee]:
             if ledger.books.owed(owner.id, currency) > 0:
                 yield Payee(owner.id, owner.name or owner.id, currency)
                 break
+
+
+def _leaving(ledger: Ledger) -> Iterator[Payee]:
+    """Yield the owners who are owed money and no longer have a service. They may never reach the minimum."""
+    owed = {each.owner: each.currency for each in ledger.books.in_order if each.owed > 0}
+    former = set[str]()
+    for name, terms in ledger.terms.latest.items() if owed else ():
+        if terms.former_owners:
+            former.update(each.owner for each in terms.former_owners)
+        if terms.owner in owed:
+            follower = ledger.known(name)
+            if follower.state == LEFT and ledger.timesheet_of(follower).retired:
+                former.add(terms.owner)
+            else:
+                del owed[terms.owner]
+    for owner in (ledger.owners[each] for each in owed if each in former):
+        if owner.account:
+            yield Payee(owner.id, owner.name or owner.id, owed[owner.id])
 
 
 def _totals(ledger: Ledger) -> Iterator[Totals]:

@@ -27,6 +27,7 @@ from super_node.pay.reading import (
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import worded
 from super_node.settings import PayoutSettings
 
 
@@ -65,7 +66,8 @@ def read_payout(
 ) -> PeriodPayout:
     """Return a payout that is in force, with its payments."""
     if not is_in_force(known):
-        raise ClusterError(f"payout '{known.name}' {'was undone' if known.totals else 'is not complete'}")
+        undone = worded("was undone", page="was cancelled")
+        raise ClusterError(f"payout '{known.name}' {undone if known.totals else 'is not complete'}")
     return (pay_period if known.period else pay_owed)(cluster, settings, known.name, progress=progress)
 
 

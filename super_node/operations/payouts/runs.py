@@ -152,8 +152,9 @@ def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
         if books.is_imported:
             files.append("any payment file that release 0.9.0 wrote")
         if files:
+            exported = worded("exported to", page="downloaded as")
             warnings.append(
-                f"payout {payout.name} has been exported to {', '.join(files)}. If a file was uploaded, a "
+                f"payout {payout.name} has been {exported} {', '.join(files)}. If a file was uploaded, a "
                 "new payout pays its owners twice. To pay one owner again, "
                 + worded(
                     "use `money return` and `payout NAME --owed` instead; to record a transfer that was "

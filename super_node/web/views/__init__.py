@@ -26,6 +26,7 @@ MODULES = (
     "announcements",
     "people",
     "leaving",
+    "audit",
     "settings",
     "public",
     "login",

@@ -287,5 +287,5 @@ def undo() -> Response:
     if not is_paid and form.confirms(reviews.version_of(books), of_undoing(visit.cluster, [known])):
         with money_refusals(form):
             runs.undo(visit.cluster, known.name, progress=visit.progress)
-            return done(f"Payout {known.name} is undone.", url_for("payouts.index"))
+            return done(f"Payout {known.name} is cancelled.", url_for("payouts.index"))
     return show("money/undo.html", form=form, known=known, is_paid=is_paid)

@@ -109,7 +109,7 @@ class PlanForm(Form, Amounts):
     basis = SelectField(
         "Pay by", choices=[SelectChoice("time", "Weight and time enrolled"), SelectChoice("points", "Points")]
     )
-    minimum = _text("Minimum payment", "A smaller amount is carried to the next payout.")
+    minimum = _text("Minimum payment", "A smaller amount stays owed until the next payout.")
     cap = _text("Cap", "The most that one owner earns in a period. If empty, there is no limit.")
     min_measured_percent = _text(
         "Minimum time measured, in percent", "A service earns nothing if less of its time was measured."

@@ -43,7 +43,7 @@ _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
     ("changes of the plan", "+period|shares", changes.of_plan),
     ("excuses and changes of services and owners", "+fleet|audit", changes.in_audit_trail),
     ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),
-    ("the due payments of earlier payouts", "+period|page", payees.forgotten_payments),
+    ("the unsent payments of earlier payouts", "+period|page", payees.forgotten_payments),
     ("the current accounts", "+owner|list", payees.former_accounts),
     ("negative balances", "+period|page", payees.negative_balances),
     ("the doubts of a restore", "+period|page", payees.restored_books),

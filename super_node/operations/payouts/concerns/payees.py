@@ -30,12 +30,13 @@ def warnings(result: Result) -> Iterator[Concern]:
     for each in result.payments:
         if each.account_changed_at and not is_zero(each.amount):
             yield _changed(each.owner, each.name, each.account, each.account_changed_at)
+    waits = worded("the money is carried", page="the money stays owed")
     held = [each.owner for each in result.payments if each.held == "no account"]
     if unowned := [each.removeprefix(UNOWNED) for each in held if each.startswith(UNOWNED)]:
-        text = f"{counted(len(unowned), 'service')} without an owner; the money is carried: "
+        text = f"{counted(len(unowned), 'service')} without an owner; {waits}: "
         yield warning(Code.NO_OWNER, text + some(unowned, service_label))
     if owners := [each for each in held if not each.startswith(UNOWNED)]:
-        text = f"{counted(len(owners), 'owner')} without an account; the money is carried: "
+        text = f"{counted(len(owners), 'owner')} without an account; {waits}: "
         yield warning(Code.NO_ACCOUNT, text + some(owners, owner_label), owners)
 
 
@@ -59,13 +60,11 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
             yield warning(Code.REPLACED_ACCOUNT, text, [each.owner])
     if due and payout.recorded and payout.recorded.paid_at:
         named = [f"{rows[it.owner].name} {display(it.amount, it.currency)} ({it.id})" for it in due]
-        text = (
-            f"in no payment file, and so still due: {some(named)}. If you have paid one by hand, "
-            + worded(
-                "run `money confirm PAYMENT`; to pay it with a later payout, run `money return PAYMENT "
-                "--reason TEXT`",
-                page="mark it as paid; to pay it with a later payout, mark it as returned",
-            )
+        state = worded("in no payment file, and so still due", page="not downloaded, and so still pending")
+        text = f"{state}: {some(named)}. If you have paid one by hand, " + worded(
+            "run `money confirm PAYMENT`; to pay it with a later payout, run `money return PAYMENT "
+            "--reason TEXT`",
+            page="mark it as paid; to pay it with a later payout, mark it as returned",
         )
         yield warning(Code.STILL_DUE, text, (each.owner for each in due))
 
@@ -103,7 +102,8 @@ def forgotten_payments(scope: Scope) -> Iterator[Concern]:
             due[each.payout].append(each.owner)
     for name, owners in due.items():
         if owners:
-            text = f"payout {name} is still due to {some(owners, owner_label)}: send or confirm it there"
+            state = worded("due to", page="pending for")
+            text = f"payout {name} is still {state} {some(owners, owner_label)}: send or confirm it there"
             yield Concern(Code.FORGOTTEN, text, owners)
 
 

@@ -1,0 +1,102 @@
+"""The audit trail, newest first. It continues in MongoDB where the ledger's entries end."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+import msgspec
+from flask import request
+from werkzeug import Response
+
+from super_node.commands import RefusedError
+from super_node.database.report import Records
+from super_node.ledger.enrollment.audit_commands import ENTRIES_A_PAGE
+from super_node.pay.history import Entry
+from super_node.runtime.asking import ask_json
+from super_node.runtime.wording import owner_label, service_label
+from super_node.web.audit_text import SENTENCES, Told, tell, topic_of
+from super_node.web.fleet_view import searchable
+from super_node.web.forms import show
+from super_node.web.pages import number
+from super_node.web.routes import Needs, Routes
+from super_node.web.visit import visit
+
+ROWS_A_PAGE, MOST_EXAMINED = 50, 100_000
+_FILTERS = ("q", "topic", "owner", "service")
+
+pages = Routes("audit")
+
+
+class _Entry(Entry, frozen=True):
+    serial: int = 0
+
+
+class _Page(msgspec.Struct):
+    entries: list[_Entry]
+
+
+class _Trail:
+    """Reads backwards. before: the serial number that was read last. problem: why MongoDB was not read."""
+
+    def __init__(self, before: int) -> None:
+        self.before = before
+        self.problem = ""
+
+    def __iter__(self) -> Iterator[_Entry]:
+        while self.before != 1 and (entries := self._from_ledger() or self._from_mongodb()):
+            visit.progress("reading the audit trail", 0, 0)
+            for entry in entries:
+                self.before = entry.serial
+                yield entry
+
+    def _from_ledger(self) -> list[_Entry]:
+        return ask_json(visit.cluster, _Page, "FLEET", "AUDIT", str(self.before)).entries
+
+    def _from_mongodb(self) -> list[_Entry]:
+        if not self.before:  # the trail is empty
+            return []
+        try:
+            found = visit.site.history.read(partial(Records.audit, before=self.before, count=ENTRIES_A_PAGE))
+        except RefusedError as error:
+            self.problem = str(error)
+            return []
+        return msgspec.convert(found, list[_Entry])
+
+
+@pages.get("/audit", Needs("FLEET AUDIT", "FLEET LIST", "OWNER LIST"), slow=True, menu="Audit")
+def index() -> Response:
+    filters = {name: value for name in _FILTERS if (value := request.args.get(name, "").strip())}
+    trail = _Trail(number(request.args, "before", 0))
+    rows: list[Told] = []
+    older = None
+    for examined, entry in enumerate(trail):
+        told = _if_wanted(entry, filters)
+        if (told and len(rows) == ROWS_A_PAGE) or examined == MOST_EXAMINED:
+            older = entry.serial + 1
+            break
+        if told:
+            rows.append(told)
+    return show(
+        "audit.html",
+        rows=rows,
+        older=older,
+        trail=trail,
+        filters=filters,
+        topics=SENTENCES,
+        labels={"owner": owner_label, "service": service_label},
+    )
+
+
+def _if_wanted(entry: Entry, filters: dict[str, str]) -> Told | None:
+    owners = [entry.owner, entry.new] if entry.action == "owner" else [entry.owner]
+    values: dict[str, list[str | None]] = {
+        "topic": [topic_of(entry)],
+        "owner": owners,
+        "service": [entry.follower],
+    }
+    if any(filters[name] not in values[name] for name in values.keys() & filters):
+        return None
+    told = tell(entry)
+    text = searchable(" ".join([told.user, told.sentence, *told.details]))
+    return told if searchable(filters.get("q", "")) in text else None

@@ -1272,6 +1272,8 @@ commands:
       | `down`, `flapping` | A follower is down, or keeps going down and up; `last_miss` is the reason | follower | when the latest outage began | an internal code of the reason | its name, if it has one |
       | `still down` | An outage has lasted 1, 3, 7 or 14 days, or a multiple of 30. Since 0.11.0 | follower | as for `down` | as for `down` | its name, if it has one |
       | `retired`, `transferred`, `received` | A follower was retired, or transferred from or to the owner at `address`. Since 0.11.0 | follower | | | its name, if it has one |
+      | `reopened` | A payment was marked as paid by mistake. Since 0.11.0 | owner's name | | | as for `sent` |
+      | `erased` | `OWNER ERASE` has emptied this notice, which is not to be sent. Since 0.11.0 | | | | |
       | `up` | A follower that was `down` is up again | follower | when the outage began | its length in milliseconds | its name, if it has one |
       | `stable` | A follower that was `flapping` stays up | follower | since when | | its name, if it has one |
       | `certificate` | A service's certificate expires soon | follower | whole days until it fails the check | | its name, if it has one |
@@ -1299,7 +1301,7 @@ commands:
       serial: (integer) The notice's serial number, from 1 and without gaps
       at: (integer) When the event happened
       kind: >-
-        (`still down`, `retired`, `transferred`, `received`,
+        (`still down`, `retired`, `transferred`, `received`, `reopened`, `erased`,
         `down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `request`, `login`, `invited`, `payout`, `paid`,
         `undone`, `sent`, `returned`, `excused`, `counted`, `unmeasured`, `measured`, `outbox`, `expiring`, `expired`, `account` or
         `email`) The kind of event

@@ -22,7 +22,7 @@ from super_node.runtime.rules import Rules
 KEPT = (
     "the ids of the owner and of their services, which may derive from their names",
     "each payout's record and payment, with the name, account, holder and postal address of that time",
-    "the reasons that were given for bonuses, returns, excuses and corrections",
+    "the staff's announcements, and their reasons for bonuses, returns, excuses and corrections",
     "the services' groups, uptime and points, and who changed what and when",
     "the names and URLs of services that now belong to another owner",
     "single checks in MongoDB, with report data and reasons for maintenance, until they expire",
@@ -87,13 +87,18 @@ def _unsettled(ledger: Ledger, context: Context, owner: str) -> Unsettled:
     )
 
 
+def _ever_owned(ledger: Ledger, owner: str) -> Iterator[str]:
+    for name, terms in ledger.terms.latest.items():
+        if terms.owner == owner or owner in [each.owner for each in terms.former_owners]:
+            yield name
+    for name, records in ledger.amendments.by_follower.items():
+        if any(each.values and each.values.owner == owner for each in records):
+            yield name
+
+
 def _unpaid_periods(ledger: Ledger, context: Context, owner: str) -> Iterator[str]:
     """A period from before the first plan and the first payout does not count: nobody will pay it."""
-    followers = [
-        ledger.known(name)
-        for name, terms in ledger.terms.latest.items()
-        if terms.owner == owner or owner in [each.owner for each in terms.former_owners]
-    ]
+    followers = [ledger.known(name) for name in dict.fromkeys(_ever_owned(ledger, owner))]
     payouts = payouts_by_period(ledger)
     pays_money = False
     for period in ledger.periods.begun(context.at_ms):
@@ -103,7 +108,7 @@ def _unpaid_periods(ledger: Ledger, context: Context, owner: str) -> Iterator[st
         is_paid = payout and payout.complete_at and payout.undone is None
         if pays_money and not is_paid and not period.expired_at:
             reader = PeriodReader(ledger, period)
-            shares = (share for each in followers for share in reader.shares(each, reader.figures(each)))
+            shares = (share for each in followers for share in reader.shares(each, reader.measured(each)))
             if any(each.owner == owner for each in shares):
                 yield period.name
 

@@ -29,6 +29,8 @@ SENTENCES = {
         "period.expire": "dropped the figures of period {period}, which had no payout",
         "correction": "excused a past time",
         "excuse": "excused downtime of {service}",
+        "correct": "corrected a past time of {service}",
+        "withdraw": "withdrew the {kind} of {service}",
         "adjustment": "adjusted the points of {service}",
         "claim": "marked a claim of {service} as paid",
     },
@@ -84,12 +86,18 @@ _VERBS = {  # by the new state of a payout or a request
     "open": "sent",
     "withdrawn": "withdrew",
 }
-_HIDDEN = {"id", "serial", "state", "secrets_index"}
+_HIDDEN = {"id", "serial", "state", "at", "user", "secrets_index", "usual_weight"}
 _HIDDEN_IN = {
     "payout": {"followers", "points", "rules", "plan"},
-    "owner.request": {"at", "user", "closed_at", "closed_by"},
+    "owner.request": {"closed_at", "closed_by"},
 }
-_LABELS = {"down_s": "downtime", "seconds": "duration", "follower": "service", "url": "URL"}
+_LABELS = {
+    "down_s": "downtime",
+    "seconds": "duration",
+    "follower": "service",
+    "url": "URL",
+    "values": "corrected to",
+}
 
 
 class Told(NamedTuple):

@@ -167,3 +167,11 @@ def test_a_former_service_a_dispute_and_back_pay_are_not_stranded(net: Network) 
     pay_period(net, SETTINGS, "second", period)
     net.ok("REQUEST", "ACCEPT", "d")
     assert [read_departure(net, each).back_pay for each in ("o-1", "o-2")] == [{"EUR": "100.00"}, {}]
+
+
+def test_a_share_from_a_correction_is_not_stranded(net: Network) -> None:
+    net.ok("OWNER", "SET", "o-3")
+    assert read_departure(net, "o-3").is_settled
+    period = list_periods(net)[1]
+    net.ok("FLEET", "CORRECT", "c", "s-2", period.begins_at, period.until, "sold", "OWNER", "o-3")
+    assert read_departure(net, "o-3").periods[0].name == period.name

@@ -110,3 +110,4 @@ def test_the_pages_are_accessible_on_a_phone(busy: Club, net: Network, page: Pag
     for path in ("/audit", "/owners/o-2/leave"):
         page.goto(net.url + path)
         assert_accessible(page)
+    assert BOB in page.inner_text("#effects")

@@ -9,9 +9,9 @@ from wtforms.validators import DataRequired
 
 from super_node.machine.leaving import KEPT
 from super_node.operations import leaving
-from super_node.pay.reading import read_owners
+from super_node.operations.fleet.forecast import NewTerms, forecast
+from super_node.operations.fleet.roster import read_roster
 from super_node.runtime.formatting import counted
-from super_node.runtime.wording import service_label
 from super_node.security.users import hash_of
 from super_node.web.forms import done, refusals, show
 from super_node.web.money_pages import READ, Reviewed
@@ -34,9 +34,8 @@ class EraseForm(Reviewed):
 )
 def leave(owner: str) -> Response:
     cluster, url = visit.cluster, url_for("leaving.leave", owner=owner)
-    found = next((each for each in read_owners(cluster) if each.id == owner), None)
-    if found is None:
-        abort(404, "there is no such owner")
+    roster = read_roster(cluster)
+    found = roster.owners.get(owner) or abort(404, "there is no such owner")
     departure = leaving.read_departure(cluster, owner, visit.progress)
     services = departure.unsettled.services
     form = EraseForm() if departure.is_settled else Reviewed()
@@ -47,4 +46,7 @@ def leave(owner: str) -> Response:
                 return done("The details are erased.", url)
             leaving.retire_services(cluster, services, visit.progress)
             return done(f"Retired {counted(len(services), 'service')}.", url)
-    return show("leave.html", owner=found, departure=departure, form=form, kept=KEPT, name_of=service_label)
+    effects = forecast(cluster, roster, dict.fromkeys(services, NewTerms(enrolled=False)), visit.progress)
+    return show(
+        "leave.html", owner=found, departure=departure, form=form, kept=KEPT, roster=roster, effects=effects
+    )

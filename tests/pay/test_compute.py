@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from super_node.ledger.money.payments import BackPay, Share
+from super_node.pay import record
 from super_node.pay.compute import Payee, PlanError, Result, back_pay_of, compute
 from super_node.pay.money import to_money, trimmed
 from super_node.pay.plan import Plan, Step
@@ -208,9 +209,11 @@ def model_factor(rules: Plan, each: Share) -> Fraction:
     measured = each.up_ms + each.down_ms
     if not each.enrolled_ms:
         return Fraction(rules.basis == "points")
-    if not measured or Fraction(measured, each.enrolled_ms) < Fraction(rules.min_measured_percent, 100):
+    if not measured and each.maintenance_ms <= each.unmeasured_ms:
         return Fraction(0)
-    uptime = Fraction(each.up_ms, measured)
+    if Fraction(measured + each.maintenance_ms, each.enrolled_ms) < Fraction(rules.min_measured_percent, 100):
+        return Fraction(0)
+    uptime = Fraction(each.up_ms, measured) if measured else Fraction(1)
     if not rules.steps:
         return Fraction(floor(uptime * 10**18), 10**18)
     reached = [Fraction(step.factor) for step in rules.steps if 100 * uptime >= Fraction(step.uptime_percent)]
@@ -310,3 +313,13 @@ def test_splitting_a_service_in_two_gains_nothing(case: Case, percent: int) -> N
 
     assert earned(one, other) == earned(whole)
     assert earned(replace(one, owner="splitter-2"), other) <= earned(whole)
+
+
+@given(cases, st.booleans())
+def test_a_record_verifies_under_either_rule_for_maintenance(case: Case, pays_maintenance: bool) -> None:
+    result = compute(*case[:4], pays_maintenance=pays_maintenance)
+    figures = "p", record.PeriodInfo("2027-01", 0, 1, "UTC", case.length_ms), case.plan, result
+    for content in (record.encode(*figures), record.anonymous(*figures).content):
+        found = record.verify(content).record
+        assert found is not None and found.results.totals == result.totals
+        assert (found.version == 3) == (result != compute(*case[:4], pays_maintenance=False))

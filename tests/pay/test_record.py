@@ -143,7 +143,7 @@ def test_the_command_names_a_changed_figure(tmp_path: Path, capsys: pytest.Captu
         (b'{"owners": []}', [], "not the record"),
         (b'{"a":' + b"[" * 3000, [], "not the record"),
         (b'{"format": "super-node payout record", "vers', [], "intact copy"),
-        (b'{"format": "super-node payout record", "version": 3}', [], "newer release"),
+        (b'{"format": "super-node payout record", "version": 4}', [], "newer release"),
         (b"{" + b" " * 5000, [], "larger than"),
         (MAGIC + bytes(100), ["--sha256", RELEASED_SHA256], "is a backup"),
         (None, [], "cannot be read"),

@@ -237,13 +237,13 @@ def test_an_announcement_is_posted_corrected_and_removed(olga: Operator) -> None
 def test_maintenance_is_planned_in_local_time_and_canceled(olga: Operator) -> None:
     noon = datetime.now(ZONE).replace(hour=12, minute=0, second=0, microsecond=0) + timedelta(days=2)
     values = {"group": "north", "reason": "power", "begins": f"{noon:%F}T12:00", "weekly": "y"}
-    page = olga.send("/announcements/maintenance", "Plan", ends=f"{noon:%F}T11:00", **values)
+    page = olga.send("/announcements/maintenance", "Preview", ends=f"{noon:%F}T11:00", **values)
     assert page.invalid == ["ends"]
-    assert olga.send(page, "Plan", begins="0001-01-01T00:00", ends="9999-12-31T23:59").invalid == [
+    assert olga.send(page, "Preview", begins="0001-01-01T00:00", ends="9999-12-31T23:59").invalid == [
         "begins",
         "ends",
     ]
-    page = olga.send(page, "Plan", ends=f"{noon:%F}T13:00")
+    page = olga.send(page, "Preview", ends=f"{noon:%F}T13:00")
     (window,) = list_windows(olga.net.cluster)
     assert [window[each] for each in ("group", "from", "seconds", "weekly")] == [
         "north",

@@ -111,7 +111,7 @@ def _window(form: WindowForm, roster: Roster) -> _Window | None:
     if form.weekly.data:
         begin_s = max(begin_s, now_s)
     most_s = MAX_WEEKLY_S if form.weekly.data else YEAR_S
-    if not 0 < end_s - begin_s <= most_s and not form.errors:
+    if not 0 < end_s - begin_s <= most_s:
         refuse(form, form.ends, f"Choose an end after the start, and within {most_s // 86_400} days of it.")
     group = None if follower else form.group.data or None
     return None if form.errors else _Window(now_s, begin_s, end_s, follower, group)

@@ -33,7 +33,29 @@ def on_a_steady_leader(cluster: Cluster, visitor: Visitor, work: str) -> Iterato
     assert {cluster.info(each)["term"] for each in cluster.ids} == {term}, work
 
 
-def test_neither_an_import_nor_a_payout_causes_an_election(tmp_path: Path) -> None:
+def preview_everything(cluster: Cluster, operator: Visitor) -> None:
+    """Preview, make and withdraw an excuse and a correction of every service."""
+    sheet = (
+        "fleet.csv",
+        "".join(["name,weight\n", *(f"Dach {n},{2 + n % 3}\n" for n in range(SERVICES))]).encode(),
+    )
+    with on_a_steady_leader(cluster, operator, "preview of one service"):
+        assert "amount changes for" in operator.send("/services/dach-1/edit", "Save", weight="999").text
+    with on_a_steady_leader(cluster, operator, "preview of a sheet"):
+        assert "amount changes for" in operator.send("/sheet", "Show", file=sheet).text
+    with on_a_steady_leader(cluster, operator, "preview of a correction"):
+        page = operator.send("/sheet", "Show", file=sheet, correct="2000-01-01", reason="typos")
+    with on_a_steady_leader(cluster, operator, "correction"):
+        assert "is applied" in operator.send(page, "Apply").text
+    with on_a_steady_leader(cluster, operator, "preview of an excuse"):
+        begins = time.strftime("%Y-%m-%dT%H:%M", time.gmtime(time.time() - 3600))
+        page = operator.send("/excuses/new", "Preview", begins=begins, reason="storm")
+    with on_a_steady_leader(cluster, operator, "excuse and withdrawal"):
+        page = click(operator, operator.send(page, "Apply"), "Withdraw storm")
+        assert "is withdrawn" in operator.send(page, "Withdraw", reason="no storm").text
+
+
+def test_no_import_preview_or_payout_causes_an_election(tmp_path: Path) -> None:
     plan = {"period": "day", "currency": "EUR", "pool": 500_000, "steps": {0: 1}, "min_measured_percent": 0}
     rows = (f"Dach {n},Müller {n % OWNERS},{IBAN}\n" for n in range(SERVICES))
     sheet = "fleet.csv", "".join(["name,owner,account\n", *rows]).encode()
@@ -51,6 +73,7 @@ def test_neither_an_import_nor_a_payout_causes_an_election(tmp_path: Path) -> No
             assert "is applied" in operator.send(operator.send("/sheet", "Show", file=sheet), "Apply").text
         last = "FOLLOWER", "INFO", f"dach-{SERVICES - 1}"
         eventually(lambda: fields(asker.ask(*last))["health"] == "down", "a turn of every service", 90)
+        preview_everything(cluster, operator)
         (tmp_path / "end").touch()
         cluster.lead(cluster.followers()[0])
         eventually(lambda: '"closed"' in asker.ask("PERIOD", "LIST"), "the close", 120)

@@ -62,11 +62,11 @@ class PagedList(Sequence[_Row]):
             self._pages, self._begin, self._end = new_pages(), 0, 0
             self._rewritten = {}
 
-    def rewrite(self, markers: Sequence[bytes], change: Callable[[_Row], _Row]) -> None:
-        """Replace each row. For speed, `change` must keep a row whose msgpack has none of the markers."""
+    def rewrite(self, may_change: Callable[[bytes], bool], change: Callable[[_Row], _Row]) -> None:
+        """Replace each row. may_change: False only for a packed page whose rows would all stay."""
         for number in range(self._begin // self._rows_a_page, self._end // self._rows_a_page):
             page = self._page(number)
-            if any(map(page.__contains__, markers)):
+            if may_change(page):
                 rows = self._decode_page(page)
                 if (changed := [*map(change, rows)]) != rows:
                     self._rewritten[number] = msgspec.msgpack.encode(changed)

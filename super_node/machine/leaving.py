@@ -128,6 +128,7 @@ def show_unsettled(ledger: Ledger, context: Context, words: Words) -> Reply:
     "OWNER ERASE owner",
     WRITE,
     on=Directory,
+    bulk=True,
     help="Erases the personal data of an owner who has left, and returns what stays",
 )
 def erase(directory: Directory, words: Words) -> Reply:

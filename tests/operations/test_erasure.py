@@ -173,5 +173,5 @@ def test_a_share_from_a_correction_is_not_stranded(net: Network) -> None:
     net.ok("OWNER", "SET", "o-3")
     assert read_departure(net, "o-3").is_settled
     period = list_periods(net)[1]
-    net.ok("FLEET", "CORRECT", "c", "s-2", period.begins_at, period.until, "sold", "OWNER", "o-3")
+    net.ok("FLEET", "CORRECT", "c", "s-2", period.name, "sold", "OWNER", "o-3")
     assert read_departure(net, "o-3").periods[0].name == period.name

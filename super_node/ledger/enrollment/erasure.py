@@ -22,6 +22,7 @@ from super_node.ledger.notification.notices import Notice
 from super_node.ledger.outbox import Row
 from super_node.ledger.state import Context, Ledger
 
+_MOST_SEARCHED = 20  # ids; for more, it is faster to decode a page of the outbox
 _ROW_TAGS = [msgspec.msgpack.encode(each.__struct_config__.tag) for each in (Owner, AuditEntry)]
 
 
@@ -53,9 +54,15 @@ def erase(ledger: Ledger, context: Context, owner_id: str) -> None:
 def erase_history(ledger: Ledger, owner_id: str) -> None:
     """Remove an owner's details from everything that records the past."""
     services = set(services_of(ledger, owner_id))
+    ids = [msgspec.msgpack.encode(each) for each in (owner_id, *services)]
 
     def is_theirs(entry: AuditEntry) -> bool:
         return entry.owner == owner_id if entry.owner else entry.follower in services
+
+    def may_have_theirs(page: bytes) -> bool:
+        if not any(map(page.__contains__, _ROW_TAGS)):
+            return False
+        return len(ids) > _MOST_SEARCHED or any(map(page.__contains__, ids))
 
     def erased_row(row: Row) -> Row:
         if isinstance(row, Owner) and row.id == owner_id:
@@ -67,7 +74,7 @@ def erase_history(ledger: Ledger, owner_id: str) -> None:
     _erase_notices(ledger, ledger.owners[owner_id], services, theirs.values())
     for place, entry in theirs.items():
         trail[place] = _erased_entry(entry)
-    ledger.outbox.rows.rewrite(_ROW_TAGS, erased_row)
+    ledger.outbox.rows.rewrite(may_have_theirs, erased_row)
     ledger.requests.forget(owner_id)
     ledger.edits.forget(edits.OWNER, owner_id)
     for name in services:

@@ -39,7 +39,7 @@ ARGUMENTS: dict[str, list[str | int]] = {
     "REQUEST ACCOUNT": ["r", "o", "o@example.org", "holder"], "FOLLOWER PUSH": ["w", "OFF"],
     "EVAL": [Lock.LUA_RELEASE_SCRIPT, 1, "k", "v"], "SETTINGS SET": ["web.public", "true"],
     "EVALSHA": ["4d15273b16b10c15e1d9202cbe93c959ab7d250b", 1, "n", 1], "NODE SITE": [1, "Bern"],
-    "NODE INVITE": ["ab" * 32, 60, 0],
+    "NODE INVITE": ["ab" * 32, 60, 0], "NOTICE INVITE": ["u", "ab" * 32, "u@example.org"],
 }  # fmt: skip
 
 

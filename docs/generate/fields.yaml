@@ -916,7 +916,7 @@ commands:
     notes: The cluster's members are left out. The figures of a closed period change only through `FLEET EXCUSE`, `CORRECT` and `WITHDRAW`.
     arguments:
       cursor: *json_cursor
-      OUTAGES: Adds `outages`, those that the ledger keeps, with `follower`, `owner`, `from`, `until`, `code` and `reason`.
+      OUTAGES: Adds `outages`, those that the ledger keeps, with `follower`, `owner`, `from`, `until`, `code` and `reason`. `interruptions` has the unmeasured spans that divide an outage, by follower, except for an owner's login.
       FULL: Adds `excused_ms` to a share that has excused time, and `group` to a share that has a group, since 0.10.0. A corrected share also has `corrections` and `corrected_points`.
     reply: page
     fields:
@@ -1277,6 +1277,7 @@ commands:
       | `up` | A follower that was `down` is up again | follower | when the outage began | its length in milliseconds | its name, if it has one |
       | `stable` | A follower that was `flapping` stays up | follower | since when | | its name, if it has one |
       | `certificate` | A service's certificate expires soon | follower | whole days until it fails the check | | its name, if it has one |
+      | `pay at risk` | Downtime will soon reduce a service's pay. Since 0.11.0 | follower | the milliseconds of downtime left | the period's end | the uptime of the plan's step |
       | `warning` | A follower is close to a ban | follower | consecutive misses | ban threshold | `outage` while it is `down` or `flapping` |
       | `ban` | A ban began | follower | when its cooldown ends | 1 for misses while it is `down` or `flapping`; 2 if it was already banned in this outage | `misses` or `spam` |
       | `ban over` | A ban ended, or a self-reporting follower may join again | follower | | as for its `ban` | |
@@ -1408,6 +1409,29 @@ commands:
       since: (integer) When its outage began
       announced: (integer) 1 if the outage has a notice `down`, otherwise 0
       turn_ms: (integer) The time between two of its turns
+    errors: *invalid
+  NOTICE DOWNTIME:
+    notes: >-
+      The list is empty unless the running period's plan has steps. It leaves out the services that `NOTICE WARN` has
+      named in this period.
+    arguments:
+      cursor: *cursor
+    reply: page
+    fields:
+      page: >-
+        (string) JSON with the next `cursor` (0 at the end), the `period`, its `plan`, the time between two turns as
+        `turn_ms`, and `services`. Each service is a share as in `PERIOD SHARES`, and the milliseconds still to be measured
+    errors: *invalid
+  NOTICE WARN:
+    notes: A service gets one notice `pay at risk` in a period, and another after a transfer.
+    arguments:
+      period: The running period. For any other period, the command does nothing.
+      name: The service's id.
+      milliseconds: The downtime that it can still have.
+      percent: The uptime of the step that it would then miss.
+    reply: added
+    fields:
+      added: (integer) The number of new notices
     errors: *invalid
   NOTICE PAYMENTS:
     notes: >-
@@ -2536,7 +2560,7 @@ since:
     MONEY RETURN, PLAN HELP, PLAN SET, PLAN SHOW,
   ]
   0.11.0: [FLEET CORRECT, FLEET CORRECTIONS, FLEET PREVIEW, FLEET WITHDRAW,
-    NOTICE INVITE, NOTICE WORK, OWNER ERASE, OWNER UNSETTLED, MONEY REOPEN,
+    NOTICE INVITE, NOTICE WORK, NOTICE DOWNTIME, NOTICE WARN, OWNER ERASE, OWNER UNSETTLED, MONEY REOPEN,
     SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]

@@ -30,6 +30,7 @@ from super_node.ledger.events import Events
 from super_node.ledger.field_types import DAY_MS, Spans, day_of
 from super_node.ledger.measurement.corrections import Correction
 from super_node.ledger.measurement.daily import DailyTotals
+from super_node.ledger.measurement.interruptions import note_interruption
 from super_node.ledger.measurement.intervals import (
     PIECE,
     PIECE_MS,
@@ -529,6 +530,8 @@ class Ledger:
     def _extend(
         self, follower: Follower, context: Context, timesheet: Timesheet, until: int, health: int, reason: int
     ) -> None:
+        if health == DOWN and timesheet.health == UNKNOWN and context.rules >= Rules.WHOLE_OUTAGES:
+            note_interruption(follower, timesheet)
         if ended := timesheet.extend(until, health, reason):
             self.keep_outage(follower, timesheet, ended)
             self.note_outage(follower, context, ended)

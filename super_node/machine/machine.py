@@ -45,7 +45,12 @@ from super_node.ledger.money import (  # noqa: F401
     period_payouts,
     plan_commands,
 )
-from super_node.ledger.notification import announcement_commands, notice_commands, work_facts  # noqa: F401
+from super_node.ledger.notification import (  # noqa: F401
+    announcement_commands,
+    notice_commands,
+    pay_warning_commands,
+    work_facts,
+)
 from super_node.ledger.points import own_claims, payouts, rewards  # noqa: F401
 from super_node.ledger.state import IN_BROWSER, UNNAMED, Actor, Context, Ledger
 from super_node.ledger.state import InvariantError as InvariantError  # Machine.digest raises it

@@ -23,7 +23,7 @@ from super_node.notify.delivery import Message
 from super_node.notify.network import Network
 from super_node.notify.sent_alerts import AlertNews
 from super_node.operations.unmeasured import UnmeasuredServices, explain_unmeasured
-from super_node.runtime.formatting import counted, duration
+from super_node.runtime.formatting import counted, duration, short_duration
 from super_node.runtime.program import PROGRAM
 
 DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
@@ -33,7 +33,15 @@ Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
 OF_OWNER = (notices.ACCOUNT, notices.EMAIL, notices.RETURNED, notices.REOPENED, notices.SENT)
 _SENT = "The money has been sent. If it does not arrive, contact the fleet's operator."
 # The most urgent first.
-_FOR_TITLE = (notices.STAFF, *OF_OWNER, watch.DOWN, watch.STILL_DOWN, watch.FLAPPING, notices.BAN)
+_FOR_TITLE = (
+    notices.STAFF,
+    *OF_OWNER,
+    notices.PAY_AT_RISK,
+    watch.DOWN,
+    watch.STILL_DOWN,
+    watch.FLAPPING,
+    notices.BAN,
+)
 _LISTED_FIRST = (notices.STAFF, notices.ACCOUNT, notices.EMAIL)  # no number of other events can hide these
 _ALARMING = (
     *_FOR_TITLE,
@@ -270,6 +278,13 @@ def _told_about_points(event: Event, network: Network) -> tuple[str, list[str]]:
         event.state
     )
     match event.kind:
+        case notices.PAY_AT_RISK:
+            spare = short_duration(event.number // 1000)
+            return f"the pay for {name} falls after {spare} more downtime", [
+                f"Its uptime would then be below the {text}% that the plan requires in the period that ends "
+                f"at {network.minute(event.of)}.",
+                "Announced maintenance does not count as downtime. You get this warning once in a period.",
+            ]
         case notices.WARNING:
             cost = "counts as downtime" if network.pays_for_time else "costs points"
             rule = f"Each missed turn {cost}, and {event.of} misses in a row lead to a ban."

@@ -44,6 +44,7 @@ from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_
 from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from super_node.notify.messages import Event, FollowerState, Sums
 from super_node.notify.network import Network
+from super_node.notify.pay_warnings import PayWarnings
 from super_node.notify.sent_alerts import SentAlerts
 from super_node.notify.work import WorkMail
 from super_node.operations.sender import CANNOT_SEND
@@ -140,6 +141,7 @@ class Notifier:
         self._sent_alerts = SentAlerts(marks, alerts)
         self._alerts = alerts
         self._work = WorkMail(marks)
+        self._pay_warnings = PayWarnings(marks)
         self._bulk_until = -float("inf")
         self.site = ""
         self.network = Network()
@@ -288,6 +290,7 @@ class Notifier:
                 self._read_day(now_ms)
                 self._day_at = now_ms
             marks.save()
+            self._pay_warnings.check(now)
 
     def _wait_for_shared_outages(self, now: float) -> bool:
         """Delay each message about an outage once, if other services of its address are about to follow.

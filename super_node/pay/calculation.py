@@ -73,9 +73,9 @@ class Calculation:
         product = f"{base} × {factor} × {self._prices[line.group][0]}"
         return Explained(base, self._why_base(line), factor, self._why_factor(line), product)
 
-    def why_less(self, line: Line) -> str:
+    def why_less(self, line: Line, left_ms: int = 0) -> str:
         """Return in plain words why a service has earned less than it could; "" if it has not. The sentence
-        follows the service's name."""
+        follows the service's name. left_ms: how much of a running period is still to be counted."""
         plan, factor, reasons = self._plan, to_units(line.factor, FACTOR_DECIMALS), []
         if line.flagged:
             return "earned nothing, because too little of its time could be measured."
@@ -94,7 +94,7 @@ class Calculation:
                 if line.down_ms and (missed or not steps)
                 else f"the plan counts it {line.factor} times"
             )
-        if plan.basis == "time" and line.enrolled_ms < self._length_ms:
+        if plan.basis == "time" and line.enrolled_ms + left_ms < self._length_ms:
             reasons.append(f"it was yours and enrolled for only {_length(line.enrolled_ms)} of the period")
         if plan.basis == "points" and line.payable_points < line.points:
             reasons.append(f"{line.points - line.payable_points:,} of its points were already claimed")

@@ -215,7 +215,7 @@ def _lines(
     if len({(share.payee, share.follower) for share in ordered}) < len(ordered):
         raise PlanError("a follower has two shares with the same owner")
     groups = [share.group if share.group in budgets else "" for share in ordered]
-    factor_of = {group: _factor(plan, budget, pays_maintenance) for group, budget in budgets.items()}
+    factor_of = {group: factor_rule(plan, budget, pays_maintenance) for group, budget in budgets.items()}
     factors = [factor_of[group](share) for share, group in zip(ordered, groups, strict=True)]
     scores = [base_of(plan, share) * (factor or 0) for share, factor in zip(ordered, factors, strict=True)]
     sums = dict.fromkeys(budgets, 0)
@@ -277,7 +277,7 @@ def has_paid_maintenance(plan: Plan, lines: Iterable[Line]) -> bool:
     return any(is_flagged(plan, each, pays_maintenance=False) for each in paid)
 
 
-def _factor(plan: Plan, budget: Budget, pays_maintenance: bool = True) -> Callable[[Share], int | None]:
+def factor_rule(plan: Plan, budget: Budget, pays_maintenance: bool = True) -> Callable[[Share], int | None]:
     """Return a function that gives a share's factor in units of 10^-18, or None if the share is flagged.
 
     Maintenance, announced or excused, is paid at the uptime of the other time."""

@@ -50,6 +50,7 @@ class _Outage(msgspec.Struct, gc=False):
 
 class _SharesPage(Paged):
     outages: list[_Outage]
+    interruptions: dict[str, list[Span]] = msgspec.field(default_factory=dict)
 
 
 class _AuditPage(msgspec.Struct):
@@ -81,7 +82,7 @@ class Facts:
         entries, known_from = read_audit(cluster, 0 if result.back_pay else period.begins_at)
         self._past = History(period, result, entries, known_from, complete_at)
         self._down = [line for line in result.lines if line.owner and line.down_ms]
-        self._outages = _listed_outages(cluster, period, self._down)
+        self._outages, self._interruptions = _listed_outages(cluster, period, self._down)
         self._lines, self._back_pay = by_owner(result.lines), by_owner(result.back_pay)
         self._changes = self._past.changes()
         self.payments = {each.owner: each for each in result.payments}
@@ -130,6 +131,7 @@ class Facts:
             self._changes.get(owner, ()),
             self._movements.get(owner, ()),
             self._returned_at.get(owner),
+            interruptions=self._interruptions,
         )
 
 
@@ -151,15 +153,19 @@ def read_audit(cluster: Asker, since: int) -> tuple[list[Entry], int]:
     return entries[::-1], entries[-1].at if page.dropped and entries and entries[-1].at >= since else 0
 
 
-def _listed_outages(cluster: Asker, period: PeriodInfo, down: Sequence[Line]) -> _Outages:
-    """Return the outages that the ledger still has."""
+def _listed_outages(
+    cluster: Asker, period: PeriodInfo, down: Sequence[Line]
+) -> tuple[_Outages, dict[str, list[Span]]]:
+    """Return the outages that the ledger still has, and their interruptions by follower."""
+    interruptions: dict[str, list[Span]] = {}
     listed: dict[tuple[str, str], list[Downtime]] = defaultdict(list)
     periods = list_periods(cluster) if down else []
     if any(each.name == period.name and each.state != "expired" for each in periods):
         for page in ask_pages(cluster, _SharesPage, "PERIOD", "SHARES", period.name, options=["OUTAGES"]):
+            interruptions |= page.interruptions
             for each in page.outages:
                 listed[each.owner, each.follower].append(Downtime(each.begins_at, each.until, each.reason))
     outages: _Outages = defaultdict(dict)
     for line in down:
         outages[line.owner][line.follower] = history.limited(listed[line.owner, line.follower], line.down_ms)
-    return outages
+    return outages, interruptions

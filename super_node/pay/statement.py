@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from super_node.ledger.enrollment.owner_commands import abbreviated
 from super_node.ledger.field_types import LAST_MS
+from super_node.ledger.measurement.interruptions import joined
 from super_node.ledger.money.journal import as_decimal, exact
 from super_node.ledger.money.payments import BackPay, Line, Payment
 from super_node.pay.calculation import Calculation, number, seconds
@@ -65,6 +66,7 @@ class Statement(NamedTuple):
     changes: Sequence[Change]
     movements: Sequence[Movement] = ()
     returned_at: int | None = None  # when its payment came back
+    interruptions: Mapping[str, Sequence[tuple[int, int]]] = {}  # of the outages, by follower
 
     def unlisted_ms(self, line: Line) -> int:
         """Return how much of a line's downtime is not among the outages."""
@@ -170,8 +172,9 @@ class Renderer:
 def _outages(statement: Statement) -> Iterator[tuple[str, Downtime | None, int]]:
     """Yield each outage with its follower and its length. None stands for downtime that is not itemized."""
     for line in statement.lines:
-        for each in statement.outages.get(line.follower, ()):
-            yield line.follower, each, each.until - each.begins_at
+        interruptions = statement.interruptions.get(line.follower, ())
+        for parts in joined(statement.outages.get(line.follower, ()), interruptions):
+            yield line.follower, parts[0]._replace(until=parts[-1].until), total_ms(parts)
         if unlisted_ms := statement.unlisted_ms(line):
             yield line.follower, None, unlisted_ms
 

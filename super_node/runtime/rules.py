@@ -107,6 +107,8 @@ class Rules(IntEnum):
     LONG_INVITATIONS = 11  # the link of an invitation lasts a week
 
     DAILY_TOTALS = 11  # 90 days of uptime and response time for each service
+    WHOLE_OUTAGES = 11  # the ledger knows which outages only unmeasured time has divided
+    PAY_WARNINGS = 11  # an owner is notified before downtime reduces a service's pay
     OPTIONAL_DATABASE = 11  # nothing is queued for MongoDB while database.enabled is false
 
     BANK_BOOKINGS = 11  # the journal has the bank's bookings, and a payment can be paid more than once

@@ -26,6 +26,7 @@ from super_node.database.documents import to_date
 from super_node.database.report import Records, ReportError
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DAYS, DailyTotals, first_day
+from super_node.ledger.measurement.interruptions import whole_outages
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
 from super_node.ledger.views.board import RETIRED, Board, Row
 from super_node.status import NodeStatus
@@ -193,9 +194,8 @@ def _days(rows: Sequence[Row], begin: int, stored: Mapping[str, list[tuple[int, 
 
 def _shown(row: Row, board: Board, history: _History | None) -> dict[str, Any]:
     """Return a service. Its outages come from the ledger, which has applied the admins' corrections."""
-    timesheet, since = row.timesheet, first_day(board.at)
-    ended = [(begin, end) for begin, end in reversed(timesheet.past_spans()) if end > since]
-    outages = [*([(timesheet.since, None)] if timesheet.outage else []), *ended]
+    kept, since = whole_outages(row.follower, row.timesheet), first_day(board.at)
+    outages = [(begin, end) for begin, end in reversed(kept) if end is None or end > since]
     uptime, measured_ms, days = (history.services.get(row.id) if history else None) or (None, None, None)
     planned = min(((each.begins_at, each.until) for each in row.away if each.until > board.at), default=None)
     return {

@@ -70,6 +70,8 @@ class Follower(FollowerRow, array_like=True, gc=False, kw_only=True):
     timesheet: Annotated[bytes, Rules.UPTIME] = msgspec.field(name="account", default=b"")
     tally: Annotated[bytes, Rules.PERIODS] = b""  # a packed tally.Tally
     daily: Annotated[bytes, Rules.DAILY_TOTALS] = b""  # a packed daily.DailyTotals
+    interruptions: Annotated[bytes, Rules.WHOLE_OUTAGES] = b""  # see measurement/interruptions.py
+    pay_warning: Annotated[int, Rules.PAY_WARNINGS] = 0  # see notification/pay_warning_commands.py
 
     @property
     def never_earned(self) -> bool:

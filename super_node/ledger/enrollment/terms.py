@@ -104,6 +104,11 @@ class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms")
     owner: Annotated[str, Rules.OWNERS] = ""  # the first owner also has the time before it was named
     former_owners: Annotated[tuple[FormerOwner, ...], Rules.OWNERS] = ()
 
+    @property
+    def owned_since(self) -> int:
+        """When the follower was last transferred; 0 if it never was."""
+        return self.former_owners[-1].until if self.former_owners else 0
+
     def profile(self, follower_id: str) -> dict[str, str]:
         """Return the name, the group and the owner's id, as replies have them."""
         return {"name": self.name or follower_id, "group": self.group, "owner": self.owner}

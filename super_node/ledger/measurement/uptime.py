@@ -99,6 +99,15 @@ def overlap_ms(spans: Iterable[tuple[int, int]], until: int) -> int:
     return sum(max(0, min(end, until) - begin) for begin, end in spans)
 
 
+def outside_maintenance_ms(begin: int, end: int, away: Iterable[Away]) -> int:
+    """Return how much of the time from begin to end lies in none of these windows, which may overlap."""
+    total_ms = 0
+    for first, last in sorted((each.begins_at, each.until) for each in away):
+        total_ms += max(0, min(first, end) - begin)
+        begin = max(begin, last)
+    return total_ms + max(0, end - begin)
+
+
 class Measured(NamedTuple):
     """A follower's health for a span of time. probed: a health check has passed."""
 

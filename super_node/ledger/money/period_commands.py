@@ -16,6 +16,7 @@ from super_node.ledger import arguments
 from super_node.ledger.arguments import integer
 from super_node.ledger.enrollment.followers import MAX_FOLLOWERS, OUTSIDE, Follower
 from super_node.ledger.field_types import LAST_MS
+from super_node.ledger.measurement.interruptions import interruptions_of
 from super_node.ledger.money.payments import Share, Unsigned
 from super_node.ledger.money.periods import ALL_KEPT, MAX_KEPT, MIN_KEPT, MOST_LISTED, Period
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
@@ -228,6 +229,7 @@ def list_shares(ledger: Ledger, context: Context, words: Words) -> Reply:
     with_outages, full = "outages" in given, "full" in given
     shares: list[Share] = []
     outages: list[dict[str, Any]] = []
+    interruptions: dict[str, list[tuple[int, int]]] = {}
     work, own = 0, context.actor.owner
     while cursor < len(followers) and work + _OUTAGE * len(outages) < _WORK:
         follower, cursor, work = followers[cursor], cursor + 1, work + _HEAVY
@@ -242,5 +244,9 @@ def list_shares(ledger: Ledger, context: Context, words: Words) -> Reply:
             figures = reader.figures(follower)
             found = ((owner, each) for owner, each in reader.outages(follower, figures) if own in ("", owner))
             outages += [{"follower": follower.id, "owner": owner, **each.shown()} for owner, each in found]
+            if follower.interruptions and not own:
+                interruptions[follower.id] = interruptions_of(follower)
     page = {"cursor": cursor if cursor < len(followers) else None, "total": len(followers), "shares": shares}
+    if interruptions:
+        return msgspec.json.encode(page | {"outages": outages, "interruptions": interruptions})
     return msgspec.json.encode(page | {"outages": outages} if with_outages else page)

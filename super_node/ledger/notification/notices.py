@@ -11,6 +11,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     up         follower  when the outage began   its length, ms   likewise
     stable     follower  when flapping ended                      likewise
     certificate follower days until it fails                      likewise
+    pay at risk follower downtime left, ms       the period's end the uptime of the plan's step
     warning    follower  misses in a row         that bring a ban `outage` in an announced outage
     ban        follower  when it ends            1: likewise;     misses or spam
                                                  2: not its first ban
@@ -51,6 +52,7 @@ from super_node.ledger.enrollment.followers import HIT, Follower
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import unmeasured, uptime
+from super_node.ledger.measurement.interruptions import health_since
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.ledger.notification.watch import (
     CERTIFICATE,
@@ -87,8 +89,9 @@ STAFF = "staff"
 UNMEASURED, MEASURED = "unmeasured", "measured"
 BY_PROBE, BY_RETIREMENT = "probe", "retirement"  # what has ended a ban
 RETIRED, TRANSFERRED, RECEIVED = OF_ENROLLMENT = "retired", "transferred", "received"
+PAY_AT_RISK = "pay at risk"
 OF_HEALTH = (DOWN, STILL_DOWN, FLAPPING, UP, STABLE, CERTIFICATE)
-OF_FOLLOWER, OF_PAYOUT = (*OF_HEALTH, WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
+OF_FOLLOWER, OF_PAYOUT = (*OF_HEALTH, PAY_AT_RISK, WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
 
 
 class StaffNews(StrEnum):
@@ -210,7 +213,7 @@ class Notices:
                 timesheet = uptime.Timesheet.decode(follower.timesheet)
                 if timesheet.retired:  # during its last turn
                     return
-                watch.since = timesheet.since
+                watch.since = health_since(follower, timesheet)
                 self.watched.pop(follower.id, None)
                 self.watched[follower.id] = watch
             watch.reason = measured.reason

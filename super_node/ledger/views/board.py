@@ -14,6 +14,7 @@ import msgspec
 from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower
 from super_node.ledger.enrollment.roster import why_not_up
 from super_node.ledger.enrollment.terms import Away, Terms, Window
+from super_node.ledger.measurement.interruptions import health_since
 from super_node.ledger.measurement.response_times import recent_ms
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, UP, Timesheet, Totals
 from super_node.ledger.money.periods import Period
@@ -42,6 +43,7 @@ class Row(msgspec.Struct, frozen=True, gc=False):
     follower: Follower  # a copy
     away: Sequence[Away]
     absent_turns: int = 0  # that it would have had since it left or was banned
+    owned_since: int = 0
 
     @property
     def timesheet(self) -> Timesheet:
@@ -121,13 +123,14 @@ def rows_of(
             terms.owner,
             terms.group,
             health,
-            timesheet.since if counts_time else None,
+            health_since(follower, timesheet) if counts_time else None,
             why_not_up(ledger, follower, timesheet) if counts_time and timesheet.health != UP else None,
             period_times(follower, timesheet, period) if period else timesheet.totals,
             recent_ms(trail.points) if trail and health == "up" and terms.check else None,
             copy(follower),
             (*terms.away, *windows(terms.group)) if terms.away else windows(terms.group),
             _absent_turns(ledger, follower, timesheet, at_ms) if health == "down" else 0,
+            terms.owned_since,
         )
 
 

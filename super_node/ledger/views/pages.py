@@ -17,6 +17,7 @@ from super_node.ledger.enrollment.tenure import ALWAYS, Tenure, readable
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import response_times
 from super_node.ledger.measurement.daily import DAYS, DailyTotals, first_day, sum_of
+from super_node.ledger.measurement.interruptions import interruptions_of
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
 from super_node.ledger.measurement.why import Trail
@@ -98,6 +99,8 @@ def follower_page(ledger: Ledger, context: Context, words: Words) -> Reply:
         info["period"] = {"name": period.name, **times.percentages(context.rules)}
     if site := site_of(ledger, follower.id):
         info["name"] = site
+    if follower.interruptions:
+        info["interruptions"] = [each for each in interruptions_of(follower) if tenure.contains(*each)]
     if follower.daily:
         info |= _daily_totals(ledger, context, follower, tenure)
     return _json(

@@ -16,6 +16,7 @@ from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
 from super_node.ledger.enrollment.requests import DISPUTE, URL
 from super_node.ledger.measurement.check_parser import MAX_URL_BYTES
+from super_node.ledger.measurement.interruptions import joined
 from super_node.ledger.times import YEAR_S
 from super_node.operations import own_maintenance, requests
 from super_node.web.evidence import evidence
@@ -93,7 +94,7 @@ def end_maintenance(follower: str) -> Response:
 def outages(follower: str) -> Response:
     service = _service(follower)
     waiting = requests.open_requests(visit.cluster, service["owner"], DISPUTE, follower)
-    found = requests.read_outages(visit.cluster, follower)
+    found = _outages(service)
     return show("own/outages.html", service=service, outages=found, waiting=waiting)
 
 
@@ -101,7 +102,7 @@ def outages(follower: str) -> Response:
 def dispute(follower: str) -> Response:
     """The parameter `from` is the outage's beginning. The form keeps the end that the owner has seen."""
     service, begins_at = _service(follower), number(request.args.to_dict(), "from", 0)
-    found = requests.read_outages(visit.cluster, follower)
+    found = _outages(service)
     outage = next((each for each in found if each.begins_at == begins_at), None)
     form = DisputeForm(obj=outage)
     if form.validate_on_submit():
@@ -124,6 +125,18 @@ def url(follower: str) -> Response:
             return done(message, url_for("requests.one", request_id=visit.key))
     waiting = requests.open_requests(visit.cluster, service["owner"], URL, follower)
     return show("own/url.html", service=service, form=form, waiting=waiting)
+
+
+def _outages(service: dict[str, Any]) -> list[requests.Outage]:
+    """Return the outages that can be disputed, newest first. One dispute covers all parts of an outage."""
+    found = requests.read_outages(visit.cluster, service["id"])
+    interruptions = {(begin, end) for begin, end in service.get("interruptions", ())}
+    return [
+        msgspec.structs.replace(
+            parts[-1], begins_at=parts[0].begins_at, probes=[each for part in parts for each in part.probes]
+        )
+        for parts in reversed(joined(reversed(found), interruptions))
+    ]
 
 
 def _service(follower: str) -> dict[str, Any]:

@@ -34,6 +34,7 @@ ARGUMENTS: dict[str, list[str | int]] = {
     "ONCE": ["session", 1, "INCR", "n"], "SETEX": ["k", 9, "v"], "PSETEX": ["k", 9, "v"],
     "EXPIREAT": ["k", 9], "PEXPIREAT": ["k", 9], "GETRANGE": ["k", 0, 1], "COPY": ["k", "n"],
     "FOLLOWER CHECK": ["w", "OFF"], "FOLLOWER WEIGHT": ["w", 2], "FOLLOWER AWAY": ["w", "now", 9, "why"],
+    "NOTICE WARN": ["2020-01", "w", 1000, 90],
     "FOLLOWER BACK": ["w"], "FOLLOWER NOTIFY": ["w", "OFF"], "FLEET APPLY": ["run", "OWNER", "SET", "o"],
     "FLEET ANNOUNCE": ["w", "now", 9, "why"], "FLEET EXCUSE": ["c", "-9s", "now", "why"],
     "REQUEST ACCOUNT": ["r", "o", "o@example.org", "holder"], "FOLLOWER PUSH": ["w", "OFF"],

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from super_node.ledger.money.payments import Share
-from super_node.ledger.money.plans import Plan
+from super_node.ledger.money.plans import Budget, Plan
 from super_node.pay.compute import factor_rule
 
 
@@ -35,6 +35,11 @@ class Allowance(NamedTuple):
     can_recover: bool = False
 
 
+def is_funded(budget: Budget) -> bool:
+    """Whether a service of this budget can earn anything."""
+    return all(Fraction(each) for each in (budget.pool, budget.rate) if each is not None)
+
+
 def allowance_of(plan: Plan, share: Share, left_ms: int) -> Allowance:
     """Return the allowance of a service that will be measured for another `left_ms` of the period.
 
@@ -48,7 +53,7 @@ def allowance_of(plan: Plan, share: Share, left_ms: int) -> Allowance:
         return rule(final) or 0
 
     best = factor(0)
-    if not best or not all(Fraction(each) for each in (budget.pool, budget.rate) if each is not None):
+    if not best or not is_funded(budget):
         return Allowance(can_earn=False)
     threshold = None
     measured_ms = share.up_ms + share.down_ms + left_ms

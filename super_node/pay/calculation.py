@@ -125,8 +125,8 @@ class Calculation:
             ("− Above the most that one owner earns in a period", self.capped(payment, lines)),
             ("+ Back pay", payment.back_pay),
             ("− Withheld for your negative balance", withheld),
-            ("+ Carried from earlier payouts", payment.carried_in),
-            (f"− Carried to the next payout ({payment.held})", payment.carried),
+            ("+ Owed from earlier payouts", payment.carried_in),
+            (f"− Stays owed ({payment.held})", payment.carried),
         )
         return [
             ("Earned by your services", to_money(of_lines, decimals)),

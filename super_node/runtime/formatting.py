@@ -11,6 +11,11 @@ def counted(number: int, thing: str) -> str:
     return f"{number:,} {thing}{'' if number == 1 else 's'}"
 
 
+def figure(number: float, *, signed: bool = False) -> str:
+    """Format -1200 as "−1,200". signed: put a plus before a positive number."""
+    return (f"{number:+,}" if signed and number else f"{number:,}").replace("-", "−")
+
+
 def listed(items: Sequence[str]) -> str:
     """Return one or more items as in "a, b and c"."""
     *others, last = items

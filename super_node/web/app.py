@@ -20,9 +20,10 @@ from super_node.commands import RefusedError
 from super_node.operations.effects import MOST_EFFECTS
 from super_node.pay.money import display
 from super_node.runtime.asking import ClusterError, OldRulesError
-from super_node.runtime.formatting import counted, duration
+from super_node.runtime.formatting import counted, figure, short_duration
 from super_node.runtime.program import PROGRAM
 from super_node.web import for_people, gate, sessions, work
+from super_node.web.charts import day_name
 from super_node.web.forms import sentence
 from super_node.web.jobs import DETACH_S, Job
 from super_node.web.pages import (
@@ -102,6 +103,7 @@ def flask_app() -> Flask:
     jinja = app.jinja_env
     jinja.trim_blocks = jinja.lstrip_blocks = True
     jinja.filters.update(money=display, moment=_moment, day=_day, counted=counted, sentence=sentence)
+    jinja.filters.update(clock=_clock, figure=figure, percent=_percent, utc_day=day_name)
     jinja.filters.update(lasting=_lasting)
     jinja.globals["MOST_EFFECTS"] = MOST_EFFECTS
     jinja.globals.update(
@@ -238,16 +240,24 @@ def _menu() -> list[tuple[str, str, int]]:
     return links
 
 
-def _page_url(page: int) -> str:
-    return f"{visit.url.partition('?')[0]}?{urlencode({**request.args, 'page': page})}"
+def _page_url(page: int, parameter: str = "page") -> str:
+    return f"{visit.url.partition('?')[0]}?{urlencode({**request.args, parameter: page})}"
 
 
 def _moment(at_ms: int, seconds: bool = False) -> str:
-    return f"{_day(at_ms)}, {datetime.fromtimestamp(at_ms / 1000, visit.zone):%H:%M{':%S' * seconds} %Z}"
+    return f"{_day(at_ms)}, {_clock(at_ms, seconds)}"
+
+
+def _clock(at_ms: int, seconds: bool = True) -> str:
+    return datetime.fromtimestamp(at_ms / 1000, visit.zone).strftime("%H:%M:%S %Z" if seconds else "%H:%M %Z")
+
+
+def _percent(value: float | None) -> str:
+    return "–" if value is None else f"{value:.2f}%"
 
 
 def _lasting(ms: int) -> str:
-    return duration(str(-(-ms // 1000))).removesuffix(" 0 min").removesuffix(" 0 s")
+    return short_duration(-(-ms // 1000))
 
 
 def _day(at_ms: int) -> str:

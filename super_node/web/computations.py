@@ -22,6 +22,7 @@ from super_node.web.pages import Page, PageError, refusal
 PATIENCE_S = 7.0  # of a request; the computation continues, and a later request gets its result
 BURST_CPU_S = 10.0  # what computations may cost before they are limited to 1 ÷ REST of the time
 MAX_FAILED_S = 10.0  # for which a failure is reused
+MAX_STALE_S = 60.0  # an older result does not stand in for the next
 _UNFINISHED = "BUSY this node is still computing the page: try again"
 _TOO_MANY = "BUSY this node has computed too many other pages: try again in a few minutes"
 
@@ -33,6 +34,7 @@ log = logging.getLogger(__name__)
 class _Entry:
     future: Future[Any] = field(default_factory=Future)  # the result, or the Page that says why there is none
     fresh_until_s: float = math.inf
+    previous: Any = None  # the result that this one is about to replace
 
 
 class Computations(Generic[_Result]):
@@ -58,6 +60,19 @@ class Computations(Generic[_Result]):
 
     def result(self, key: str, compute: Callable[[], _Result], patience_s: float = PATIENCE_S) -> _Result:
         """Return a recent result, or that of compute(), which may raise RefusedError. Raises PageError."""
+        result = self._wait(self._entry(key, compute), patience_s)
+        if result is None:
+            raise PageError(refusal(_UNFINISHED))
+        return result
+
+    def recent(self, key: str, compute: Callable[[], _Result], patience_s: float) -> _Result | None:
+        """As `result`, but return the previous result or None if the computation takes longer."""
+        entry = self._entry(key, compute)
+        previous: _Result | None = entry.previous
+        result = self._wait(entry, patience_s)
+        return previous if result is None else result
+
+    def _entry(self, key: str, compute: Callable[[], _Result]) -> _Entry:
         with self._lock:
             entry = self._entries.get(key)
             if entry is None or entry.fresh_until_s <= self._clock():
@@ -66,11 +81,14 @@ class Computations(Generic[_Result]):
                 raise PageError(refusal(_TOO_MANY))
             self._entries.pop(key, None)
             self._entries[key] = entry
+        return entry
+
+    def _wait(self, entry: _Entry, patience_s: float) -> _Result | None:
         try:
             with aside():
                 result: _Result | Page = entry.future.result(patience_s)
         except TimeoutError:
-            result = refusal(_UNFINISHED)
+            return None
         if isinstance(result, Page):
             raise PageError(result)
         return result
@@ -84,7 +102,9 @@ class Computations(Generic[_Result]):
             if oldest is None:
                 return None
             del self._entries[oldest]
-        entry = _Entry()
+        entry, last = _Entry(), self._entries.get(key)
+        if last and self._clock() < last.fresh_until_s + MAX_STALE_S:
+            entry.previous = None if isinstance(result := last.future.result(), Page) else result
         threading.Thread(target=self._run, args=(entry, compute), name="http-compute", daemon=True).start()
         return entry
 
@@ -106,3 +126,4 @@ class Computations(Generic[_Result]):
             self._rested_at_s = max(self._rested_at_s, now_s) + rest_s
         entry.fresh_until_s = now_s + fresh_s
         entry.future.set_result(result)
+        entry.previous = None

@@ -1,4 +1,4 @@
-"""What /api/v1/owners/OWNER shows: the running period so far, the ended ones, and the latest payouts.
+"""What an owner's page and JSON show: the running period so far, the ended ones, and the latest payouts.
 
 One owner's amount depends on all services, so one computation serves all owners.
 """
@@ -22,7 +22,7 @@ from super_node.ledger.measurement.uptime import Totals
 from super_node.ledger.money.journal import PAID
 from super_node.ledger.money.payments import Line, Payment, Share
 from super_node.ledger.money.plans import read_plan
-from super_node.ledger.views.board import Board
+from super_node.ledger.views.board import Board, Row
 from super_node.pay.books import Balance, PaymentState, read_period_plan
 from super_node.pay.calculation import Calculation
 from super_node.pay.compute import PlanError
@@ -43,6 +43,7 @@ from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.program import PROGRAM
 from super_node.settings import ConfigError, PayoutSettings
+from super_node.web.outlook import Outlook, Outlooks
 
 PAGE = 100  # services
 MOST_STATEMENTS = 24
@@ -55,6 +56,7 @@ log = logging.getLogger(__name__)
 
 
 class _Paid(msgspec.Struct, frozen=True, gc=False):
+    earned: str
     amount: str
     carried: str
 
@@ -87,7 +89,8 @@ class Earnings:
     def __init__(self, cluster: Asker, board: Board, past: list[_Past], steps: Sequence[Fraction]) -> None:
         self._at = round(1000 * time.time())
         self._past, self._steps = past, steps
-        self._names = {(row.owner, row.id): row.name for row in board.rows}
+        self._board, self.counted_at = board, board.at
+        self._rows = {row.id: row for row in board.rows}
         owners = read_owners(cluster)
         alike = Counter(each.name for each in owners)
         self.ids_by_name = {each.name: each.id for each in owners if alike[each.name] == 1}
@@ -99,28 +102,27 @@ class Earnings:
         self.problem: str | None = None
         self._shares: dict[str, Sequence[Share]] = {}
         self._payments: dict[str, Payment] = {}
-        self._pay: tuple[Plan, Calculation] | None = None
+        self._pay: Outlooks | None = None
         self._sums: dict[str, dict[str, Any]] = {}  # of the owners that have asked
+        self._ranked: dict[str, tuple[list[Share], int]] = {}  # likewise
 
     def read_pay(self, cluster: Asker, period: Period, plan: Plan) -> None:
         """Compute what a dry run of the period's payout does. Raises PlanError."""
         result = Settlement(cluster, period).compute(plan)
         self._shares = {**by_owner(result.lines)}
         self._payments = {each.owner: each for each in result.payments}
-        self._pay = plan, Calculation(plan, period.length_ms, result)
+        self._pay = Outlooks(plan, Calculation(plan, period.length_ms, result), period.until, self._board)
 
     def read_points(self, cluster: Asker, period: Period) -> None:
         """Read the period's times and points, without money."""
         self._shares = {**by_owner(sorted(read_shares(cluster, period.name), key=lambda each: each.follower))}
 
-    def shown(
-        self, owner: str, page: int, balances: Sequence[Balance], payments: Sequence[PaymentState]
+    def summary(
+        self, owner: str, balances: Sequence[Balance], payments: Sequence[PaymentState]
     ) -> dict[str, Any]:
-        """Return one owner's figures, with one page of its services. balances, payments: the owner's."""
+        """Return one owner's figures, without its services. balances, payments: the owner's."""
         states = {each.payout: each for each in payments}
         shares, period = self._shares.get(owner, ()), self.period
-        pages = max(1, -(-len(shares) // PAGE))
-        page = min(page, pages)
         if owner not in self._sums:
             self._sums[owner] = {**_figures(shares, self._steps), "pay": self._pay_of(owner, shares)}
         return {
@@ -134,9 +136,6 @@ class Earnings:
             },
             **self._sums[owner],
             "problem": self.problem,
-            "page": page,
-            "pages": pages,
-            "services": [self._service(each) for each in shares[(page - 1) * PAGE : page * PAGE]],
             "unpaid_periods": [each.name for each in self.unpaid] if self._pay or self.ended else [],
             "ended": [
                 {
@@ -159,7 +158,7 @@ class Earnings:
     def _pay_of(self, owner: str, shares: Sequence[Share]) -> dict[str, Any] | None:
         if self._pay is None:
             return None
-        plan, calculation = self._pay
+        plan, calculation = self._pay.plan, self._pay.calculation
         nothing = dict.fromkeys(_SUMS, to_money(0, plan.decimals))
         payment = self._payments.get(owner) or Payment(
             owner=owner, name=owner, account="", account_changed_at=None, held="", **nothing
@@ -178,11 +177,49 @@ class Earnings:
             "steps": [{"text": text, "amount": amount} for text, amount in steps],
         }
 
-    def _service(self, share: Share) -> dict[str, Any]:
+    def services(self, owner: str, page: int) -> dict[str, Any]:
+        """Return one page of an owner's services, by id."""
+        shares = self._shares.get(owner, ())
+        pages = max(1, -(-len(shares) // PAGE))
+        page = min(page, pages)
+        services = [self.service(each) for each in shares[(page - 1) * PAGE : page * PAGE]]
+        return {"page": page, "pages": pages, "services": services}
+
+    def worst_first(self, owner: str) -> tuple[list[Share], int]:
+        """Return an owner's shares, and how many earn nothing. These come first, then the most downtime."""
+        if owner not in self._ranked:
+            unpaid: list[Share] = []
+            others: list[Share] = []
+            for each in sorted(self._shares.get(owner, ()), key=lambda each: -each.down_ms):
+                is_unpaid = self._pay and isinstance(each, Line) and self._pay.earns_nothing(each)
+                (unpaid if is_unpaid else others).append(each)
+            self._ranked[owner] = unpaid + others, len(unpaid)
+        return self._ranked[owner]
+
+    def row_of(self, share: Share) -> Row | None:
+        """Return a share's service, unless that has another owner now."""
+        row = self._rows.get(share.follower)
+        return row if row and row.owner == share.owner else None
+
+    def outlook(self, share: Share) -> Outlook | None:
+        """Describe a share's pay; None without a plan."""
+        return self._pay.of(share, self.row_of(share)) if self._pay and isinstance(share, Line) else None
+
+    def outlook_of(self, owner: str, follower: str) -> Outlook | None:
+        """Describe a service's pay; None without a plan or a share."""
+        shares = self._shares.get(owner, ())
+        return next((self.outlook(each) for each in shares if each.follower == follower), None)
+
+    def service(self, share: Share) -> dict[str, Any]:
+        """Return a share's figures and its calculation."""
         pay = None
         if self._pay and isinstance(share, Line):
-            pay = {"amount": share.amount, "flagged": share.flagged, **self._pay[1].of(share)._asdict()}
-        name = self._names.get((share.owner, share.follower), share.follower)  # a former owner gets the id
+            pay = {
+                "amount": share.amount,
+                "flagged": share.flagged,
+                **self._pay.calculation.of(share)._asdict(),
+            }
+        name = row.name if (row := self.row_of(share)) else share.follower  # a former owner gets the id
         return {"id": share.follower, "name": name, **_figures([share], self._steps), "pay": pay}
 
 
@@ -254,7 +291,8 @@ class EarningsReader:
             if not (payments := read_page(self._cluster, payout, number).payments):
                 break
             paid |= {
-                sys.intern(each.owner): _Paid(each.amount, sys.intern(each.carried)) for each in payments
+                sys.intern(each.owner): _Paid(each.earned, each.amount, sys.intern(each.carried))
+                for each in payments
             }
         return paid
 

@@ -164,9 +164,10 @@ def uploaded(field: wtforms.Field) -> tuple[str, bytes]:
 
 
 class Paged(Generic[_Row]):
-    """The rows that the parameter `page` asks for. The macro `pager` links to the others."""
+    """The rows that a parameter of the query asks for. The macro `pager` links to the others."""
 
-    def __init__(self, rows: Sequence[_Row], size: int = ROWS_A_PAGE) -> None:
+    def __init__(self, rows: Sequence[_Row], size: int = ROWS_A_PAGE, parameter: str = "page") -> None:
+        self.parameter = parameter
         self.total, self.pages = len(rows), max(1, -(-len(rows) // size))
-        self.page = min(max(request.args.get("page", 1, int), 1), self.pages)
+        self.page = min(max(request.args.get(parameter, 1, int), 1), self.pages)
         self.rows = rows[(self.page - 1) * size : self.page * size]

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import io
 import threading
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from itertools import islice
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from super_node.clients.request import BUSY
 from super_node.commands import RefusedError
+from super_node.database.documents import to_date
 from super_node.database.report import (
     DAY,
     RECORD_KINDS,
@@ -24,21 +27,51 @@ from super_node.database.report import (
 )
 from super_node.database.xlsx import XLSX, to_xlsx
 from super_node.ledger.enrollment.tenure import Tenure
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import observations
+from super_node.ledger.measurement.daily import DAYS
+from super_node.ledger.measurement.uptime import percent
 from super_node.runtime.node_names import Sites
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.threads import DaemonThreads
+from super_node.web.computations import Computations
 from super_node.web.lanes import aside
-from super_node.web.pages import Page, json_page
+from super_node.web.pages import Page, PageError
 from super_node.web.reader import PATIENCE_S
 
 MOST_LINES = 10_000  # of a file: a megabyte as CSV
 PERIODS = (1, 7, 30)  # days
 ON_RECORD = 10  # of each kind, for the owner of a follower
+TURNS_A_PAGE = 100
+STORED_FRESH_S = 30.0
+STORED_PATIENCE_S = 0.2  # then a service's page opens without MongoDB's part
+_KEPT = 32  # results for services' pages
 CSV = "text/csv; charset=utf-8"
 _READERS = 4
 _Result = TypeVar("_Result")
 _NOT_HERE = ("follower", "banned_s")
+
+
+class Wanted(NamedTuple):
+    """What a service's page needs: the turns before an interval, and the days from a midnight. 0: none."""
+
+    name: str
+    tenure: Tenure
+    before: int
+    days_from: int
+
+
+class Stored(NamedTuple):
+    """MongoDB's part of a service's page. problem: why some of it is missing. events: the time, the kind and
+    the document, newest first. before: where earlier turns continue. uptimes: by day."""
+
+    problem: str | None
+    periods: Sequence[dict[str, Any]] = ()
+    events: Sequence[tuple[int, str, dict[str, Any]]] = ()
+    turns: Sequence[dict[str, Any]] = ()
+    before: int | None = None
+    uptimes: Mapping[int, float | None] = {}
+    is_pending: bool = False
 
 
 class History:
@@ -46,6 +79,20 @@ class History:
 
     def __init__(self, records: Records | None) -> None:
         self._records, self._readers = records, threading.Semaphore(_READERS)
+        self._stored = Computations[Stored](
+            threading.Lock(), _KEPT, STORED_FRESH_S, cpu_clock=time.thread_time
+        )
+
+    def stored(self, wanted: Wanted, sites: Sites) -> Stored:
+        """Return a recent result without waiting long."""
+        if self._records is None:
+            return Stored("this node has no database")
+        read = partial(_read_stored, wanted, sites, self._records)
+        try:
+            found = self._stored.recent(repr(wanted), read, STORED_PATIENCE_S)
+        except PageError:
+            return Stored("this node cannot read MongoDB now")
+        return found or Stored("MongoDB has not responded yet", is_pending=True)
 
     def read(self, read: Callable[[Records], _Result]) -> _Result:
         """Return read(records). Raises RefusedError."""
@@ -68,7 +115,26 @@ def _told(problem: ReportError) -> str:
     return problem.public if isinstance(problem, AwayError) else str(problem)
 
 
-def record(name: str, tenure: Tenure, records: Records) -> Page:
+def _read_stored(wanted: Wanted, sites: Sites, records: Records) -> Stored:
+    name, tenure, before, days_from = wanted
+    found = record(name, tenure, records)
+    events = [(each.get("from") or each["at"], kind, each) for kind in RECORD_KINDS for each in found[kind]]
+    events.sort(key=lambda each: -each[0])
+    stored = Stored(found["problem"], found["periods"], events[:ON_RECORD])
+    if before and not stored.problem:
+        page = turns(name, before, TURNS_A_PAGE, tenure, sites, records)
+        stored = stored._replace(problem=page["problem"], turns=page["turns"], before=page["before"])
+    if not days_from or stored.problem:
+        return stored
+    try:
+        days = records.daily_uptime([name], to_date(days_from), DAYS)[name]
+    except ReportError as problem:
+        return stored._replace(problem=_told(problem))
+    by_day = {days_from + number * DAY_MS: percent(*times) for number, times in enumerate(days)}
+    return stored._replace(uptimes={at: up for at, up in by_day.items() if tenure.contains(at, at + DAY_MS)})
+
+
+def record(name: str, tenure: Tenure, records: Records) -> dict[str, Any]:
     """What MongoDB has on one follower, for its owner. problem: why there is nothing."""
     found: dict[str, Any] = {"id": name, "problem": None, "periods": []}
     found |= {kind: [] for kind in RECORD_KINDS}
@@ -80,10 +146,12 @@ def record(name: str, tenure: Tenure, records: Records) -> Page:
         found |= record.newest
     except ReportError as problem:
         found["problem"] = _told(problem)
-    return json_page(found)
+    return found
 
 
-def turns(name: str, before: int, count: int, tenure: Tenure, sites: Sites, records: Records) -> Page:
+def turns(
+    name: str, before: int, count: int, tenure: Tenure, sites: Sites, records: Records
+) -> dict[str, Any]:
     """A page of one follower's turns. problem: why there is nothing."""
     found: list[dict[str, Any]] = []
     problem = None
@@ -96,7 +164,7 @@ def turns(name: str, before: int, count: int, tenure: Tenure, sites: Sites, reco
             observations.add_sites(turn["seen"], sites)
             turn["why"] = observations.sentence(turn["seen"], turn["excuse"])
     last = found[count - 1]["interval"] if len(found) > count else None
-    return json_page({"id": name, "problem": problem, "before": last, "turns": found[:count]})
+    return {"id": name, "problem": problem, "before": last, "turns": found[:count]}
 
 
 def rewards(

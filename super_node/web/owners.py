@@ -15,17 +15,20 @@ from super_node.database.report import Records
 from super_node.ledger import arguments
 from super_node.ledger.state import OWNER
 from super_node.operations.fleet.roster import Owner, RosterPage
-from super_node.pay.books import Balances, Payments
+from super_node.pay.books import Balance, Balances, Payments, PaymentState
 from super_node.pay.reading import as_payout
 from super_node.runtime.asking import OldRulesError, ask_json
 from super_node.settings import Settings
 from super_node.web.boards import Boards
-from super_node.web.computations import Computations
+from super_node.web.computations import PATIENCE_S, Computations
 from super_node.web.earnings import Earnings, EarningsReader, has_statements
 from super_node.web.pages import Page, PageError, json_page, refusal
 from super_node.web.reader import WorkerAsker
-from super_node.web.routes import NOT_OWN
+from super_node.web.routes import NOT_OWN, Needs
 from super_node.web.statements import NO_STATEMENT, Statements
+
+# The amounts follow from PERIOD SHARES. An open dashboard must not publish money and accounts.
+OWNERS = Needs("FOLLOWER LIST", "PERIOD SHARES", owner=["FLEET LIST"], default=["OWNER LIST"])
 
 KEPT_PAYOUTS = 3
 STATEMENTS_FRESH_S = 60.0  # only what MongoDB adds to a statement can change
@@ -69,17 +72,28 @@ class OwnerPages:
         return next(iter(found.owners), None)
 
     def _read_earnings(self) -> Earnings:
-        return self._earnings.result("", partial(self._reader.read, self._boards.recent()))
+        return self._earnings.result("", self._compute)
 
-    def figures(self, page: int, owner: Owner) -> Page:
-        """Return /api/v1/owners/OWNER. The books are read for each request."""
-        own = "0", "OWNER", owner.id
+    def _compute(self) -> Earnings:
+        return self._reader.read(self._boards.recent(PATIENCE_S))
+
+    def recent_earnings(self, patience_s: float) -> Earnings | None:
+        """Return all owners' figures; None if they are still being computed."""
+        return self._earnings.recent("", self._compute, patience_s)
+
+    def books(self, owner: str) -> tuple[list[Balance], list[PaymentState]]:
+        """Return an owner's balances and latest payments. They are read for each request."""
+        own = "0", "OWNER", owner
         try:
             balances = ask_json(self._cluster, Balances, "MONEY", "BALANCES", *own).balances
-            payments = ask_json(self._cluster, Payments, "MONEY", "PAYMENTS", *own, "LATEST").payments
+            return balances, ask_json(self._cluster, Payments, "MONEY", "PAYMENTS", *own, "LATEST").payments
         except OldRulesError:  # until all nodes are upgraded, the cluster has no books
-            balances, payments = [], []
-        shown = self._read_earnings().shown(owner.id, page, balances, payments)
+            return [], []
+
+    def figures(self, page: int, owner: Owner) -> Page:
+        """Return /api/v1/owners/OWNER."""
+        books, earnings = self.books(owner.id), self._read_earnings()
+        shown = earnings.summary(owner.id, *books) | earnings.services(owner.id, page)
         return json_page({"id": owner.id, "name": owner.name} | shown)
 
     def statement(self, name: str, owner: Owner) -> Page:

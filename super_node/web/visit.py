@@ -54,7 +54,7 @@ class Visit:
         """A Progress (runtime/progress.py) for the page that the browser shows during long work."""
         self.job.progress = step, done, total
 
-    @property
+    @cached_property
     def zone(self) -> ZoneInfo:
         """The time zone of the pay periods."""
         return zone_named(self.settings.payouts.timezone)

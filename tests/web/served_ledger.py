@@ -6,6 +6,7 @@ import json
 from base64 import b64encode
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from msgspec.structs import replace
 
@@ -79,6 +80,7 @@ class ServedLedger:
         directory: Path | None = None,
         users_file: str = USERS,
         records: Records | None = None,
+        settings: Settings | None = None,
     ) -> None:
         self.book, self.status = book, {}
         self._board: Board | None = None
@@ -90,14 +92,16 @@ class ServedLedger:
             Meter(),
             users,
             records=records,
+            current_settings=lambda: settings or Settings(),
             submit=worker(self._reply),
             board=lambda: self._board,
             problems=ProblemList(lambda: status(**self.status), Settings).current,
         )
 
-    def get(self, target: str, user: str = "", accept: str = "") -> Page:
+    def get(self, target: str, user: str = "", accept: str = "", **headers: str) -> Page:
         login = f"Basic {b64encode(f'{user}:{SECRET}'.encode()).decode()}" if user else ""
-        return answer(self._site, target, authorization=login, accept=accept)
+        with mock.patch("super_node.web.service_page.now_ms", lambda: self.book.at_ms):
+            return answer(self._site, target, authorization=login, accept=accept, **headers)
 
     def json(self, target: str, user: str = "") -> Any:
         return json.loads(self.get(f"/api/v1/{target}", user).body)

@@ -22,9 +22,8 @@ NAMES = "#services tbody th"
 def visit(page: Page, served: ServedLedger, target: str = "/", user: str = "") -> None:
     def fulfill(route: Route, request: Request) -> None:
         url = urlsplit(request.url)
-        if url.path.startswith(("/api/v1/records/", "/api/v1/owners/")):  # these need other threads
-            return route.abort()
-        found = served.get(f"{url.path}?{url.query}", user, request.headers.get("accept", ""))
+        given = {name: request.headers.get(name, "") for name in ("accept", "x-brief")}
+        found = served.get(f"{url.path}?{url.query}", user, **given)
         headers = {"Content-Type": found.kind, **dict(found.headers)}
         return route.fulfill(status=found.code, body=found.body, headers=headers)
 
@@ -144,7 +143,7 @@ def test_an_owners_headline_is_not_green_while_the_node_replays_its_log(page: Pa
     visit(page, served, "/o/ann")
     expect(page.locator("#top")).to_have_class("ok")
     served.status = {"last_log_index": 10_000}
-    page.clock.fast_forward(POLL_MS)
+    page.clock.fast_forward(2 * POLL_MS)
     expect(page.locator("#health")).to_have_text("The current status is unknown")
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import Page, expect
 
-from super_node.web import earnings
+from super_node.web import owner_page
 from tests.cli.payouts.test_period_payout import POOL, Office, office  # noqa: F401 - a fixture
+from tests.web.browsing import assert_accessible
 from tests.web.conftest import Serve
 from tests.web.owner_support import Port, login, turns
 from tests.web.test_dashboard import EVIL, LONG
@@ -34,7 +35,7 @@ def test_an_owner_lands_on_its_page_and_opens_a_statement(office: Office, serve:
     page.set_viewport_size({"width": 360, "height": 640})
     visit(page, port)
     expect(page.locator("#place")).to_have_text(EVIL)
-    expect(page.locator("#pay div").first).to_have_text("Earned so far Provisional3,750.00 USDm")
+    expect(page.locator("#amount")).to_have_text("3,750.00 USDm earned so far")
     expect(page.locator("#services tbody th")).to_have_text([LONG])
     page.get_by_text("How the amount is calculated").press("Enter")
     expect(page.locator("#lines tbody th")).to_have_text([LONG, "sold"], use_inner_text=True)
@@ -44,21 +45,65 @@ def test_an_owner_lands_on_its_page_and_opens_a_statement(office: Office, serve:
     assert {port.get(each).code for each in links} == {200}
 
     page.locator("#statements a").press("Enter")
-    expect(page.locator(".amount")).to_contain_text("5,000.00")
+    expect(page.locator("p.amount")).to_contain_text("5,000.00")
     expect(page.locator(".amount")).to_have_css("border-top-style", "solid")  # the policy allows its style
 
 
 def test_without_a_plan_the_page_has_points_page_by_page(
     office: Office, serve: Serve, page: Page, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(earnings, "PAGE", 1)
+    monkeypatch.setattr(owner_page, "SERVICES_A_PAGE", 1)
     office.plan("payouts: {period: day}")
     office.cluster.ok("FOLLOWER", "SET", "c", "ENROLL", "OWNER", "ann")
     turns(office, 3)
     visit(page, Port(office, serve))
-    expect(page.locator("#pay div")).to_have_text(["Points60"])
+    expect(page.locator("#amount")).to_have_text("60 points so far")
     expect(page.locator("#statements-section")).to_be_hidden()
-    page.get_by_text("Points by service").press("Enter")
-    page.locator("#lines-next").press("Enter")
-    expect(page.locator("#lines tbody tr > *")).to_have_text(["c", "100.00%", "30"])
-    expect(page.locator("#lines-next")).to_be_focused()
+    page.get_by_role("link", name="Next").press("Enter")
+    expect(page.locator("#earned li")).to_have_text(["30 points c had an uptime of 100.00%."])
+
+
+def test_a_phone_shows_at_once_why_services_that_are_up_earn_nothing(
+    office: Office, serve: Serve, page: Page
+) -> None:
+    office.plan(POOL.replace("90:", "85:"))
+    for name in "cd":
+        office.cluster.ok("FOLLOWER", "SET", name, "ENROLL", "OWNER", "ann")
+    office.pay("first", "--period", office.day())
+    office.day(b=5)
+    for silent in ("cd", "d", ""):
+        turns(office, 1, *silent)
+    page.set_viewport_size({"width": 375, "height": 667})
+    visit(page, Port(office, serve))
+    expect(page.locator("#amount")).to_have_text("100.00 EUR earned so far")
+    expect(page.locator("#health")).to_have_text("All 3 services are up")
+    expect(page.locator("#top")).to_have_class("warning")
+    expect(page.locator("#earned li")).to_contain_text(
+        [
+            "d earned nothing, because it was down for 4 h 48 min, so its uptime was 33.33%, below the 85% "
+            "that the plan requires for any pay. It can no longer qualify",
+            "It can still reach 85%, with at most 1 h 12 min more downtime.",
+            "a earned its full pay. It can be down for 3 h 36 min more before it earns nothing.",
+        ]
+    )
+    expect(page.locator("#earned li").last).to_be_in_viewport(ratio=1)
+    assert "×" not in page.locator("main").inner_text()
+    assert [float(each.get_attribute("width") or 0) for each in page.locator(".periods rect").all()] == [
+        33.3,
+        100,
+        60,
+    ]
+    assert_accessible(page)
+
+    page.locator("#earned a").first.click()
+    expect(page.locator("p#earned")).to_contain_text("It earned nothing")
+    expect(page.locator("#top")).to_have_class("warning")
+
+
+def test_a_statement_lists_an_interrupted_outage_once(office: Office, serve: Serve, page: Page) -> None:
+    turns(office, 1, "a")
+    office.cluster.do.now_ms += 3_600_000
+    office.pay("first", "--period", office.day(a=1))
+    visit(page, Port(office, serve))
+    page.locator("#statements a").click()
+    expect(page.locator("[data-name=Length]")).to_have_text(["4:48:00"])

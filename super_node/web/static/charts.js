@@ -8,7 +8,6 @@ const OUTCOMES = { hit: "answered", excused: "excused", missed: "missed" };
 
 export const SAMPLES = 720; // of the last hour
 const STEP_S = 5;
-const SPANS_S = [20, 60, 240, 600, 1800, 3600, 7200, 21600, 43200, 86400]; // their halves are round too
 
 /** A column for each interval, the newest at the right: turns answered, above them excused and missed. */
 export function intervalStrip(intervals, nodeName) {
@@ -61,67 +60,6 @@ export function hourChart(title, unit, samples) {
     picture(`0 0 ${span - 1} 100`, label, shape("path", { d: path })),
     element("p", { class: "axis", "aria-hidden": "true" },
       [`${duration(span * STEP_S)} ago`, peak, "now"].map((text) => element("span", {}, text))));
-}
-
-/**
- * A column for each point of a follower's response times, as wide as its turns took; below them a mark where turns were
- * missed, behind them its maintenance. turnMs: from one turn to the next. limitMs: the check's WITHIN.
- */
-export function responseChart(points, turnMs, away, limitMs) {
-  const now = Math.max(Date.now(), points.at(-1).at + 1); // the reader's clock may be slow
-  const spanS = SPANS_S.find((each) => now - points[0].at <= each * 1000) ?? SPANS_S.at(-1);
-  const x = (at) => Math.min(Math.max(1000 - (now - at) / spanS, 0), 1000);
-  const across = (from, until, least) => {
-    const width = Math.max(x(until) - x(from), least);
-    return { x: Math.min(x(from), 1000 - width), width };
-  };
-  const [slowest, longest] = ["mean_ms", "longest_ms"].map((field) => Math.max(0, ...points.map((each) => each[field])));
-  // Neither one slow turn nor a generous limit may flatten all columns.
-  const top = roundUp(Math.max(Math.min(longest, 4 * slowest), limitMs <= 10 * slowest ? limitMs * 1.1 : 0));
-  const y = (ms) => 100 - Math.min(Math.max((ms / top) * 100, 1), 100);
-  const columns = points.map(({ at, turns, missed, mean_ms, longest_ms }, n) => {
-    const toNext = (points[n + 1]?.at ?? Infinity) - at; // more than its turns took, if some were not tested
-    const width = (toNext < 1.5 * turns * turnMs ? toNext : turns * turnMs) * (points.length > 40 ? 1 : 0.9);
-    const part = (name, ms) => shape("rect", { class: name, ...across(at, at + width, 1), y: y(ms), height: 100 - y(ms) });
-    return shape("g", {},
-      shape("title", {}, `From ${time(at)}: ${timesInWords(turns, missed, mean_ms, longest_ms)}`),
-      mean_ms !== null && [part("longest", longest_ms), part("hit", mean_ms)],
-      missed > 0 && shape("rect", { class: "missed", ...across(at, at + width, 6), y: 103, height: 7 }));
-  });
-  const shownAway = away.filter(({ until }) => x(until) > 0);
-  const bands = shownAway.map(({ from, until, reason }) =>
-    shape("rect", { class: "away", ...across(from, until, 6), y: 0, height: 110 }, shape("title", {}, `Maintenance: ${reason}`)));
-  const rule = (name, height) => shape("line", { class: name, x1: 0, x2: 1000, y1: height, y2: height });
-  const sum = (value, some = points) => some.reduce((total, each) => total + value(each), 0);
-  const timed = points.filter(({ mean_ms }) => mean_ms !== null);
-  const mean = timed.length ? sum((each) => each.mean_ms * each.turns, timed) / sum((each) => each.turns, timed) : null;
-  const told = timesInWords(sum((each) => each.turns), sum((each) => each.missed), mean && Math.round(mean), longest);
-  const caption = `Response times since ${time(points[0].at)}: ${told}`;
-  const keys = {
-    hit: "mean", longest: "maximum", missed: "missed turns", away: shownAway.length > 0 && "maintenance",
-    limit: limitMs && `limit ${number(limitMs, " ms")}${limitMs > top ? ", off the scale" : ""}`,
-  };
-  const labels = (name, texts) =>
-    element("p", { class: name, "aria-hidden": "true" }, texts.map((text) => element("span", {}, text)));
-  return element("figure", { class: "times" },
-    element("figcaption", {}, caption),
-    labels("scale", [top, top / 2, 0].map((ms) => number(ms, " ms"))),
-    picture("0 0 1000 110", caption,
-      bands, [0, 50, 100].map((height) => rule("grid", height)), columns, limitMs > 0 && limitMs <= top && rule("limit", y(limitMs))),
-    labels("axis", [`${duration(spanS)} ago`, `${duration(spanS / 2)} ago`, "now"]),
-    element("p", { class: "legend" },
-      Object.entries(keys).filter(([, text]) => text).map(([name, text]) => element("span", { class: name }, text))));
-}
-
-function timesInWords(turns, missed, mean, longest) {
-  const times = mean === null ? "" : `; mean ${number(mean, " ms")}, maximum ${number(longest, " ms")}`;
-  return `${count(turns, "turn")} checked, ${number(missed)} missed${times}`;
-}
-
-/** The next round number whose half is round too. */
-function roundUp(value) {
-  const power = 10 ** Math.floor(Math.log10(Math.max(value, 1)));
-  return [2, 4, 6, 8, 10].map((factor) => factor * power).find((each) => each >= value);
 }
 
 /** How much of the whole is used up. */

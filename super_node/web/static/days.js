@@ -1,7 +1,7 @@
 // A service's last 90 days, with a bar for each day.
 
 import { element, shape } from "./elements.js";
-import { count, number, percent } from "./words.js";
+import { count, percent } from "./words.js";
 
 const DAY_MS = 86_400_000;
 const DAYS = 90;
@@ -53,23 +53,4 @@ export function strip(days, firstDay) {
 export function key() {
   return ["One bar for each day (UTC):", Object.entries(KINDS).map(([kind, { text }]) =>
     element("small", {}, shape("svg", { viewBox: "0 0 4 20", "aria-hidden": "true" }, bars([kind])), text))];
-}
-
-/** The uptime and the response time in a follower's `days`. */
-export function dailyCharts(days, isComplete) {
-  const axis = (caption) =>
-    element("p", { class: "axis" }, [dayName(days[0].day), caption, "Today"].map((text) => element("span", {}, text)));
-  const timed = days.filter(({ mean_ms }) => mean_ms !== null);
-  const slowest = Math.max(1, ...timed.map(({ mean_ms }) => mean_ms));
-  const columns = timed.map(({ day, mean_ms }) => {
-    const height = Math.max(1, 20 * mean_ms / slowest);
-    return shape("rect", { class: "day-time", x: 5 * (day - days[0].day) / DAY_MS, y: 20 - height, width: 4, height },
-      shape("title", {}, `${dayName(day)}: ${number(mean_ms, " ms")}`));
-  });
-  const caption = `Mean response time, up to ${number(slowest, " ms")}`;
-  return [
-    element("p", { class: "legend" }, key()),
-    strip(days.map((each) => each.uptime_percent), days[0].day), axis(isComplete ? "Uptime" : "Uptime; some earlier measurements are not shown"),
-    timed.length > 0 && [shape("svg", { ...STRIP, "aria-label": caption }, columns), axis(caption)],
-  ];
 }

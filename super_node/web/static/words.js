@@ -19,11 +19,6 @@ export function count(value, one, many = `${one}s`) {
   return `${number(value)} ${value === 1 ? one : many}`;
 }
 
-/** +10, −5 or 0, as what changes a balance. */
-export function change(value) {
-  return (value > 0 ? "+" : "") + number(value);
-}
-
 /** The time of day with the plan's zone, after more than half a day with its date. */
 export function time(ms) {
   if (Math.abs(Date.now() - ms) < 12 * 3600e3) return clock.format(ms);
@@ -36,12 +31,6 @@ export function duration(seconds) {
     if (seconds >= 2 * length || seconds === length) return count(Math.round(seconds / length), unit);
   }
   return count(seconds < 10 ? Math.round(seconds * 10) / 10 : Math.round(seconds), "second");
-}
-
-/** 8 hours, 1 hour 30 minutes, 45 seconds: not rounded. */
-export function length(seconds) {
-  const parts = { hour: Math.floor(seconds / 3600), minute: Math.floor(seconds / 60) % 60, second: seconds % 60 };
-  return Object.entries(parts).filter(([, n]) => n).map(([unit, n]) => count(n, unit)).join(" ") || "0 seconds";
 }
 
 /** 1.5 GB */

@@ -6,7 +6,6 @@ from datetime import UTC, datetime
 from functools import partial
 from urllib.parse import parse_qsl
 
-import msgspec
 from flask import request
 
 from super_node.commands import RefusedError
@@ -15,14 +14,13 @@ from super_node.database.report import (
     midnight,
 )
 from super_node.ledger.arguments import follower_id
-from super_node.ledger.enrollment.tenure import ALWAYS, Tenure
-from super_node.ledger.measurement.check_types import without_private
 from super_node.web import history
 from super_node.web.files import OPENAPI
+from super_node.web.owners import OWNERS
 from super_node.web.pages import JSON, MAX_NUMBER, Page, json_page, number, refusal
 from super_node.web.routes import ANY_USER, PUBLIC, WHOLE_FLEET, Needs, Routes
+from super_node.web.service_data import CHANGES, read_audit, read_service, read_tenure
 from super_node.web.views.dashboard import ONE_FOLLOWER, OWN_FLEET
-from super_node.web.views.owners import OWNERS
 from super_node.web.visit import visit
 
 MOST = 1000  # rows on a page
@@ -82,40 +80,33 @@ def newest(kind: str) -> Page:
 
 @pages.get("/api/v1/followers/<path:follower>", ONE_FOLLOWER)
 def one_follower(follower: str) -> Page:
-    shown = msgspec.json.decode(visit.read("~FOLLOWER", follower))
-    if OWNERS.denial(visit.user, {}):
-        shown.pop("owner_name", None)
-    if _is_anybody():
-        if not visit.site.users.digest:
-            del shown["address"]
-        if check := shown.get("check"):
-            shown["check"] = without_private(check)
-    return json_page(shown)
+    return json_page(read_service(follower))
 
 
 @pages.get("/api/v1/records/<path:follower>", ONE_FOLLOWER)
 def records(follower: str) -> Page:
     name = follower_id(follower.encode())
-    return visit.site.history.read(partial(history.record, name, _tenure(name)))
+    return json_page(visit.site.history.read(partial(history.record, name, read_tenure(name))))
 
 
 @pages.get("/api/v1/turns/<path:follower>", ONE_FOLLOWER)
 def turns(follower: str) -> Page:
     name, before = follower_id(follower.encode()), number(_given(), "before", MAX_NUMBER)
     sites = visit.site.status().sites
-    return visit.site.history.read(partial(history.turns, name, before, _count(), _tenure(name), sites))
+    read = partial(history.turns, name, before, _count(), read_tenure(name), sites)
+    return json_page(visit.site.history.read(read))
 
 
 @pages.get("/api/v1/audit", Needs("FLEET AUDIT", owner=["FLEET AUDIT"]))
 def audit() -> Page:
     given = _given()
     owner = [given["owner"]] if "owner" in given else []
-    return _audit(visit.read("FLEET", "AUDIT", str(number(given, "before", 0)), *owner))
+    return json_page(read_audit("FLEET", "AUDIT", str(number(given, "before", 0)), *owner))
 
 
-@pages.get("/api/v1/audit/<path:follower>", Needs("FOLLOWER AUDIT", owner=["FOLLOWER AUDIT"]))
+@pages.get("/api/v1/audit/<path:follower>", CHANGES)
 def follower_audit(follower: str) -> Page:
-    return _audit(visit.read("FOLLOWER", "AUDIT", follower, str(number(_given(), "before", 0))))
+    return json_page(read_audit("FOLLOWER", "AUDIT", follower, str(number(_given(), "before", 0))))
 
 
 @pages.get("/api/v1/rewards.<any(csv, xlsx):kind>", WHOLE_FLEET)
@@ -142,31 +133,8 @@ def _count() -> int:
     return number(_given(), "count", 100, 1, MOST)
 
 
-def _is_anybody() -> bool:
-    return visit.user is visit.site.users.default and not visit.has_session
-
-
-def _tenure(name: str) -> Tenure:
-    """An owner's login gets only the history of its own time."""
-    return msgspec.json.decode(visit.read("~TENURE", name), type=Tenure) if visit.user.owner else ALWAYS
-
-
 def _as_is(text: str) -> Page:
     return Page(200, JSON, text.encode() + b"\n")
-
-
-def _audit(text: str) -> Page:
-    return _audit_for_anybody(text) if _is_anybody() else _as_is(text)
-
-
-def _audit_for_anybody(text: str) -> Page:
-    """Return audit entries without owners' data, addresses and permissions, for a client that has not logged
-    in."""
-    shown = msgspec.json.decode(text)
-    for entry in shown["entries"]:
-        if entry["action"].startswith(("owner.", "notify", "user")):
-            entry |= {field: entry[field] and "…" for field in ("old", "new")}
-    return json_page(shown)
 
 
 def _yes(given: dict[str, str], name: str, default: str) -> bool:

@@ -1,11 +1,11 @@
-"""The pages of the fleet and of one service. Their scripts get the data from /api/v1."""
+"""The pages of the fleet and of one service."""
 
 from __future__ import annotations
 
 from contextlib import suppress
 from typing import Any
 
-from flask import redirect, render_template, url_for
+from flask import redirect, render_template, request, url_for
 from werkzeug import Response
 
 from super_node.commands import RefusedError
@@ -13,13 +13,15 @@ from super_node.ledger.arguments import follower_id
 from super_node.web import work
 from super_node.web.files import STATIC, tagged
 from super_node.web.first_steps import first_steps
-from super_node.web.pages import HTML, NOT_FOUND, Page
+from super_node.web.pages import HTML, NOT_FOUND, Page, number, refusal
 from super_node.web.routes import PUBLIC, Needs, Routes
+from super_node.web.service_page import service_page
 from super_node.web.visit import visit
 
 OWN_FLEET = Needs("FOLLOWER LIST", owner=["FLEET LIST"])
 ONE_FOLLOWER = Needs("FOLLOWER INFO", owner=["FOLLOWER INFO"])
 _SETUP = Needs("FOLLOWER SET", "PLAN SET")
+_UNAVAILABLE = "The cluster is unavailable: it has no leader, or is overloaded"
 
 pages = Routes("dashboard", dashboard=True)
 
@@ -46,9 +48,16 @@ def fleet() -> Page | Response:
 @pages.get("/f/<follower>", ONE_FOLLOWER)
 def service(follower: str) -> Page:
     try:
-        return frame("follower.html", follower=follower_id(follower.encode()))
+        follower_id(follower.encode())
     except RefusedError:
         return NOT_FOUND
+    before = number(request.args.to_dict(), "before", 0)
+    try:
+        context = service_page(follower, before)
+    except RefusedError as refused:  # the page fills itself once the service or a leader is there
+        is_unknown = refusal(refused.error).code == 404
+        context = {"problem": "There is no service with this id" if is_unknown else _UNAVAILABLE}
+    return Page(200, HTML, render_template("service/page.html", follower=follower, **context).encode())
 
 
 @pages.get("/static/<path:name>", PUBLIC)

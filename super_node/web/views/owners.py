@@ -6,14 +6,12 @@ from flask import redirect, request, url_for
 from werkzeug import Response
 
 from super_node.commands import RefusedError
-from super_node.web.owners import is_id
+from super_node.web.forms import show
+from super_node.web.owner_page import owner_page
+from super_node.web.owners import OWNERS, is_id
 from super_node.web.pages import Page, page_number
-from super_node.web.routes import Needs, Routes
-from super_node.web.views.dashboard import frame
+from super_node.web.routes import Routes
 from super_node.web.visit import visit
-
-# The amounts follow from PERIOD SHARES. An open dashboard must not publish money and accounts.
-OWNERS = Needs("FOLLOWER LIST", "PERIOD SHARES", owner=["FLEET LIST"], default=["OWNER LIST"])
 
 pages = Routes("owners", dashboard=True)
 
@@ -21,14 +19,14 @@ pages = Routes("owners", dashboard=True)
 @pages.get("/o/<typed>", OWNERS)
 def page(typed: str) -> Page | Response:
     try:
-        owner = visit.site.owners.find(typed, visit.user.owner).id
+        owner = visit.site.owners.find(typed, visit.user.owner)
     except RefusedError:  # the page shows the services' health even if the cluster has no leader
         if not is_id(typed) or visit.user.owner not in ("", typed):
             raise
-        owner = typed
-    return (
-        frame("owner.html", owner=owner) if typed == owner else redirect(url_for("owners.page", typed=owner))
-    )
+        return show("own/page.html", owner=typed, name=typed, **owner_page(typed, has_leader=False))
+    if typed != owner.id:
+        return redirect(url_for("owners.page", typed=owner.id))
+    return show("own/page.html", owner=typed, name=owner.name, **owner_page(typed, has_leader=True))
 
 
 @pages.get("/o/<typed>/<path:payout>", OWNERS)

@@ -1,0 +1,126 @@
+"""The figures and the geometry of the charts that templates/charts.html draws as SVG."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from functools import lru_cache
+from typing import NamedTuple
+
+import msgspec
+
+from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.measurement.daily import DailyTotals, first_day
+from super_node.ledger.measurement.uptime import percent
+from super_node.ledger.views.board import Row
+
+_WIDTH, _HEIGHT = 1000, 100
+_BAD_PERCENT = 99
+_SPANS_S = (20, 60, 240, 600, 1800, 3600, 7200, 21600, 43200, 86400)  # their halves are round too
+
+
+class Day(msgspec.Struct):
+    """A service's day (UTC)."""
+
+    day: int
+    uptime_percent: float | None = None
+    mean_ms: int | None = None
+
+    @property
+    def kind(self) -> str:
+        """The class of its bar."""
+        if self.uptime_percent is None:
+            return "none"
+        if self.uptime_percent == 100:
+            return "up"
+        return "partly" if self.uptime_percent >= _BAD_PERCENT else "down"
+
+
+class Timing(msgspec.Struct):
+    """The response times of some consecutive turns."""
+
+    at: int
+    turns: int
+    missed: int
+    mean_ms: int | None
+    longest_ms: int | None
+
+
+@lru_cache(maxsize=256)
+def day_name(at_ms: int) -> str:
+    """Return a day (UTC) as in "3 Nov"."""
+    return f"{datetime.fromtimestamp(at_ms // 1000, UTC):%-d %b}"
+
+
+def days_of(row: Row, at_ms: int, count: int) -> list[Day]:
+    """Return a service's last days, without those of its former owners; none if the ledger has none."""
+    if not row.follower.daily:
+        return []
+    kept = DailyTotals.decode(row.follower.daily).by_day(row.timesheet)
+    days = []
+    for start in range(first_day(at_ms, count), at_ms + 1, DAY_MS):
+        day = kept.get(start) if start > row.owned_since else None
+        days.append(Day(start, percent(day.up_ms, day.down_ms) if day else None))
+    return days
+
+
+class TimeChart(NamedTuple):
+    """Response times from left to right. columns: each with its end. top_ms: the end of the scale."""
+
+    begins_at: int
+    until: int
+    columns: Sequence[tuple[Timing, float]]
+    top_ms: int
+
+    @classmethod
+    def of_turns(cls, points: Sequence[Timing], now_ms: int, turn_ms: int, limit_ms: int) -> TimeChart:
+        """Return the last day, or less for a new service."""
+        until = max(now_ms, points[-1].at + 1)
+        span_s = next((each for each in _SPANS_S if until - points[0].at <= 1000 * each), _SPANS_S[-1])
+        ends = [*(each.at for each in points[1:]), until]
+        # A column is as wide as its turns took, so time without probes stays empty.
+        columns = [
+            (each, each.at + 0.9 * min(end - each.at, each.turns * turn_ms))
+            for each, end in zip(points, ends, strict=True)
+        ]
+        return cls(until - 1000 * span_s, until, columns, _top_ms(points, limit_ms))
+
+    @classmethod
+    def of_days(cls, days: Sequence[Day], limit_ms: int) -> TimeChart:
+        """Return a column for each day's mean."""
+        points = [Timing(each.day, 1, 0, each.mean_ms, None) for each in days if each.mean_ms is not None]
+        columns = [(each, each.at + 0.8 * DAY_MS) for each in points]
+        return cls(days[0].day, days[-1].day + DAY_MS, columns, _top_ms(points, limit_ms))
+
+    def total(self) -> Timing:
+        """Return all columns as one."""
+        points = [each for each, _ in self.columns]
+        timed_turns = sum(each.turns for each in points if each.mean_ms is not None)
+        all_ms = sum(each.turns * (each.mean_ms or 0) for each in points)
+        return Timing(
+            points[0].at,
+            sum(each.turns for each in points),
+            sum(each.missed for each in points),
+            round(all_ms / timed_turns) if timed_turns else None,
+            max(each.longest_ms or each.mean_ms or 0 for each in points),
+        )
+
+    def across(self, begin: float, end: float, least: int = 1) -> tuple[float, float]:
+        """Return the x and the width of a span of time."""
+        scale = _WIDTH / (self.until - self.begins_at)
+        left, right = (min(max(scale * (each - self.begins_at), 0), _WIDTH) for each in (begin, end))
+        width = max(right - left, least)
+        return round(min(left, _WIDTH - width), 1), round(width, 1)
+
+    def height(self, ms: int) -> int:
+        """Return the height of a response time."""
+        return min(max(round(_HEIGHT * ms / self.top_ms), 1), _HEIGHT)
+
+
+def _top_ms(points: Sequence[Timing], limit_ms: int) -> int:
+    """Return a round end for the scale. Neither one slow turn nor a generous limit flattens the columns."""
+    slowest = max((each.mean_ms or 0 for each in points), default=0)
+    longest = max((each.longest_ms or 0 for each in points), default=0)
+    needed = max(slowest, min(longest, 4 * slowest), limit_ms * 11 // 10 if limit_ms <= 10 * slowest else 0)
+    power: int = 10 ** (len(str(needed)) - 1)
+    return next(each * power for each in (2, 4, 6, 8, 10) if each * power >= needed)

@@ -1,0 +1,130 @@
+"""Gathers what /f/NAME shows. Neither MongoDB nor the fleet's amounts can hold the page up for long."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+import msgspec
+from flask import current_app, request
+
+from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.measurement.daily import DAYS, first_day
+from super_node.web.charts import Day, TimeChart
+from super_node.web.history import Stored, Wanted
+from super_node.web.outlook import Outlook
+from super_node.web.owners import OWNERS
+from super_node.web.pages import MAX_NUMBER, PageError
+from super_node.web.service import LONG_REASON, Service, Standing, Turn, ban_cause
+from super_node.web.service_data import CHANGES, read_audit, read_service, read_tenure
+from super_node.web.visit import visit
+
+MOST_CHANGES = 20
+PAY_PATIENCE_S = 0.1
+RANGES = {1: "Day", 30: "Month", DAYS: "90 days"}  # of the response times
+
+
+def now_ms() -> int:
+    """Return the page's time."""
+    return round(1000 * time.time())
+
+
+def service_page(follower: str, before: int) -> dict[str, Any]:
+    """Return the context of service/page.html. before: show MongoDB's turns before this interval, unless it
+    is 0. Raises RefusedError."""
+    service, now = msgspec.convert(read_service(follower), Service, strict=False), now_ms()
+    standing = Standing(service, now, partial(current_app.jinja_env.filters["moment"], seconds=True))
+    is_brief = "x-brief" in visit.http.headers  # see live.js; finding the changes scans the whole audit trail
+    changes = None if is_brief else _changes(service)
+    stored = _stored(service, before, now)
+    turns = msgspec.convert(stored.turns, list[Turn])
+    if not before:  # the ledger keeps the findings of fewer turns than MongoDB
+        explained = {each.interval: each for each in turns if each.why}
+        turns = [each if each.why else explained.get(each.interval, each) for each in service.history]
+    headline, outlook = standing.headline(), _outlook(service)
+    is_unpaid = outlook is not None and outlook.earns_nothing
+    days = request.args.get("days", 1, int)
+    if days not in RANGES:
+        days = 1
+    return {
+        "service": service,
+        "now": now,
+        "level": "warning" if is_unpaid and headline.level == "ok" else headline.level,
+        "headline": headline,
+        "next_turn": standing.next_turn(),
+        "outlook": outlook,
+        "stored": stored,
+        "days": _days(service, stored, now),
+        "before": before,
+        "turns": turns,
+        "silences": _silences(turns, service.policy["turn_every"]),
+        "is_brief": is_brief,
+        "changes": changes and changes[:MOST_CHANGES],
+        "has_more_changes": len(changes or ()) > MOST_CHANGES,
+        "ranges": RANGES,
+        "chart_days": days,
+        "chart": _chart(service, days, now),
+        "ban_cause": ban_cause,
+        "long_reason": LONG_REASON,
+    }
+
+
+def _stored(service: Service, before: int, now: int) -> Stored:
+    if not before and service.response_times and not all(each.why for each in service.history):
+        before = MAX_NUMBER
+    days_from = 0 if service.has_all_days else first_day(now)
+    wanted = Wanted(service.id, read_tenure(service.id), before, days_from)
+    return visit.site.history.stored(wanted, visit.site.status().sites)
+
+
+def _days(service: Service, stored: Stored, now: int) -> list[Day]:
+    """Return the ledger's days, and MongoDB's in place of those that it lacks."""
+    days = service.days or [Day(start) for start in range(first_day(now), now + 1, DAY_MS)]
+    for day in days:
+        if day.uptime_percent is None:
+            day.uptime_percent = stored.uptimes.get(day.day)
+    return days if service.days or stored.uptimes else []
+
+
+def _chart(service: Service, days: int, now: int) -> TimeChart | None:
+    if days == 1 and service.response_times:
+        return TimeChart.of_turns(service.response_times, now, service.turn_ms, service.limit_ms)
+    if days > 1 and service.days:
+        return TimeChart.of_days(service.days[-days:], service.limit_ms)
+    return None
+
+
+def _outlook(service: Service) -> Outlook | None:
+    if service.owner and OWNERS.denial(visit.user, {}) is None:
+        with suppress(PageError):
+            if earnings := visit.site.owners.recent_earnings(PAY_PATIENCE_S):
+                return earnings.outlook_of(service.owner, service.id)
+    return None
+
+
+def _changes(service: Service) -> list[dict[str, Any]] | None:
+    """Return the newest audit entries; None if the user may not read them, or the rules have none."""
+    if service.owner is None or CHANGES.denial(visit.user, {"follower": service.id}):
+        return None
+    entries: list[dict[str, Any]] = []
+    before = 0
+    while before is not None and len(entries) <= MOST_CHANGES:  # a page can be empty although more follow
+        page = read_audit("FOLLOWER", "AUDIT", service.id, str(before))
+        entries += page["entries"]
+        before = page["before"]
+    return entries
+
+
+def _silences(turns: Sequence[Turn], turn_every: int) -> list[list[Turn]]:
+    """Group the consecutive unanswered turns that ended alike. All lists have the newest first."""
+    found: list[list[Turn]] = []
+    for turn in (each for each in turns if each.outcome != "hit"):
+        later = found[-1][-1] if found else None
+        if later and later.interval - turn.interval <= turn_every and later.ending == turn.ending:
+            found[-1].append(turn)
+        else:
+            found.append([turn])
+    return found

@@ -1420,7 +1420,8 @@ commands:
     fields:
       page: >-
         (string) JSON with the next `cursor` (0 at the end), the `period`, its `plan`, the time between two turns as
-        `turn_ms`, and `services`. Each service is a share as in `PERIOD SHARES`, and the milliseconds still to be measured
+        `turn_ms`, and `services`. Each service is a share as in `PERIOD SHARES`, the milliseconds still to be measured, and
+        those of planned maintenance
     errors: *invalid
   NOTICE WARN:
     notes: A service gets one notice `pay at risk` in a period, and another after a transfer.

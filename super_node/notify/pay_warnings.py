@@ -43,7 +43,7 @@ def _warnings(page: DowntimePage) -> Iterator[str]:
     """Yield the arguments of NOTICE WARN for the services that have used half of their allowance, or that
     could use all of it before the next check."""
     unobserved_ms = page.turn_ms + 1000 * EVERY_S
-    for share, left_ms in page.services:
-        threshold = allowance_of(page.plan, share, left_ms).threshold if page.plan else None
+    for share, left_ms, planned_ms in page.services:
+        threshold = allowance_of(page.plan, share, left_ms, planned_ms).threshold if page.plan else None
         if threshold and share.down_ms and threshold.spare_ms <= max(share.down_ms, unobserved_ms):
             yield from (share.follower, str(threshold.spare_ms), threshold.uptime_percent)

@@ -40,13 +40,16 @@ def is_funded(budget: Budget) -> bool:
     return all(Fraction(each) for each in (budget.pool, budget.rate) if each is not None)
 
 
-def allowance_of(plan: Plan, share: Share, left_ms: int) -> Allowance:
-    """Return the allowance of a service that will be measured for another `left_ms` of the period.
+def allowance_of(plan: Plan, share: Share, left_ms: int, planned_ms: int = 0) -> Allowance:
+    """Return the allowance of a service that will be measured for another `left_ms` of the period, and
+    will be in maintenance for `planned_ms`.
 
     It covers the service's own score. With a pool, the price also depends on the other services."""
     budgets = plan.by_group()
     budget = budgets.get(share.group, budgets[""])
     rule = factor_rule(plan, budget)
+    so_far = rule(share) or 0
+    share = replace(share, maintenance_ms=share.maintenance_ms + planned_ms)
 
     def factor(down_ms: int) -> int:
         final = replace(share, up_ms=share.up_ms + left_ms - down_ms, down_ms=share.down_ms + down_ms)
@@ -63,4 +66,4 @@ def allowance_of(plan: Plan, share: Share, left_ms: int) -> Allowance:
             threshold = Threshold(step.uptime_percent, spare_ms, is_last=not below)
             break
     is_gradual = left_ms > 0 and (plan.basis == "points" or not budget.steps)
-    return Allowance(True, is_gradual, threshold, can_recover=best > (rule(share) or 0))
+    return Allowance(True, is_gradual, threshold, can_recover=best > so_far)

@@ -156,7 +156,7 @@ class Renderer:
             ("Opening balance", None, before - sum(each.units for each in movements)),
             *((each.text, each.at, each.units) for each in movements),
             ("Earned" + ", with back pay" * bool(statement.back_pay), None, earned),
-            ("Paid with this payout", None, -paid),
+            ("Payment in this payout", None, -paid),
             ("Closing balance", None, before + earned - paid),
         ]
         return [(text, at, as_decimal(units, self._plan.decimals)) for text, at, units in rows]

@@ -15,6 +15,7 @@ from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.views.board import Row
 
 _WIDTH, _HEIGHT = 1000, 100
+_MIN_WIDTH = 6  # a narrower column can vanish on a phone
 _BAD_PERCENT = 99
 _SPANS_S = (20, 60, 240, 600, 1800, 3600, 7200, 21600, 43200, 86400)  # their halves are round too
 
@@ -105,11 +106,11 @@ class TimeChart(NamedTuple):
             max(each.longest_ms or each.mean_ms or 0 for each in points),
         )
 
-    def across(self, begin: float, end: float, least: int = 1) -> tuple[float, float]:
+    def across(self, begin: float, end: float) -> tuple[float, float]:
         """Return the x and the width of a span of time."""
         scale = _WIDTH / (self.until - self.begins_at)
         left, right = (min(max(scale * (each - self.begins_at), 0), _WIDTH) for each in (begin, end))
-        width = max(right - left, least)
+        width = max(right - left, _MIN_WIDTH)
         return round(min(left, _WIDTH - width), 1), round(width, 1)
 
     def height(self, ms: int) -> int:

@@ -44,10 +44,12 @@ class Outlooks:
         if row and row.health != RETIRED:
             counted_until = row.timesheet.until
             left_ms = max(0, self._until - counted_until)
-            windows = (each for each in self._windows if each.group in ("", row.group))
+            windows = (
+                it for it in self._windows if it.follower in ("", row.id) and it.group in ("", row.group)
+            )
             away = [*row.away, *(Away(*span, "") for each in windows for span in each.spans)]
             measured_ms = outside_maintenance_ms(counted_until, self._until, away)
-            allowance = _in_words(allowance_of(self.plan, line, measured_ms))
+            allowance = _in_words(allowance_of(self.plan, line, measured_ms, left_ms - measured_ms))
         earned = self.calculation.why_less(line, left_ms) or self._without_deductions(line)
         amount = display(line.amount, self.plan.currency)
         return Outlook(amount, earned, allowance, self.earns_nothing(line), self._at)
@@ -57,8 +59,8 @@ class Outlooks:
             return "earned nothing, because the plan has no money for it."
         if self.plan.basis == "time":
             return "earned its full pay." if line.weight_ms else "earned nothing, because it has no weight."
-        if line.payable_points:
-            return f"earned its pay for {counted(line.payable_points, 'point')}."
+        if points := base_of(self.plan, line):
+            return f"earned its pay for {counted(points, 'point')}."
         return "earned nothing, because it has no points in this period."
 
 

@@ -13,6 +13,9 @@ from flask import current_app, request
 
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DAYS, first_day
+from super_node.pay.history import Entry
+from super_node.runtime.wording import PageWords, on_page
+from super_node.web.audit_text import Told, tell
 from super_node.web.charts import Day, TimeChart
 from super_node.web.history import Stored, Wanted
 from super_node.web.outlook import Outlook
@@ -38,7 +41,7 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
     service, now = msgspec.convert(read_service(follower), Service, strict=False), now_ms()
     standing = Standing(service, now, partial(current_app.jinja_env.filters["moment"], seconds=True))
     is_brief = "x-brief" in visit.http.headers  # see live.js; finding the changes scans the whole audit trail
-    changes = None if is_brief else _changes(service)
+    changes = [] if is_brief else _changes(service)
     stored = _stored(service, before, now)
     turns = msgspec.convert(stored.turns, list[Turn])
     if not before:  # the ledger keeps the findings of fewer turns than MongoDB
@@ -62,8 +65,8 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
         "turns": turns,
         "silences": _silences(turns, service.policy["turn_every"]),
         "is_brief": is_brief,
-        "changes": changes and changes[:MOST_CHANGES],
-        "has_more_changes": len(changes or ()) > MOST_CHANGES,
+        "changes": changes[:MOST_CHANGES],
+        "has_more_changes": len(changes) > MOST_CHANGES,
         "ranges": RANGES,
         "chart_days": days,
         "chart": _chart(service, days, now),
@@ -105,17 +108,21 @@ def _outlook(service: Service) -> Outlook | None:
     return None
 
 
-def _changes(service: Service) -> list[dict[str, Any]] | None:
-    """Return the newest audit entries; None if the user may not read them, or the rules have none."""
+def _changes(service: Service) -> list[Told]:
+    """Return the newest audit entries that the user may read. Rules without owners have none."""
     if service.owner is None or CHANGES.denial(visit.user, {"follower": service.id}):
-        return None
-    entries: list[dict[str, Any]] = []
+        return []
+    entries: list[Entry] = []
     before = 0
     while before is not None and len(entries) <= MOST_CHANGES:  # a page can be empty although more follow
         page = read_audit("FOLLOWER", "AUDIT", service.id, str(before))
-        entries += page["entries"]
+        entries += msgspec.convert(page["entries"], list[Entry])
         before = page["before"]
-    return entries
+    name = service.owner_name or service.owner
+    names, logins = {service.owner: name}, {f"owner.{service.owner}": name}
+    moment = current_app.jinja_env.filters["moment"]
+    with on_page(PageWords(moment, lambda owner: names.get(owner, owner), lambda _: "this service")):
+        return [tell(it)._replace(user=logins.get(it.user, it.user)) for it in entries[: MOST_CHANGES + 1]]
 
 
 def _silences(turns: Sequence[Turn], turn_every: int) -> list[list[Turn]]:

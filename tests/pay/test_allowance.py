@@ -51,16 +51,19 @@ def shares(draw: st.DrawFn) -> Share:
 
 
 @settings(max_examples=examples(1000))
-@given(plans(), shares(), SMALL)
-def test_pay_falls_exactly_when_the_allowance_is_exceeded(rules: Plan, so_far: Share, left_ms: int) -> None:
+@given(plans(), shares(), SMALL, SMALL)
+def test_pay_falls_exactly_when_the_allowance_is_exceeded(
+    rules: Plan, so_far: Share, left_ms: int, planned_ms: int
+) -> None:
     def earned(down_ms: int, lost_points: int = 0) -> Fraction:
         """A rival that stays up keeps the service from getting a whole pool at any factor."""
-        rival = replace(so_far, follower="b", up_ms=so_far.up_ms + left_ms)
-        final = replace(so_far, up_ms=rival.up_ms - down_ms, down_ms=so_far.down_ms + down_ms)
+        planned = replace(so_far, maintenance_ms=so_far.maintenance_ms + planned_ms)
+        rival = replace(planned, follower="b", up_ms=so_far.up_ms + left_ms)
+        final = replace(planned, up_ms=rival.up_ms - down_ms, down_ms=so_far.down_ms + down_ms)
         final = replace(final, payable_points=final.payable_points - lost_points)
         return Fraction(compute(rules, 200, [final, rival], {}).lines[0].amount)
 
-    found, best = allowance_of(rules, so_far, left_ms), earned(0)
+    found, best = allowance_of(rules, so_far, left_ms, planned_ms), earned(0)
     assert found.can_earn == (best > 0)
     assert found.is_gradual == (
         best > 0 and left_ms > 0 and (earned(0, 1) < best or not steps_of(rules, so_far))

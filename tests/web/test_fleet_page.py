@@ -113,7 +113,7 @@ def test_a_service_tells_its_health_and_changes_and_one_time_for_a_miss(page: Pa
     expect(page.locator("#health")).to_have_text(re.compile("^Down since .*: connection refused$"))
     expect(page.locator("#percentages div").first).to_have_text("Period 075.00%")
     expect(page.locator("#changes span")).to_contain_text(
-        ["Weight: 1 → 3by eve", "Name: db → Main database", "Added: "]
+        ["eve changed the weight of this service. weight: 1 → 3", "name: db → Main database", "added "]
     )
     places = "#health, #outages time, #last-miss, #reasons time, #findings tbody tr:first-child th"
     times = [re.findall(r"\d\d:\d\d:\d\d", text) for text in page.locator(places).all_inner_texts()]

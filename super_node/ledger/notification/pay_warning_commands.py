@@ -29,13 +29,14 @@ _command = partial(command, on=Ledger, group="followers", admin=True, nested=Fal
 
 
 class DowntimePage(msgspec.Struct):
-    """The reply to NOTICE DOWNTIME. services: each share, and how many ms are still to be measured."""
+    """The reply to NOTICE DOWNTIME. services: each share, the ms that are still to be measured, and the
+    ms of planned maintenance."""
 
     cursor: int = 0
     period: str = ""
     plan: Plan | None = None
     turn_ms: int = 0
-    services: list[tuple[Share, int]] = []
+    services: list[tuple[Share, int, int]] = []
 
 
 @_command(
@@ -67,8 +68,9 @@ def list_downtime(ledger: Ledger, context: Context, words: Words) -> Reply:
         if not timesheet.retired:
             away = ledger.terms.away_of(follower.id, terms, timesheet.until, period.until)
             left_ms = outside_maintenance_ms(timesheet.until, period.until, away)
+            planned_ms = period.until - timesheet.until - left_ms
             shares = reader.shares(follower, reader.measured(follower), full=True)
-            page.services += [(each, left_ms) for each in shares if each.owner == terms.owner]
+            page.services += [(each, left_ms, planned_ms) for each in shares if each.owner == terms.owner]
     return msgspec.json.encode(page)
 
 

@@ -103,7 +103,9 @@ def test_a_returned_payment_goes_once_to_the_new_account(office: Office) -> None
     assert payments(office, "second", "amount") == {"ann": "100.00", "bob": "200.00"}
     statement = text_of(Path("out/bob.html").read_text())
     assert "Opening balance 0.00 EUR Returned from payout first: closed" in statement
-    assert "−200.00 EUR Earned 200.00 EUR Paid with this payout −200.00 EUR Closing balance 0.00" in statement
+    assert (
+        "−200.00 EUR Earned 200.00 EUR Payment in this payout −200.00 EUR Closing balance 0.00" in statement
+    )
 
 
 def test_a_mistaken_return_is_corrected_only_with_a_reason(office: Office) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import struct
 import sys
 import time
+from bisect import bisect_right
 from collections.abc import Callable
 from datetime import date, timedelta
 from pathlib import Path
@@ -53,9 +54,29 @@ def ending_on_demand(file: Path) -> Callable[..., Planned]:
 
 def node_ending_on_demand(file: Path) -> list[str]:
     """Return the command of a node with that calendar."""
+    return node_with_calendar("ending_on_demand", file)
+
+
+def ending_as_listed(file: Path) -> Callable[..., Planned]:
+    """Return a replacement for period_at. The file lists the ends of the first days."""
+
+    def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> Planned:
+        ends = [*map(int, file.read_text().split())]
+        while not ends or ends[-1] <= at_ms:
+            ends.append(max([started_ms, *ends]) + 1000 * _DAY_S)
+        number = bisect_right(ends, at_ms)
+        name = (date(2000, 1, 1) + timedelta(days=number)).isoformat()
+        return Planned(name, ends[number], zone.key, 1000 * _DAY_S)
+
+    started_ms = round(1000 * time.time())
+    return period_at
+
+
+def node_with_calendar(function: str, file: Path) -> list[str]:
+    """Return the command of a node with one of this module's calendars."""
     program = f"""
 import pathlib, runpy, super_node.fleet.calendar, tests.support.zones
-super_node.fleet.calendar.period_at = tests.support.zones.ending_on_demand(pathlib.Path({str(file)!r}))
+super_node.fleet.calendar.period_at = tests.support.zones.{function}(pathlib.Path({str(file)!r}))
 runpy.run_path("super_node.py", run_name="__main__")
 """
     return [sys.executable, "-c", program]

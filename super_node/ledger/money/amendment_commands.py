@@ -26,6 +26,8 @@ from super_node.ledger.money.tally import Figures, Part, Tally
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
+_WORK = 10  # of a command in each period, in followers of an interval
+
 _admin = partial(
     command, kind=WRITE, on=Ledger, group="fleet", admin=True, nested=False, rules=Rules.DRAFT_PERIODS
 )
@@ -60,6 +62,7 @@ def correct(ledger: Ledger, context: Context, words: Words) -> Reply:
         tally.keep(period, figures)
     ledger.keep_tally(follower, context, tally, periods)
     ledger.mark_corrected(periods, context)
+    ledger.events.worked_on += _WORK * len(periods)
     ledger.amendments.add(follower.id, amendment, ledger.periods)
     ledger.audit(context, amendments.CORRECTED, None, amendment, follower=follower.id)
     return OK
@@ -197,6 +200,7 @@ def withdraw(ledger: Ledger, context: Context, words: Words) -> Reply:
     if withdrawal is None:
         return OK
     ledger.amendments.withdraw(follower.id, amendment, withdrawal)
+    ledger.events.worked_on += _WORK
     shown = {"id": amendment.id, "until": amendment.until, **msgspec.to_builtins(withdrawal)}
     shown["kind"] = "excuse" if amendment.outages else "correction"
     ledger.audit(context, amendments.WITHDRAWN, None, shown, follower=follower.id)

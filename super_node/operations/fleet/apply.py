@@ -18,7 +18,7 @@ from super_node.operations.fleet.conflicts import Overwrite, keep_all
 from super_node.operations.fleet.lease import Lease, RejectedError
 from super_node.operations.fleet.pay_changes import add_previews, backdate
 from super_node.operations.fleet.plan import Plan, make_plan
-from super_node.operations.fleet.roster import read_roster
+from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import Problem, Sheet
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.operations.plans import find_plan
@@ -51,7 +51,8 @@ def plan_sheet(
 
     prune: retire the followers that are not in the file. sharing, overwrite: see make_plan.
     correction: see `backdate`."""
-    plan = _compare(cluster, settings, sheet, prune, sharing, overwrite, correction, progress)
+    plan, roster = _compare(cluster, settings, sheet, prune, sharing, overwrite, progress)
+    _price(cluster, roster, plan, correction, progress)
     warn_of_addresses(plan, settings)
     return plan
 
@@ -80,8 +81,10 @@ def apply_sheet(
             lease.renew()
             progress(step, done, total)
 
-        compare = partial(_compare, cluster, settings, sheet, prune, sharing, overwrite, correction, renewing)
-        plan = lease.hold(compare, on_wait)
+        compare = partial(_compare, cluster, settings, sheet, prune, sharing, overwrite, renewing)
+        plan, roster = lease.hold(compare, on_wait)
+        # For a huge fleet, one step of this can outlast the lease, which would make `hold` fail.
+        _price(cluster, roster, plan, correction, renewing)
         if plan.errors:
             return plan
         warn_of_addresses(plan, settings)
@@ -108,9 +111,8 @@ def _compare(
     prune: bool,
     sharing: Collection[str],
     overwrite: Overwrite,
-    correction: Correction | None,
     progress: Progress,
-) -> Plan:
+) -> tuple[Plan, Roster]:
     advance = begin_step(progress, "reading the cluster's fleet")
     uncapped, roster = _highest_uncapped_weight(cluster, settings), read_roster(cluster, advance)
     max_weight = roster.max_weight or min(MAX_WEIGHT_9, uncapped)
@@ -131,11 +133,16 @@ def _compare(
         and _pays_points(cluster, settings.payouts)
     ):
         _warn_of_capped_points(plan, sheet, uncapped)
+    return plan, roster
+
+
+def _price(
+    cluster: BatchAsker, roster: Roster, plan: Plan, correction: Correction | None, progress: Progress
+) -> None:
     if not plan.errors:
         add_previews(cluster, roster, plan, progress)
         if correction:
             backdate(cluster, roster, plan, correction, progress)
-    return plan
 
 
 def _highest_uncapped_weight(cluster: BatchAsker, settings: Settings) -> int:

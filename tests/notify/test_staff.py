@@ -137,3 +137,17 @@ def test_revoking_a_user_of_the_users_file_does_not_make_room_for_a_first_collea
     staff.page("otto", "LOGIN REVOKE cashier")
     assert [each["user"] for each in json.loads(staff.ask("LOGIN", "LIST", "0"))["logins"]] == ["otto"]
     assert staff.add("otto", "zoe", NEW) == logins.PROPOSED
+
+
+def test_an_erasure_mails_nobody_and_drops_the_waiting_mails() -> None:
+    staff = Staff()
+    staff.ask("OWNER", "SET", "ann", "ACCOUNT", "other:cash")
+    staff.page("otto", "OWNER ERASE ann")
+    assert staff.mails() == {}
+
+
+def test_an_owner_is_told_of_a_payment_that_was_put_back() -> None:
+    staff = Staff()
+    directory = staff.machine.directory()
+    directory.ledger.notices.add(directory.context, "reopened", "Ann", text="5.00 EUR p", to=NEW)
+    assert "by mistake" in staff.mails()[NEW]

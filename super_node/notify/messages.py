@@ -373,11 +373,11 @@ def _told_about_payment(event: Event, payment: Payment, network: Network) -> tup
         earned = f"{payee} has earned {money}"
         if event.kind == notices.PAYOUT:
             return f"{earned} in {payout}", [period]
-        return f"{payout}, in which {earned}, was {'paid' if event.kind == notices.PAID else 'cancelled'}", [
+        return f"{payout}, in which {earned}, was {'paid' if event.kind == notices.PAID else 'canceled'}", [
             period
         ]
     if event.kind == notices.UNDONE:
-        return f"{payout} of {money} to {payee} was cancelled", [period, "A later payout can replace it."]
+        return f"{payout} of {money} to {payee} was canceled", [period, "A later payout can replace it."]
     if event.kind == notices.PAID:
         return f"{payout} has paid {money} to {payee}", [period, _SENT]
     lines = [period, "You will be notified when the money is sent." * (not is_zero(payment.amount))]
@@ -385,7 +385,7 @@ def _told_about_payment(event: Event, payment: Payment, network: Network) -> tup
         why = (
             "there is no account to pay it to" if payment.held == "no account" else "it is below the minimum"
         )
-        carried = f"{payment.carried} {as_text(payment.currency)} is owed until a later payout"
+        carried = f"{payment.carried} {as_text(payment.currency)} is carried to the next payout"
         lines.append(f"{carried}, because {why}." if payment.held else f"{carried}.")
     return f"{payout} will pay {money} to {payee}", lines
 

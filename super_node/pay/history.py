@@ -153,7 +153,7 @@ class History:
                 text = f"{new['kind'].capitalize()} withdrawn"
             else:
                 whose = "you" if values.owner == owner else "someone else"
-                text = f"Corrected to {replace(values, owner=values.owner and f'({whose})').in_words()}"
+                text = f"Corrected ({replace(values, owner=values.owner and f'is {whose}').in_words()})"
             yield owner, Change(entry.at, follower, f"{text}: {new['reason']}", span)
 
     def _excused(self, entry: Entry, window: dict[str, Any]) -> Iterator[tuple[str, Change]]:

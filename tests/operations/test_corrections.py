@@ -126,6 +126,7 @@ def test_a_correction_gives_the_amounts_without_the_mistake(kind: str, noticed_a
         fleet.live(11 - noticed_after)
     assert [*map(wrong.earned, range(5))] == [*map(right.earned, range(5))]
     assert len(corrections.list_corrections(wrong)) == 1
+    assert len(json.loads(wrong.ask("NOTICE", "WORK"))["unpaid"]) == 5
 
 
 @pytest.mark.parametrize("kind", MISTAKES)

@@ -144,8 +144,11 @@ def _unpaid(ledger: Ledger) -> Iterator[Item]:
     """Yield the closed periods that have services and a plan but no payout, newest first."""
     paid = payouts_by_period(ledger)
     first = next((each for each in ledger.followers.in_order if each.kind == OUTSIDE), None)
+    if first is None:
+        return
+    since = ledger.amendments.enrolled_since(first.id, ledger.timesheet_of(first))
     for period in reversed(ledger.periods.in_order):
-        if first is None or period.until <= first.joined_at or period.expired_at:
+        if period.until <= since or period.expired_at:
             return
         if period.closed_at and period.name not in paid and _has_plan(ledger, period.begins_at):
             yield Item(period.name, period.closed_at)

@@ -12,7 +12,9 @@ from super_node.operations.fleet.plan import ADD, OWNER, Plan
 from super_node.operations.fleet.roster import Owner, Roster
 from super_node.operations.fleet.sheet import Problem
 from super_node.runtime.asking import Asker
+from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import worded
 
 
 def add_previews(cluster: Asker, roster: Roster, plan: Plan, progress: Progress = quiet) -> None:
@@ -38,6 +40,12 @@ def backdate(cluster: Asker, roster: Roster, plan: Plan, correction: Correction,
             plan.errors.append(Problem(change.row, "owner", problem))
         change.correction = correction.command(change.id, values)
     commands = [each.correction for each in plan.changes if each.correction]
+    scope = (
+        f"the correction covers the {counted(len(commands), 'service')} whose weight, group or owner differs now, "
+        "or that is enrolled again. New and retired services count from now on. For a value that is right "
+        f"already, or to take away the pay so far, use {worded('`fleet correct`', page='“Correct a period”')}"
+    )
+    plan.warnings.append(Problem(None, None, scope))
     if commands and not plan.errors:
         later = [each for each in plan.previews if each.basis == Basis.NEXT]
         plan.previews = preview_correction(cluster, correction, commands, progress) + later

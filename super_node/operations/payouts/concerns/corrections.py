@@ -27,9 +27,9 @@ def corrections_in(payout: PeriodPayout, entries: Sequence[Entry]) -> Iterator[C
     for (_, what), parts in alike.items():
         first = parts[0]
         services = some([each.follower or "" for each in parts], service_label)
-        since = f" from {moment_label(first.new['from'])}" if first.new["from"] > period.begins_at else ""
+        since = f" since {moment_label(first.new['from'])}" if first.new["from"] > period.begins_at else ""
         owners = {each.owner for each in parts} | {first.new.get("values", {}).get("owner")}
-        text = f"for {services}, {what}{since} by {first.user} on {moment_label(first.at)}"
+        text = f"for {services}{since}, {what} by {first.user} on {moment_label(first.at)}"
         yield Concern(Code.CORRECTION, f"{text}: {first.new['reason']}", sorted(filter(None, owners)))
     yield from _long_maintenance(payout)
 
@@ -37,7 +37,7 @@ def corrections_in(payout: PeriodPayout, entries: Sequence[Entry]) -> Iterator[C
 def _what(entry: Entry) -> str:
     if entry.action == WITHDRAWN:
         return f"the {entry.new['kind']} was withdrawn"
-    return f"the period was corrected to {msgspec.convert(entry.new['values'], Values).in_words(owner_label)}"
+    return f"the period was corrected ({msgspec.convert(entry.new['values'], Values).in_words(owner_label)})"
 
 
 def _long_maintenance(payout: PeriodPayout) -> Iterator[Concern]:

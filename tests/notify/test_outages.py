@@ -326,7 +326,7 @@ def pay_period(world: World, owner_of_b: str = "bob") -> None:
     ("then", "title", "state"),
     [
         (("PAID", "dec/1"), "has paid 12.50 EUR to Ann", "paid"),
-        (("UNDO", "dec/1", 0), "of 12.50 EUR to Ann was cancelled", "cancelled"),
+        (("UNDO", "dec/1", 0), "of 12.50 EUR to Ann was canceled", "canceled"),
     ],
 )
 def test_a_payout_has_the_amount_and_the_statement(

@@ -3226,6 +3226,7 @@ state in a snapshot 13:
   ledger.terms.at_open: dict[str, Terms]
   ledger.terms.away_rules: AwayRules | None
   ledger.trails: dict[str, Trail]
+  ledger.notices.held_payouts: list[str]
   ledger.notices.watched: dict[str, Watch]
   ledger.notices.unmeasured: dict[str, Unmeasured]
   ledger.notices.rank: int
@@ -3234,6 +3235,8 @@ state in a snapshot 13:
   ledger.owners: dict[str, Owner]
   ledger.audit_trail.entries: list[AuditEntry]
   ledger.corrections: dict[str, Correction]
+  ledger.amendments.by_follower: dict[str, tuple[Amendment, ...]]
+  ledger.amendments.first_enrolled: dict[str, int]
   ledger.terms.windows: dict[str, Window]
   ledger.fleet_lease: Lease | None
   ledger.followers_of_0_9: int
@@ -3294,6 +3297,17 @@ state in a snapshot 13:
   - balance int
   - applied_index int
   - id str
+  Amendment:
+    id: str
+    at: int
+    user: str
+    reason: str
+    from: int
+    until: int
+    values: Values | None
+    usual_weight: int
+    outages: tuple[tuple[int, int, int], ...]
+    withdrawal: Withdrawal | None
   Announcement:
     id: str
     title: str
@@ -3423,6 +3437,9 @@ state in a snapshot 13:
   - reason str
   - spans tuple[tuple[int, int], ...]
   - applied_index int
+  - withdrawn tuple[tuple[int, int], ...]
+  - reason_ids tuple[int, ...]
+  - revision int
   Cut:
   - at int
   - up_ms int
@@ -3545,6 +3562,8 @@ state in a snapshot 13:
   - account bytes
   - tally bytes
   - daily bytes
+  - interruptions bytes
+  - pay_warning int
   FormerOwner:
   - owner str
   - until int
@@ -3590,6 +3609,8 @@ state in a snapshot 13:
     payable_points: int
     excused_ms: int
     group: str
+    corrections: str
+    corrected_points: int
     factor: str
     flagged: bool
     amount: str
@@ -3670,6 +3691,7 @@ state in a snapshot 13:
   - postcode str
   - town str
   - country str
+  - erased_index int
   Page:
     lines: tuple[Line, ...]
     back_pay: tuple[BackPay, ...]
@@ -3903,6 +3925,11 @@ state in a snapshot 13:
   - answered int
   - missed int
   - turn_ms int
+  Values:
+    weight: int | None
+    group: str | None
+    owner: str | None
+    enrolled: bool
   Verdict:
   - closed ClosedInterval
   - mass bool
@@ -3920,6 +3947,7 @@ state in a snapshot 13:
   - in_ban bool
   - was_banned bool
   - in_repeated_ban bool
+  - reminders int
   Why:
   - interval int
   - opened_at int
@@ -3939,5 +3967,11 @@ state in a snapshot 13:
   - spans tuple[tuple[int, int], ...]
   - applied_index int
   - changed_at int | None
+  - follower str
+  Withdrawal:
+    at: int
+    user: str
+    reason: str
+    from: int
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]

@@ -41,9 +41,9 @@ def backdate(cluster: Asker, roster: Roster, plan: Plan, correction: Correction,
         change.correction = correction.command(change.id, values)
     commands = [each.correction for each in plan.changes if each.correction]
     scope = (
-        f"the correction covers the {counted(len(commands), 'service')} whose weight, group or owner differs now, "
-        "or that is enrolled again. New and retired services count from now on. For a value that is right "
-        f"already, or to take away the pay so far, use {worded('`fleet correct`', page='“Correct a period”')}"
+        f"the correction covers {counted(len(commands), 'service')}: those that this sheet changes or "
+        "enrolls again. Additions and retirements count from now on. For any other service, use "
+        + worded("`fleet correct`", page="“Correct a period”")
     )
     plan.warnings.append(Problem(None, None, scope))
     if commands and not plan.errors:

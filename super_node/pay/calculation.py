@@ -94,6 +94,8 @@ class Calculation:
                 if line.down_ms and (missed or not steps)
                 else f"the plan counts it {line.factor} times"
             )
+        if reasons and not factor:
+            return f"earned nothing, because {reasons[0]}."
         if plan.basis == "time" and line.enrolled_ms + left_ms < self._length_ms:
             reasons.append(f"it was yours and enrolled for only {_length(line.enrolled_ms)} of the period")
         if plan.basis == "points" and line.payable_points < line.points:

@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 from flask import current_app, request
 
+from super_node.commands import RefusedError
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DAYS, first_day
 from super_node.pay.history import Entry
@@ -79,7 +80,10 @@ def _stored(service: Service, before: int, now: int) -> Stored:
     if not before and service.response_times and not all(each.why for each in service.history):
         before = MAX_NUMBER
     days_from = 0 if service.has_all_days else first_day(now)
-    wanted = Wanted(service.id, read_tenure(service.id), before, days_from)
+    try:
+        wanted = Wanted(service.id, read_tenure(service.id), before, days_from)
+    except RefusedError:  # as for an owner's login during an upgrade from 0.9.0
+        return Stored("the cluster cannot provide the history now")
     return visit.site.history.stored(wanted, visit.site.status().sites)
 
 

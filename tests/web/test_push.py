@@ -71,6 +71,7 @@ def test_the_page_shows_a_token_once_and_any_node_takes_it(net: Network) -> None
     (url,) = re.findall(r"/push/\w{48}", olga.send(form, "Create", every="1h").text)
     assert olga.send(form, "Create", every="1h").code == 422  # a reload keeps the token
     assert url not in olga.send(form.url, "Save", grace="90").text
+    assert "every 1 h, with a grace time of 1 min 30 s. No push" in olga.get("/f/roof").text
     for machine.port in net.ports:
         assert machine.request("POST", url, {"any": "text"}).code == machine.get(url).code == 200
         assert machine.get(url[:-1]).code == machine.get("/push/%ff").code == 404

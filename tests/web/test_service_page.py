@@ -28,7 +28,7 @@ from tests.ledger.test_interruptions import live
 from tests.ledger.test_several_checks import set_check, turn
 from tests.web import test_fleet_page
 from tests.web.browsing import assert_accessible
-from tests.web.served_ledger import ServedLedger
+from tests.web.served_ledger import ServedLedger, small_fleet
 from tests.web.test_dashboard import EVIL, IN_TOKYO, LONG, NOW
 
 pytestmark = pytest.mark.needs_tool("chromium")
@@ -374,3 +374,10 @@ def test_a_visitor_without_a_login_gets_no_more_than_from_the_api() -> None:
     book.ok("FOLLOWER NOTIFY", "web", "ann@private.example")
     book.ok("FOLLOWER CHECK", "web", "https://web.example/?key=private.example", "BODY", "private.example")
     assert b"private.example" not in ServedLedger(book).get("/f/web").body
+
+
+@pytest.mark.parametrize("rules", [Rules.OWNERS, Rules.BOOKS])
+def test_an_owners_pages_open_during_an_upgrade(tmp_path: Path, rules: int) -> None:
+    served = ServedLedger(small_fleet(rules), tmp_path)
+    assert b"Down since" in served.get("/f/db", "ann").body
+    assert b"1 of 2 services is down" in served.get("/o/ann", "ann").body

@@ -159,7 +159,7 @@ def test_the_first_export_has_the_current_account_and_a_repeat_has_the_same_byte
     assert office.run("payout", "first", "--sepa", "c.xml", "--reissue").code == 1  # --paid would cover Bob
     shown(office, "money", "return", payments(office, "first", "id")["bob"], "--reason", "not uploaded")
     office.pay("first", "--sepa", "c.xml", "--reissue", "--statements", "out")
-    assert all(each in Path("out/bob.html").read_text() for each in ("BE68...7034", "came back"))
+    assert all(each in Path("out/bob.html").read_text() for each in ("BE68...7034", "was returned"))
     assert transfers("c.xml") == [(IBAN, "100.00")] and "B123" in Path("c.xml").read_text()
 
 

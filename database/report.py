@@ -25,8 +25,7 @@ from super_node.database.documents import plain, spans_of, to_date, totals_of
 from super_node.database.faults import brief, fault_of
 from super_node.database.queries import Query, run_together
 from super_node.ledger.enrollment.tenure import ALWAYS, Tenure
-from super_node.ledger.field_types import LAST_MS
-from super_node.ledger.measurement.uptime import Totals, overlap_ms, percent
+from super_node.ledger.measurement.uptime import Totals, overlap_ms, percent, without
 from super_node.ledger.points.claims import payment_state
 from super_node.runtime.program import PROGRAM
 from super_node.settings import DatabaseSettings, redact_uri
@@ -362,16 +361,12 @@ class Records:
         """Return each follower's spans in the corrections from since_ms to last_ms (None: now)."""
         found: dict[str, list[tuple[int, int]]] = {}
         made = {"$gte": to_date(since_ms)} | ({} if last_ms is None else {"$lte": to_date(last_ms)})
-        documents = list(self._of_followers("corrections", names, {"at": made}))
-        withdrawn_from = {
-            (each["node"], each["correction"]): plain(each["withdrawn"][0]["from"])
-            for each in documents
-            if each.get("withdrawn")
-        }
-        for each in documents:
-            until = withdrawn_from.get((each["node"], each["correction"]), LAST_MS)
-            spans = ((begin, min(end, until)) for begin, end in spans_of(each) if begin < until)
-            found.setdefault(each["node"], []).extend(spans)
+        documents = self._of_followers("corrections", names, {"at": made})
+        for each in sorted(documents, key=lambda each: each["applied_index"]):
+            spans = found.setdefault(each["node"], [])
+            spans += spans_of(each)
+            if withdrawn := spans_of(each, "withdrawn"):
+                spans[:] = list(without(spans, withdrawn))
         return found
 
     def _of_followers(self, collection: str, names: Sequence[str], query: Document) -> Iterator[Document]:

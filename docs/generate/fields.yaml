@@ -1271,6 +1271,7 @@ commands:
       | --- | --- | --- | --- | --- | --- |
       | `down`, `flapping` | A follower is down, or keeps going down and up; `last_miss` is the reason | follower | when the latest outage began | an internal code of the reason | its name, if it has one |
       | `still down` | An outage has lasted 1, 3, 7 or 14 days, or a multiple of 30. Since 0.11.0 | follower | as for `down` | as for `down` | its name, if it has one |
+      | `corrected` | A correction or withdrawal concerns the owner at `address`. Since 0.11.0 | follower | its start | | its name, if it has one |
       | `retired`, `transferred`, `received` | A follower was retired, or transferred from or to the owner at `address`. Since 0.11.0 | follower | | | its name, if it has one |
       | `reopened` | A payment was marked as paid by mistake. Since 0.11.0 | owner's name | | | as for `sent` |
       | `erased` | `OWNER ERASE` has emptied this notice, which is not to be sent. Since 0.11.0 | | | | |
@@ -1302,7 +1303,7 @@ commands:
       serial: (integer) The notice's serial number, from 1 and without gaps
       at: (integer) When the event happened
       kind: >-
-        (`still down`, `retired`, `transferred`, `received`, `reopened`, `erased`,
+        (`still down`, `retired`, `transferred`, `received`, `corrected`, `reopened`, `erased`,
         `down`, `flapping`, `up`, `stable`, `certificate`, `warning`, `ban`, `ban over`, `pardon`, `request`, `login`, `invited`, `payout`, `paid`,
         `undone`, `sent`, `returned`, `excused`, `counted`, `unmeasured`, `measured`, `outbox`, `expiring`, `expired`, `account` or
         `email`) The kind of event
@@ -1664,7 +1665,7 @@ commands:
       ERR: An argument is invalid, a period has a payout or cannot be divided at that time, or the id was used for another correction.
   FLEET WITHDRAW:
     notes: >-
-      Excused time becomes downtime again, and a dispute that led to the excuse is rejected. The follower keeps its current
+      Time that no other excuse covers becomes downtime again, and a dispute that led to the excuse is rejected. The follower keeps its current
       settings. The command is idempotent, and the audit trail has the action `withdraw`. Excuses from before 0.11.0 are final.
     reply: OK
     errors:

@@ -61,7 +61,7 @@ from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.payments import PageRow
 from super_node.ledger.money.periods import Period, Periods
 from super_node.ledger.money.plans import PlanChange, PlanFile, Plans
-from super_node.ledger.money.tally import FiguresRow, Tally, counted_until
+from super_node.ledger.money.tally import DETAILED_PERIODS, FiguresRow, Tally, counted_until
 from super_node.ledger.node_invitations import NodeInvitation
 from super_node.ledger.notification.announcements import Announcement, Announcements
 from super_node.ledger.notification.notices import STAFF, Lease, Notice, Notices, StaffNews
@@ -574,10 +574,16 @@ class Ledger:
             return
         tally = Tally.of(follower, self.periods)
         figures = tally.cut_at(at_ms, period, follower, timesheet, self.terms.of(follower.id), context.rules)
+        changed = [period]
         if at_ms == period.until:
             tally.cut.gained = figures.gained()
+            if context.rules >= Rules.DRAFT_PERIODS and period.number >= DETAILED_PERIODS:
+                old = self.periods.in_order[period.number - DETAILED_PERIODS]
+                is_corrected = any(each.corrects(old) for each in self.amendments.of(follower.id))
+                if not is_corrected and tally.join_parts(old, self.terms.of(follower.id)):
+                    changed.append(old)
         if figures.parts:
-            self.keep_tally(follower, context, tally, [period])
+            self.keep_tally(follower, context, tally, changed)
 
     def cut_running(self, follower: Follower, context: Context) -> None:
         """Cut at the follower's latest counted moment, so that its terms so far apply up to there."""

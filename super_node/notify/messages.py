@@ -66,6 +66,11 @@ _OF_ENROLLMENT = {
     notices.RETIRED: ("retired", "A retired service no longer earns pay. You keep what it has earned."),
     notices.TRANSFERRED: ("transferred from you", "You keep what a service has earned before its transfer."),
     notices.RECEIVED: ("transferred to you", "A service earns for you from its transfer on."),
+    notices.CORRECTED: (
+        "corrected",
+        "A correction, or a withdrawn excuse, also changes the pay for past time. Your page has the new "
+        "amounts, and your statement will have the reason.",
+    ),
 }
 _REASONS: dict[int, str] = {
     Saw.NO_TEXT: "the response does not contain the expected text",
@@ -172,6 +177,8 @@ def of_events(cluster: str, site: str, events: Sequence[Event], network: Network
     if len(events) > LISTED:
         lines.append(f"And {len(events) - LISTED:,} more. {site}/")
     kinds = {each.kind for each in events}
+    if notices.CORRECTED in kinds:  # the transfer may be backdated
+        kinds -= {notices.TRANSFERRED, notices.RECEIVED}
     if effects := [effect for kind, (_, effect) in _OF_ENROLLMENT.items() if kind in kinds]:
         lines += [*effects, _UNEXPECTED]
     # A service that has recovered since is not named as down, and its ban does not hide the recovery.
@@ -255,7 +262,8 @@ def _told(event: Event, network: Network) -> tuple[str, list[str]]:
         news, *subjects = event.text.split()
         return staff.describe(news, as_text(event.about), ": ".join(map(as_text, subjects)))
     if event.kind in _OF_ENROLLMENT:
-        return f"{as_text(event.text or event.about)} was {_OF_ENROLLMENT[event.kind][0]}", []
+        since = f" from {network.minute(event.number)} on" if event.number else ""
+        return f"{as_text(event.text or event.about)} was {_OF_ENROLLMENT[event.kind][0]}{since}", []
     if event.kind in notices.OF_HEALTH:
         return _told_about_health(event, network)
     return _told_about_owner(event) if event.kind in OF_OWNER else _told_about_points(event, network)
@@ -429,7 +437,12 @@ def _told_about_request(event: Event, network: Network) -> tuple[str, list[str]]
         effect = "The nodes now probe this URL."
     if request.state != requests.OPEN:
         reason = request.reason and f"The operator's reason: {as_text(request.reason)}"
-        effect = effect if request.state == requests.ACCEPTED else "Nothing has changed."
+        if request.state != requests.ACCEPTED:
+            effect = (
+                "This time counts as downtime."
+                if request.kind == requests.DISPUTE
+                else "Nothing has changed."
+            )
         return f"{subject} was {request.state}", [detail, reason, effect]
     advice = "Nothing changes until an operator accepts it."
     if event.address:

@@ -6,7 +6,7 @@ same commands inside FLEET PREVIEW. All functions that take a cluster raise Clus
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -16,29 +16,37 @@ from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.money.amendment_queries import MAX_PREVIEWED
 from super_node.ledger.money.amendments import Amendment, Values
 from super_node.ledger.money.payments import Share
-from super_node.operations.effects import Preview, Pricing, compared
-from super_node.operations.fleet.roster import NotFoundError
+from super_node.operations.effects import Basis, Preview, Pricing, compared
+from super_node.operations.fleet.forecast import NewTerms, forecast
+from super_node.operations.fleet.roster import NotFoundError, Roster
+from super_node.operations.payouts.money_list import some
 from super_node.pay.compute import PlanError
+from super_node.pay.facts import read_audit
 from super_node.pay.reading import Period, list_periods, read_owners, read_shares
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, Paged, ask_json, ask_pages
-from super_node.runtime.formatting import counted, duration
+from super_node.runtime.formatting import duration
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import owner_label
+from super_node.runtime.wording import moment_label, owner_label, service_label
 
 Command = list[str]
 _AT_ONCE = 50  # commands
-_MOST_SHOWN = 5  # different values of one correction
+_MOST_SHOWN = 10  # in a sentence
+_SETTINGS = ("weight", "group", "owner")
 
 
 class Correction(NamedTuple):
-    """What the services of one correction share. begin: an argument such as Unix milliseconds; "" for the
+    """What the services of one correction share. begin: in Unix milliseconds; 0 for the
     period's start. onward: it also holds for the later periods, and from now on."""
 
     id: str
     period: str
     reason: str
-    begin: str = ""
+    begin: int = 0
     onward: bool = False
+
+    def commands(self, values: Mapping[str, Values]) -> list[Command]:
+        """Return the commands for these values by service."""
+        return [self.command(*each) for each in values.items()]
 
     def command(self, service: str, values: Values) -> Command:
         """Return the command that corrects one service."""
@@ -82,8 +90,29 @@ class Listed(NamedTuple):
         if self.first.outages:
             excused_ms = sum(end - begin for each in records for begin, end, _ in each.outages)
             return f"{duration(str(excused_ms / 1000))} of downtime excused"
-        texts = [*dict.fromkeys(each.values.in_words(owner_label) for each in records if each.values)]
-        return "; ".join(texts) if len(texts) <= _MOST_SHOWN else counted(len(texts), "different value")
+        alike: dict[str, list[str]] = {}
+        for service, each in self.records.items():
+            alike.setdefault(each.values.in_words(owner_label) if each.values else "", []).append(service)
+        if len(alike) == 1:
+            return next(iter(alike))
+        return _first([f"{some(services, service_label)}: {text}" for text, services in alike.items()])
+
+    def remains(self, roster: Roster) -> list[str]:
+        """Return a warning about the values that the correction has set from then on, and that still hold."""
+        found = []
+        for name, record in self.records.items():
+            values, service = record.values, roster.followers.get(name)
+            if values and service and record.until == record.at:
+                kept = {
+                    it: getattr(values, it) for it in _SETTINGS if getattr(values, it) == getattr(service, it)
+                }
+                if text := Values(**kept, enrolled=values.enrolled and not service.retired).in_words(
+                    owner_label
+                ):
+                    found.append(f"{service.name}: {text}")
+        since = moment_label(self.first.at)
+        fix = "To change them, enter a new correction"
+        return [f"these settings stay, and are paid from {since} on: {_first(found)}. {fix}"] if found else []
 
     def withdrawals(self, reason: str) -> list[Command]:
         """Return the commands that withdraw it."""
@@ -102,6 +131,11 @@ class _Rows(Paged):
 class _Changed(msgspec.Struct):
     before: list[Share]
     after: list[Share]
+
+
+def _first(texts: Sequence[str]) -> str:
+    more = [f"and {len(texts) - _MOST_SHOWN:,} more"] if texts[_MOST_SHOWN:] else []
+    return "; ".join([*texts[:_MOST_SHOWN], *more])
 
 
 def unpaid_periods(cluster: Asker) -> list[Period]:
@@ -140,14 +174,46 @@ def send(cluster: BatchAsker, commands: Sequence[Command], progress: Progress = 
 
 
 def preview_correction(
-    cluster: Asker, correction: Correction, commands: Sequence[Command], progress: Progress = quiet
-) -> list[Preview]:
-    """Return who gains and loses by a correction's commands."""
+    cluster: Asker, correction: Correction, values: Mapping[str, Values], progress: Progress = quiet
+) -> tuple[list[Preview], list[str]]:
+    """Return who gains and loses in the time so far, and warnings. values: by service."""
     period = next((each for each in list_periods(cluster) if each.name == correction.period), None)
     if period is None:
         raise ClusterError(f"there is no period {correction.period!r}: `payouts` lists them")
-    span = period.begins_at, LAST_MS if correction.onward else period.until
-    return _previews(cluster, span, lambda _shares: commands, progress)
+    span = correction.begin or period.begins_at, LAST_MS if correction.onward else period.until
+    if not period.begins_at <= span[0] < period.until:
+        raise ClusterError(f"the start must be within period {period.name}")
+    previews = _previews(cluster, span, lambda _shares: correction.commands(values), progress)
+    return previews, _replaced_changes(cluster, values, span)
+
+
+def preview_onward(
+    cluster: Asker, roster: Roster, correction: Correction, values: Mapping[str, Values], progress: Progress
+) -> list[Preview]:
+    """Return who gains and loses in the next period, if a correction holds from now on."""
+    if not correction.onward and correction.period != list_periods(cluster)[0].name:
+        return []
+    terms = {
+        service: NewTerms(it.weight or None, it.group, it.owner, it.enrolled or None)
+        for service, it in values.items()
+    }
+    return [each for each in forecast(cluster, roster, terms, progress) if each.basis == Basis.NEXT]
+
+
+def _replaced_changes(cluster: Asker, values: Mapping[str, Values], span: tuple[int, int]) -> list[str]:
+    """Return a warning with the changes that a correction overrides. Some of them may have been right."""
+    found = []
+    for each in read_audit(cluster, span[0])[0]:
+        service = each.follower or ""
+        is_replaced = each.action in _SETTINGS and getattr(values.get(service), each.action, None) is not None
+        if is_replaced and span[0] <= each.at < span[1]:
+            label = owner_label if each.action == "owner" else str
+            old, new = (label(it) if it else "none" for it in (each.old, each.new))
+            found.append(
+                f"{each.action} of {service_label(service)} from {old} to {new} on {moment_label(each.at)}"
+            )
+    fix = "If one of them was right, choose a start after it"
+    return [f"the correction overrides these changes: {_first(found)}. {fix}"] if found else []
 
 
 def preview_withdrawal(cluster: Asker, listed: Listed, progress: Progress = quiet) -> list[Preview]:
@@ -156,16 +222,16 @@ def preview_withdrawal(cluster: Asker, listed: Listed, progress: Progress = quie
 
 
 def preview_excuse(
-    cluster: Asker, services: Collection[str], begin_ms: int, until_ms: int, progress: Progress = quiet
+    cluster: Asker, services: Collection[str], begin_ms: int, until_ms: int | None, progress: Progress = quiet
 ) -> list[Preview]:
-    """Return who gains and loses if these services' downtime in a window is excused."""
-    words = ["FLEET", "EXCUSE", "preview", str(begin_ms), str(until_ms), "preview", "FOLLOWER"]
+    """Return who gains and loses if these services' downtime in a window is excused. None is now."""
+    words = ["FLEET", "EXCUSE", "preview", str(begin_ms), str(until_ms or "now"), "preview", "FOLLOWER"]
 
     def commands(shares: Sequence[Share]) -> list[Command]:
         with_downtime = {each.follower for each in shares if each.down_ms}
         return [[*words, each] for each in sorted(with_downtime.intersection(services))]
 
-    return _previews(cluster, (begin_ms, until_ms), commands, progress)
+    return _previews(cluster, (begin_ms, until_ms or LAST_MS), commands, progress)
 
 
 def _previews(
@@ -174,21 +240,30 @@ def _previews(
     commands_for: Callable[[Sequence[Share]], Sequence[Command]],
     progress: Progress,
 ) -> list[Preview]:
-    """Return a preview for each period in a span that has a plan, and in which an amount changes."""
+    """Return a preview for each period in a span that has a plan, and in which an amount changes.
+
+    The first unpaid period after a paid period is included, because it bears the back pay."""
     names = {each.id: each.name for each in read_owners(cluster)}
     previews = []
+    paid: list[dict[str, list[Share]]] = [{}, {}]  # before and after
     for period in reversed(list_periods(cluster)):
-        if period.state == "expired" or period.until <= span[0] or span[1] <= period.begins_at:
+        is_in_span = period.begins_at < span[1] and span[0] < period.until
+        if period.state == "expired" or not (is_in_span or (paid[0] and not period.payout)):
             continue
         shares = read_shares(cluster, period.name, progress, full=True)
-        changed = _changed(cluster, period, commands_for(shares), progress)
+        changed = _changed(cluster, period, commands_for(shares) if is_in_span else [], progress)
         # A running period has moved on since `shares` was read, so both sides come from FLEET PREVIEW.
         services = {each.follower for each in changed.before + changed.after}
         others = [each for each in shares if each.follower not in services]
         with suppress(PlanError):
-            pricing = Pricing(cluster, period, progress)
-            before, after = pricing.amounts(others + changed.before), pricing.amounts(others + changed.after)
-            previews.append(compared(period.name, pricing.basis, pricing.plan, before, after, names))
+            pricing, amounts = Pricing(cluster, period, progress), []
+            for own, assumed in zip((changed.before, changed.after), paid, strict=True):
+                pricing.assume(assumed)
+                amounts.append(pricing.amounts(others + own))
+                assumed[period.name] = others + own
+            previews.append(compared(period.name, pricing.basis, pricing.plan, amounts[0], amounts[1], names))
+        if not period.payout:
+            paid = [{}, {}]
     return [each for each in previews if each.owners]
 
 

@@ -115,6 +115,12 @@ class Pricing:
         self.paid = settlement.recorded(payout) if payout and payout.totals else None
         self._back_pay = [] if self.paid else settlement.back_pay(plan, settlement.earlier_payouts())
 
+    def assume(self, paid_periods: Mapping[str, list[Share]]) -> None:
+        """Let this period's pool bear the back pay that other shares of paid periods would cause."""
+        if paid_periods and not self.paid:
+            self.settlement.assumed = paid_periods
+            self._back_pay = self.settlement.back_pay(self.plan, self.settlement.earlier_payouts())
+
     @property
     def basis(self) -> Basis:
         """What `amounts` returns for the period's own figures."""

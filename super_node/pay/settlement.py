@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
 
 from msgspec.structs import replace
@@ -44,6 +44,7 @@ class Settlement:
         self._cluster, self.period, self._progress = cluster, period, progress
         self._results: dict[str, Result] = {}
         self.warnings: list[str] = []
+        self.assumed: Mapping[str, list[Share]] = {}  # for a preview: replaces the shares of paid periods
 
     @cached_property
     def period_plan(self) -> PeriodPlan | None:
@@ -84,6 +85,8 @@ class Settlement:
 
     def shares(self, period: str = "") -> list[Share]:
         """Return the shares of this period, or of another."""
+        if period in self.assumed:
+            return self.assumed[period]
         full = self.period_plan is not None or not self.period.name  # only the books pay without a period
         return read_shares(self._cluster, period or self.period.name, self._progress, full=full)
 
@@ -175,6 +178,8 @@ class Settlement:
         settled_at = next((each.begun_at or 0 for each in earlier if each.period), 0)
         for at, payout in enumerate(earlier):
             period = periods.get(payout.period)
+            if period and period.name in self.assumed:
+                period = replace(period, corrected_at=settled_at)
             if period is None or period.corrected_at is None or period.corrected_at < settled_at:
                 continue
             if period.state == "expired" and period.corrected_at < (earlier[0].begun_at or 0):

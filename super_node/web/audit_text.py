@@ -29,6 +29,7 @@ SENTENCES = {
         "period.expire": "dropped the figures of period {period}, which had no payout",
         "correction": "excused a past time",
         "excuse": "excused downtime of {service}",
+        "excuse.again": "excused downtime of {service} that another excuse covers too",
         "correct": "corrected a past time of {service}",
         "withdraw": "withdrew the {kind} of {service}",
         "adjustment": "adjusted the points of {service}",
@@ -86,7 +87,7 @@ _VERBS = {  # by the new state of a payout or a request
     "open": "sent",
     "withdrawn": "withdrew",
 }
-_HIDDEN = {"id", "serial", "state", "at", "user", "secrets_index", "usual_weight"}
+_HIDDEN = {"id", "serial", "state", "at", "user", "secrets_index", "usual_weight", "outages"}
 _HIDDEN_IN = {
     "payout": {"followers", "points", "rules", "plan"},
     "owner.request": {"closed_at", "closed_by"},

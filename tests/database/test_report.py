@@ -305,6 +305,11 @@ def test_a_correction_counts_for_the_days_of_its_window(story: Story, records: R
         "nobody": [(0, 0)] * 5,
     }
     assert records.daily_uptime(["a"], first + DAY, 1) == {"a": [(0, 21 * HOUR_MS)]}
+    book.ok("FLEET WITHDRAW", "storm", "a", "it was shorter")
+    book.do("FLEET EXCUSE", "shorter", midnight_ms - 2 * HOUR_MS, midnight_ms - HOUR_MS, "storm")
+    story.write()
+    assert records.daily_uptime(["a"], first, 4) == {"a": [(0, hours * HOUR_MS) for hours in (23, 24, 24, 1)]}
+    assert records.excused(["a"], 0, None) == {"a": [(midnight_ms - 2 * HOUR_MS, midnight_ms - HOUR_MS)]}
 
 
 def test_daily_uptime_agrees_with_the_reports_across_an_upgrade(

@@ -56,6 +56,8 @@ def test_time_is_cut_at_midnight_and_a_correction_reaches_closed_days() -> None:
     assert recent(book.json("~FOLLOWER", "a")) == {1: 50, 7: 66.67, 30: 66.67, 90: 66.67}
     book.do("FLEET EXCUSE", "x", "-16h", "-8h", "storm")
     assert last_days(book, 2) == [90, 75]
+    book.ok("FLEET WITHDRAW", "x", "a", "no storm")
+    assert last_days(book, 2) == [75, 50]
 
 
 def test_old_days_are_dropped_and_a_day_takes_few_bytes() -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from unittest.mock import Mock
 
 import pytest
@@ -47,4 +46,4 @@ def test_the_turns_from_mongodb_gain_the_names() -> None:
     seen = [{"node": 2, "saw": "connection refused", "ms": None}]
     turn = {"interval": 1, "excuse": None, "why": "node 2: connection refused", "seen": seen}
     page = history.turns("a", 9, 9, Mock(), {2: "Bern"}, Mock(turns=lambda *_: [turn]))
-    assert json.loads(page.body)["turns"][0]["why"] == "Bern: connection refused"
+    assert page["turns"][0]["why"] == "Bern: connection refused"

@@ -87,7 +87,7 @@ class Fleet(FragileCluster):
     def correct(self, values: Values, number: int = 1, its_id: str = "fix", **options: Any) -> None:
         correction = Correction(its_id, self.period(number).name, "a typo", **options)
         commands = [correction.command("a", values)]
-        previews = corrections.preview_correction(self, correction, commands)
+        previews, self.warnings = corrections.preview_correction(self, correction, {"a": values})
         self.as_previewed(previews, lambda: corrections.send(self, commands))
 
     def excuse(self, begin: int, end: int, its_id: str = "storm") -> None:
@@ -157,17 +157,72 @@ def test_a_sale_that_was_entered_late_leaves_each_owner_their_own_downtime() -> 
     fleet = Fleet(rate="30")
     fleet.live(1, "a")
     fleet.live(2)
-    fleet.correct(Values(owner="cy"), begin=str(fleet.period(1).begins_at + 2 * TURN_MS))
+    fleet.correct(Values(owner="cy"), begin=fleet.period(1).begins_at + 2 * TURN_MS)
     assert {who: round(float(it)) for who, it in fleet.earned(1).items()} == {"ann": 10, "bob": 30, "cy": 40}
     assert fleet.roster().followers["a"].owner == "ann"
 
 
-def test_a_start_within_a_changed_weight_requires_the_whole_period_first() -> None:
+@pytest.mark.parametrize("kind", MISTAKES)
+def test_a_later_start_keeps_an_earlier_change_that_was_right(kind: str) -> None:
+    fleet = Fleet(rate="30")
+    fleet.live(1)
+    fleet.ask("FOLLOWER", "WEIGHT", "a", "4")
+    fleet.live(1)
+    fleet.ask(*MISTAKES[kind][0].split())
+    begin = fleet.do.now_ms - 60_000
+    fleet.live(2)
+    fleet.correct(Values(4, "hill", "ann", enrolled=True), begin=begin, onward=True)
+    assert float(fleet.earned(1)["ann"]) == pytest.approx(90, abs=0.011)
+    assert "from 1 to 4" not in str(fleet.warnings)
+    assert "weight 4" in corrections.find_correction(fleet, "fix").remains(fleet.roster())[0]
+    fleet.correct(Values(weight=4), its_id="whole")
+    assert "from 1 to 4" in str(fleet.warnings)
+
+
+@pytest.mark.parametrize(
+    ("withdrawn", "earned"), [(["a"], 30), (["b"], 24), (["a", "b"], 20), (["b", "a"], 20)]
+)
+@pytest.mark.parametrize("order", ["ab", "ba"])
+def test_time_stays_excused_while_any_excuse_covers_it(order: str, withdrawn: list[str], earned: int) -> None:
+    fleet = Fleet(rate="30")
+    fleet.live(1, "a")
+    fleet.live(2)
+    start = fleet.period(1).begins_at
+    for each in order:
+        fleet.excuse(start, start + (TURN_MS // 2 if each == "a" else 2 * TURN_MS), each)
+    for each in withdrawn:
+        fleet.withdraw(each)
+    assert round(float(fleet.earned(1)["ann"])) == earned
+
+
+def test_the_preview_of_back_pay_shows_who_bears_it() -> None:
+    fleet = Fleet(pool="900")
+    fleet.live(1, "a")
+    fleet.live(5)
+    fleet.pay(0)
+    fleet.pay(1)
+    fleet.live(1)
+    fleet.excuse(fleet.period(1).begins_at, fleet.period(1).until)
+    assert round(float(fleet.earned(2)["bob"])) == 275
+    fleet.withdraw("storm")
+
+
+def test_both_owners_are_notified_of_a_backdated_transfer() -> None:
+    fleet = Fleet()
+    for owner in ("ann", "bob", "cy"):
+        fleet.ask("OWNER", "SET", owner, "EMAIL", f"{owner}@example.org")
+    fleet.live(3)
+    fleet.correct(Values(owner="cy"))
+    notices = fleet.do.machine.ledger.notices.kept
+    assert [each.to for each in notices if each.kind == "corrected"] == ["ann@example.org", "cy@example.org"]
+
+
+def test_an_old_period_with_a_changed_weight_is_first_corrected_as_a_whole() -> None:
     fleet = Fleet(rate="30")
     fleet.live(1)
     fleet.ask("FOLLOWER", "WEIGHT", "a", "11")
-    fleet.live(2)
-    begin = str(fleet.period(1).begins_at + TURN_MS)
+    fleet.live(11)
+    begin = fleet.period(1).begins_at + TURN_MS
     with pytest.raises(ClusterError, match="whole period"):
         fleet.correct(Values(weight=2), begin=begin)
     fleet.correct(Values(weight=1))
@@ -210,7 +265,7 @@ def test_withdrawing_everything_gives_the_measured_figures(steps: list[tuple[Any
             fleet.excuse(start + offset, min(start + offset + 2 * TURN_MS, fleet.do.now_ms), str(number))
         elif isinstance(step, Values):
             try:
-                fleet.correct(step, its_id=str(number), begin=str(start + offset) if offset % 2 else "")
+                fleet.correct(step, its_id=str(number), begin=start + offset if offset % 2 else 0)
             except ClusterError as error:
                 if "whole period" not in str(error):
                     raise
@@ -274,7 +329,7 @@ def test_an_accepted_dispute_can_be_withdrawn_until_its_back_pay(is_settled: boo
         assert (fleet.pay(2).result.back_pay, requests.find_request(fleet, "d").state) == ([], "rejected")
 
 
-@pytest.mark.parametrize("backup_at", range(5))
+@pytest.mark.parametrize("backup_at", range(6))
 def test_a_restore_recovers_corrections_and_withdrawals(server: EmbeddedServer, backup_at: int) -> None:
     with new_client(server.uri) as client:
         fleet = Fleet(server.uri, client)
@@ -285,7 +340,8 @@ def test_a_restore_recovers_corrections_and_withdrawals(server: EmbeddedServer, 
             lambda: fleet.excuse(start, start + TURN_MS),
             lambda: fleet.withdraw("storm"),
             lambda: fleet.excuse(start, start + TURN_MS // 2, "shorter"),
-            lambda: fleet.correct(Values(weight=3), begin=str(start + TURN_MS)),
+            lambda: fleet.excuse(start, start + 2 * TURN_MS // 3, "overlapping"),
+            lambda: fleet.correct(Values(weight=3), begin=start + TURN_MS),
         )
         for number, step in enumerate(steps):
             if number == backup_at:

@@ -293,7 +293,8 @@ def to_warning(later: RecoveredChanges) -> str:
         f"{later.warning}. Payouts and claims since the backup that are not named here are unknown and would "
         "be paid again. If there were any, remove the new directories and restore again: "
         f"{with_mongodb}with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
-        "erasures and changes of accounts, checks, push tokens, weights, maintenance and the plan, and mark "
+        "erasures, corrections, withdrawals "
+        "and changes of accounts, checks, push tokens, weights, maintenance and the plan, and mark "
         "own claims that were paid since as paid again. A list has the balances as of its payout: repeat "
         "only the adjustments and returns that came after the last list"
     )

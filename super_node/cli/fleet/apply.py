@@ -11,6 +11,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+from super_node.cli.fleet.moments import EXAMPLES, add_timezone, start_of
 from super_node.cli.fleet.plan_text import as_json, conflict_problem, print_plan, print_problems
 from super_node.cli.gc_pause import gc_paused
 from super_node.cli.options import add_json
@@ -27,7 +28,7 @@ from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import BatchAsker
 from super_node.runtime.formatting import counted
-from super_node.settings import Settings
+from super_node.settings import ConfigError, Settings
 from super_node.tables.reader import TableError, read_file
 
 _WAITING = "Waiting for another `fleet apply` to finish…"
@@ -80,6 +81,10 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar=("PERIOD", "REASON"),
         help="correct an unpaid period: weights, groups, owners and re-enrollments count from its start",
     )
+    parser.add_argument(
+        "--from", dest="begin", metavar="TIME", help=f"with --from-period, a later start: {EXAMPLES}"
+    )
+    add_timezone(parser)
     add_json(parser)
 
 
@@ -197,9 +202,13 @@ def _apply(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluste
 
 def _correction(options: argparse.Namespace, cluster: BatchAsker) -> Correction | None:
     if options.from_period is None:
+        if options.begin:
+            raise ConfigError("--from", "requires --from-period", "fleet apply")
         return None
     period, reason = options.from_period
-    return Correction(f"sheet-{secrets.token_hex(6)}", find_period(cluster, period).name, reason)
+    return Correction(
+        f"sheet-{secrets.token_hex(6)}", find_period(cluster, period).name, reason, start_of(options)
+    )
 
 
 def _overwrite(options: argparse.Namespace) -> Overwrite:

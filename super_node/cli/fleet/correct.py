@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import argparse
-from datetime import UTC, datetime
 
 from super_node.cli.fleet.effects import add_dry_run, print_outcome
-from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
+from super_node.cli.fleet.moments import EXAMPLES, add_timezone, start_of
 from super_node.cli.options import add_json
 from super_node.cli.output import step_bar
 from super_node.ledger.money.amendments import Values
@@ -48,7 +47,7 @@ def run(options: argparse.Namespace) -> int:
     """Make the correction, and print who gains and loses. Raises ClusterError and ConfigError."""
     if Values(options.weight, options.group, options.owner, options.enrolled) == Values():
         raise ConfigError("", "add --weight, --group, --owner or --enrolled", "fleet correct")
-    begin = moment("--from", options.begin, options.timezone, datetime.now(UTC)) if options.begin else ""
+    begin = start_of(options)
     with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
         roster, period = read_roster(cluster), find_period(cluster, options.period, bar)
         owner = None if options.owner is None else roster.owner(options.owner).id
@@ -58,10 +57,10 @@ def run(options: argparse.Namespace) -> int:
         correction = corrections.Correction(
             options.correction, period.name, options.reason, begin, options.onward
         )
-        services = dict.fromkeys(roster.follower(each).id for each in options.follower)
-        commands = [correction.command(each, values) for each in services]
-        previews = corrections.preview_correction(cluster, correction, commands, bar)
+        by_service = {roster.follower(each).id: values for each in options.follower}
+        previews, warnings = corrections.preview_correction(cluster, correction, by_service, bar)
+        previews += corrections.preview_onward(cluster, roster, correction, by_service, bar)
         if not options.dry_run:
-            corrections.send(cluster, commands, bar)
-    print_outcome(options, previews, f"The correction {options.correction} is applied.")
+            corrections.send(cluster, correction.commands(by_service), bar)
+    print_outcome(options, previews, f"The correction {options.correction} is applied.", warnings)
     return 0

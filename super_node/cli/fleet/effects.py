@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import argparse
+import sys
 from collections.abc import Sequence
 
-from super_node.cli.output import print_json, print_table
+from super_node.cli.output import print_json, print_table, printable
 from super_node.operations.effects import Preview
 from super_node.pay.money import display
 
@@ -28,10 +29,21 @@ def print_previews(previews: Sequence[Preview]) -> None:
         print()
 
 
-def print_outcome(options: argparse.Namespace, previews: Sequence[Preview], applied: str = "") -> None:
+def print_outcome(
+    options: argparse.Namespace, previews: Sequence[Preview], applied: str = "", warnings: Sequence[str] = ()
+) -> None:
     """Print the result of a command with an ID, --dry-run and --json. applied: its last line."""
+    for each in warnings:
+        print(printable(f"warning: {each}"), file=sys.stderr)
     if options.json:
-        print_json({"id": options.correction, "applied": not options.dry_run, "effects": previews})
+        print_json(
+            {
+                "id": options.correction,
+                "applied": not options.dry_run,
+                "effects": previews,
+                "warnings": warnings,
+            }
+        )
         return
     print_previews(previews)
     if not previews:

@@ -88,6 +88,8 @@ def _dry_run(options: argparse.Namespace, begin_ms: int, until_ms: int) -> int:
         raise ConfigError("--until", "must be later than --from", "fleet excuse")
     with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
         services = services_of(read_roster(cluster), options.follower, options.group)
-        previews = preview_excuse(cluster, services, begin_ms, until_ms, bar)
+        previews = preview_excuse(
+            cluster, services, begin_ms, None if options.until == "now" else until_ms, bar
+        )
     print_outcome(options, previews)
     return 0

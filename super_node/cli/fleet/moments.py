@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import re
-from datetime import datetime, time, timedelta
+from datetime import UTC, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 
 from super_node.commands import RefusedError
@@ -59,6 +59,16 @@ def resolved(option: str, argument: str, now: datetime) -> int:
         return times.moment(argument.encode(), Context(0, 0, round(1000 * now.timestamp()), NEWEST))
     except RefusedError as error:
         raise ConfigError(option, str(error).removeprefix("ERR "), "fleet") from None
+
+
+def start_of(options: argparse.Namespace) -> int:
+    """Return the option --from in Unix milliseconds, or 0. Raises ConfigError."""
+    now = datetime.now(UTC)
+    return (
+        resolved("--from", moment("--from", options.begin, options.timezone, now), now)
+        if options.begin
+        else 0
+    )
 
 
 def _date(text: str) -> datetime | None:

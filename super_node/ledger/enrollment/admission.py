@@ -169,6 +169,8 @@ def retire(ledger: Ledger, context: Context, words: Words) -> Reply:
             end_ban(ledger, context, follower, BY_RETIREMENT)
         _depart(ledger, context, follower, retire=True)
         push_commands.revoke(ledger, context, follower)
+        if context.rules >= Rules.DRAFT_PERIODS and ledger.periods.in_order:
+            ledger.cut_running(follower, context)
         ledger.notify_owner(context, RETIRED, follower.id)
     return OK
 

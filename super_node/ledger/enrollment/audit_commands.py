@@ -11,8 +11,8 @@ import msgspec
 from super_node.commands import MOST, READ, Reach, Reply, Words, command
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.audit import AuditEntry
-from super_node.ledger.enrollment.tenure import Tenure, restricted_owner
-from super_node.ledger.money.amendments import CORRECTED, WITHDRAWN
+from super_node.ledger.enrollment.tenure import Tenure, restricted_owner, tenure_of
+from super_node.ledger.money.amendments import CORRECTED, EXCUSED_AGAIN, WITHDRAWN
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -79,9 +79,9 @@ def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | No
         correction = ledger.corrections.get(msgspec.json.decode(entry.new)["id"])
         if correction is None or not Tenure.of(terms, owner).overlaps(correction.begins_at, correction.until):
             return None
-    if entry.action in (CORRECTED, WITHDRAWN):
+    if entry.action in (CORRECTED, WITHDRAWN, EXCUSED_AGAIN):
         span = msgspec.json.decode(entry.new)
-        if not Tenure.of(terms, owner).overlaps(span["from"], span["until"]):
+        if not tenure_of(ledger, terms.node, owner).overlaps(span["from"], span["until"]):
             return None
     if entry.action in _INHERITED and entry.old != b"null" and entry.at >= terms.former_owners[0].until:
         return msgspec.structs.replace(entry, old=_HIDDEN)

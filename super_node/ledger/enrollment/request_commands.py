@@ -20,7 +20,7 @@ from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Wor
 from super_node.ledger import arguments, times
 from super_node.ledger.enrollment import owner_commands, requests, roster
 from super_node.ledger.enrollment.requests import ACCEPTED, ACCOUNT, DISPUTE, OPEN, URL, Request
-from super_node.ledger.enrollment.tenure import Tenure
+from super_node.ledger.enrollment.tenure import tenure_of
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import correction_commands, evidence
 from super_node.ledger.measurement.check_parser import parse_check, words_keeping_secrets
@@ -57,7 +57,7 @@ def dispute(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError("ERR the note is empty: say why this downtime should not count")
     if not begin < end <= context.at_ms:
         raise RefusedError("ERR the disputed time must begin before it ends, and must be over")
-    tenure = Tenure.of(ledger.terms.of(request.follower), request.owner)
+    tenure = tenure_of(ledger, request.follower, request.owner)
     if not any(first <= begin and end <= last for first, last in tenure.spans):
         raise RefusedError("ERR the service had another owner in that time: dispute only your own time")
     if why := obstacle(ledger, request, context.rules):

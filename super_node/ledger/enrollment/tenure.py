@@ -44,6 +44,24 @@ class Tenure(msgspec.Struct, frozen=True, gc=False):
 ALWAYS = Tenure()
 
 
+def tenure_of(ledger: Ledger, follower_id: str, owner: str) -> Tenure:
+    """Return an owner's tenure, with the time that corrections have given to that owner."""
+    tenure = Tenure.of(ledger.terms.of(follower_id), owner)
+    records = (
+        each for each in ledger.amendments.of(follower_id) if each.values and each.values.owner == owner
+    )
+    given = [(each.begins_at, each.counts_until) for each in records if each.begins_at < each.counts_until]
+    if tenure is ALWAYS or not given:
+        return tenure
+    spans: list[tuple[int, int]] = []
+    for begin, end in sorted([*tenure.spans, *given]):
+        if spans and begin <= spans[-1][1]:
+            spans[-1] = spans[-1][0], max(end, spans[-1][1])
+        else:
+            spans.append((begin, end))
+    return Tenure(tuple(spans), owner)
+
+
 def restricted_owner(context: Context) -> str:
     """Return the owner whose login asks; "" if the user may read the time of every owner."""
     return context.actor.owner if context.rules >= Rules.OWN_POINTS else ""
@@ -52,4 +70,4 @@ def restricted_owner(context: Context) -> str:
 def readable(ledger: Ledger, context: Context, follower_id: str) -> Tenure:
     """Return the part of a follower's history that the asking user may read."""
     owner = restricted_owner(context)
-    return Tenure.of(ledger.terms.of(follower_id), owner) if owner else ALWAYS
+    return tenure_of(ledger, follower_id, owner) if owner else ALWAYS

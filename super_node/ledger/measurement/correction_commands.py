@@ -19,7 +19,7 @@ from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.corrections import Correction, CorrectionRow
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.uptime import DOWN, overlap_ms
-from super_node.ledger.money.amendments import Amendment
+from super_node.ledger.money.amendments import EXCUSED_AGAIN, Amendment, Downtime
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -53,7 +53,11 @@ def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
         in_group = follower.kind == OUTSIDE and correction.group in ("", ledger.terms.of(follower.id).group)
         if follower.id == correction.follower or (in_group and not correction.follower):
             work += 1 + len(follower.timesheet) // _TIMESHEET_BYTES
+            covered = ledger.amendments.excused(follower.id, correction.begins_at, correction.until)
             work += _CHANGE * _correct(ledger, context, follower, correction_id, correction)
+            if covered:
+                _excuse_again(ledger, context, follower.id, correction_id, correction)
+                work += _CHANGE + len(covered)
             if work >= _PIECE:
                 break
     ledger.events.worked_on += work // _CHANGE
@@ -147,6 +151,23 @@ def _correct(
     return True
 
 
+def _excuse_again(
+    ledger: Ledger, context: Context, name: str, correction_id: str, correction: Correction
+) -> None:
+    """Add the downtime that was excused already to an excuse's record, so that it outlasts the withdrawal of
+    the earlier excuse."""
+    known = ledger.amendments.find(name, correction_id)
+    if known and known.at < context.at_ms:  # a retry after a restore
+        return
+    outages = tuple(ledger.amendments.excused(name, correction.begins_at, correction.until))
+    span = outages[0][0], outages[-1][1]
+    record = Amendment(
+        correction_id, context.at_ms, context.actor.user, correction.reason, *span, outages=outages
+    )
+    ledger.amendments.add(name, record, ledger.periods)
+    ledger.audit(context, EXCUSED_AGAIN, None, record, follower=name)
+
+
 def keep_excuse(ledger: Ledger, row: CorrectionRow, user: str) -> None:
     """Keep what a withdrawal of this excuse would need."""
     span = row.spans[0][0], row.spans[-1][1]
@@ -160,7 +181,7 @@ def reinstate(
     follower: Follower,
     correction_id: str,
     reason: str,
-    outages: Sequence[tuple[int, int, int]],
+    outages: Sequence[Downtime],
 ) -> None:
     """Count excused outages as downtime again."""
     ledger.changed(follower, context)
@@ -172,9 +193,7 @@ def reinstate(
     _apply(ledger, context, follower, _with_details(ledger, row, outages))
 
 
-def _with_details(
-    ledger: Ledger, row: CorrectionRow, outages: Sequence[tuple[int, int, int]]
-) -> CorrectionRow:
+def _with_details(ledger: Ledger, row: CorrectionRow, outages: Sequence[Downtime]) -> CorrectionRow:
     has_withdrawal = any(each.withdrawal for each in ledger.amendments.of(row.node))
     revision = ledger.audit_trail.newest if has_withdrawal else 0
     return msgspec.structs.replace(row, reason_ids=tuple(each[2] for each in outages), revision=revision)

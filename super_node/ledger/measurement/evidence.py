@@ -10,7 +10,7 @@ import msgspec
 from super_node.commands import READ, Reach, Reply, Words, command
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import Follower
-from super_node.ledger.enrollment.tenure import Tenure
+from super_node.ledger.enrollment.tenure import tenure_of
 from super_node.ledger.field_types import Spans
 from super_node.ledger.measurement.uptime import Outage
 from super_node.ledger.measurement.why import Trail, Why
@@ -37,7 +37,7 @@ def list_outages(ledger: Ledger, context: Context, words: Words) -> Reply:
         outage.shown(ledger.trails.get(follower.id))
         | {"from": begin, "until": end, "ongoing": outage.until is None}
         | {"probes": [shown(ledger, context, each) for each in between(whys, begin, end)]}
-        for begin, end, outage in outages(ledger, follower, Tenure.of(terms, terms.owner).spans)
+        for begin, end, outage in outages(ledger, follower, tenure_of(ledger, follower.id, terms.owner).spans)
     ]
     return msgspec.json.encode(found[::-1])
 

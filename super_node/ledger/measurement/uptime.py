@@ -108,6 +108,22 @@ def outside_maintenance_ms(begin: int, end: int, away: Iterable[Away]) -> int:
     return total_ms + max(0, end - begin)
 
 
+def without(
+    spans: Iterable[tuple[int, int]], removed: Sequence[tuple[int, int]]
+) -> Iterator[tuple[int, int]]:
+    """Yield what is left of some spans. The removed spans are in order, and do not overlap."""
+    for begin, end in spans:
+        reached = begin
+        for first, last in removed[bisect_right(removed, begin, key=_gap_end) :]:
+            if first >= end:
+                break
+            if reached < first:
+                yield reached, first
+            reached = last
+        if reached < end:
+            yield reached, end
+
+
 class Measured(NamedTuple):
     """A follower's health for a span of time. probed: a health check has passed."""
 

@@ -4,6 +4,7 @@ or an excuse. Both are for one follower, so that each entry is small; many follo
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from itertools import pairwise
 
@@ -23,6 +24,7 @@ from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.money.tally import Figures, Part, Tally
+from super_node.ledger.notification import notices
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -36,7 +38,7 @@ _admin = partial(
 @_admin(
     "FLEET CORRECT id name period reason [FROM time] [WEIGHT n] [GROUP text] [OWNER owner] [ENROLLED] "
     "[ONWARD]",
-    words=(7, 16),
+    words=(6, 16),
     help="Corrects a follower's weight, group, owner or enrollment in an unpaid period, once per id",
 )
 def correct(ledger: Ledger, context: Context, words: Words) -> Reply:
@@ -63,6 +65,7 @@ def correct(ledger: Ledger, context: Context, words: Words) -> Reply:
     ledger.keep_tally(follower, context, tally, periods)
     ledger.mark_corrected(periods, context)
     ledger.events.worked_on += _WORK * len(periods)
+    _notify(ledger, context, follower, amendment, periods)
     ledger.amendments.add(follower.id, amendment, ledger.periods)
     ledger.audit(context, amendments.CORRECTED, None, amendment, follower=follower.id)
     return OK
@@ -147,8 +150,8 @@ def require_divisible(ledger: Ledger, follower: Follower, amendment: Amendment, 
     is_steady = part.enrolled_ms == part.until - begin and not part.exact_weight_ms % part.enrolled_ms
     if part.enrolled_ms and not is_steady:
         raise RefusedError(
-            f"ERR the weight or the enrollment of {follower.id} has changed within period {period.name}: "
-            "correct that for the whole period. A second correction can then have a later start"
+            f"ERR the weight or the enrollment of {follower.id} at that time is not on record: choose an "
+            "earlier start, or correct the whole period first"
         )
 
 
@@ -166,7 +169,7 @@ def aligned(
     if found := _divided_at(ledger, follower, period, figures, amendment.begins_at):
         at, begin = found
         down = tuple(each[:2] for each in ledger.timesheet_of(follower).outages_within(begin, end))
-        excused = ledger.amendments.excused(follower.id)
+        excused = tuple(each[:2] for each in ledger.amendments.excused(follower.id, begin, end))
         parts[at : at + 1] = amendments.divided(parts[at], begin, amendment.begins_at, down, excused)
     return figures
 
@@ -186,6 +189,23 @@ def _set_terms(ledger: Ledger, context: Context, follower: Follower, values: Val
     roster.set_follower(ledger, context, [each.encode() for each in words])
 
 
+def _notify(
+    ledger: Ledger, context: Context, follower: Follower, amendment: Amendment, periods: Sequence[Period]
+) -> None:
+    """Add a notice for each owner of that time, with or without the corrections."""
+    owners = {amendment.values.owner} if amendment.values and amendment.values.owner else set()
+    tally, terms = Tally.of(follower, ledger.periods), ledger.terms.of(follower.id)
+    for period in periods:
+        measured = tally.figures(period, terms)
+        parts = (
+            measured.parts + amendments.corrected(measured, period, ledger.amendments.of(follower.id)).parts
+        )
+        owners.update(each.owner for each in parts if each.until > amendment.begins_at)
+    for email in sorted({ledger.owners[each].email for each in owners if each in ledger.owners} - {""}):
+        since = max(amendment.begins_at, periods[0].begins_at)
+        ledger.notices.add(context, notices.CORRECTED, follower.id, since, text=terms.name, to=email)
+
+
 # --- Withdrawals
 
 
@@ -199,17 +219,20 @@ def withdraw(ledger: Ledger, context: Context, words: Words) -> Reply:
     follower, amendment, withdrawal = parse_withdrawal(ledger, context, words)
     if withdrawal is None:
         return OK
+    outages = ledger.amendments.uncovered(follower.id, amendment, withdrawal.begins_at)
+    periods = ledger.periods.overlapping(((withdrawal.begins_at, amendment.until),))
+    if outages or amendment.values:
+        _notify(ledger, context, follower, amendment, periods)
     ledger.amendments.withdraw(follower.id, amendment, withdrawal)
     ledger.events.worked_on += _WORK
     shown = {"id": amendment.id, "until": amendment.until, **msgspec.to_builtins(withdrawal)}
     shown["kind"] = "excuse" if amendment.outages else "correction"
     ledger.audit(context, amendments.WITHDRAWN, None, shown, follower=follower.id)
-    if amendment.outages:
-        outages = outages_from(amendment, withdrawal.begins_at)
+    if outages:
         correction_commands.reinstate(ledger, context, follower, amendment.id, withdrawal.reason, outages)
         request_commands.reject_after_all(ledger, context, amendment.id, withdrawal.reason)
-    else:
-        ledger.mark_corrected(ledger.periods.overlapping(((withdrawal.begins_at, amendment.until),)), context)
+    if amendment.values:
+        ledger.mark_corrected(periods, context)
     return OK
 
 
@@ -234,11 +257,6 @@ def parse_withdrawal(
         if later.values and is_inside and later.begins_at not in ledger.periods.ends:
             raise RefusedError(f"ERR the later correction '{later.reason}' builds on it: withdraw that first")
     return follower, amendment, Withdrawal(context.at_ms, context.actor.user, reason, begins_at)
-
-
-def outages_from(excuse: Amendment, at_ms: int) -> list[tuple[int, int, int]]:
-    """Return the excused outages from a moment on."""
-    return [(max(begin, at_ms), end, reason) for begin, end, reason in excuse.outages if end > at_ms]
 
 
 class Payouts:

@@ -115,7 +115,7 @@ def _withdrawn(ledger: Ledger, context: Context, reader: PeriodReader, words: Wo
     follower, amendment, withdrawal = amendment_commands.parse_withdrawal(ledger, context, words)
     figures, records = reader.measured(follower), ledger.amendments.of(follower.id)
     if withdrawal:
-        outages = amendment_commands.outages_from(amendment, withdrawal.begins_at)
+        outages = ledger.amendments.uncovered(follower.id, amendment, withdrawal.begins_at)
         figures.excuse(tuple(each[:2] for each in outages), reader.period, context.rules, sign=-1)
         records = tuple(replace(it, withdrawal=withdrawal) if it is amendment else it for it in records)
     return follower, figures, records

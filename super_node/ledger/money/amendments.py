@@ -15,12 +15,14 @@ import msgspec
 from msgspec.structs import replace
 
 from super_node.ledger.field_types import Spans
-from super_node.ledger.measurement.uptime import Timesheet, overlap_ms
+from super_node.ledger.measurement.uptime import Timesheet, overlap_ms, without
 from super_node.ledger.money.periods import Period, Periods
 from super_node.ledger.money.tally import Figures, Part
 
-CORRECTED, WITHDRAWN = "correct", "withdraw"  # actions in the audit trail
+CORRECTED, WITHDRAWN, EXCUSED_AGAIN = "correct", "withdraw", "excuse.again"  # actions in the audit trail
 MAX_KEPT = 100  # corrections of one follower, and as many excuses that can be withdrawn
+
+Downtime = tuple[int, int, int]  # the fields of an Outage that has ended
 
 
 class Values(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -67,7 +69,7 @@ class Amendment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     until: int
     values: Values | None = None
     usual_weight: int = 1
-    outages: tuple[tuple[int, int, int], ...] = ()  # the fields of Outage
+    outages: tuple[Downtime, ...] = ()
     withdrawal: Withdrawal | None = None
 
     @property
@@ -103,7 +105,8 @@ class Amendments:
 
     def add(self, name: str, amendment: Amendment, periods: Periods) -> None:
         """Keep a new record, and forget the expired records and the oldest excuse beyond the bound."""
-        kept = [*self.unexpired(name, periods), amendment]
+        key = amendment.id, amendment.at  # a restore finds two forms of an excuse that overlaps another
+        kept = [*(each for each in self.unexpired(name, periods) if (each.id, each.at) != key), amendment]
         excuses = [each for each in kept if each.outages and not each.withdrawal]
         if len(excuses) > MAX_KEPT:
             kept.remove(excuses[0])
@@ -114,9 +117,25 @@ class Amendments:
         withdrawn = replace(amendment, withdrawal=withdrawal)
         self.by_follower[name] = tuple(withdrawn if each is amendment else each for each in self.of(name))
 
-    def excused(self, name: str) -> Spans:
-        """Return the downtime that a follower's recorded excuses cover."""
-        return tuple((it[0], min(it[1], each.counts_until)) for each in self.of(name) for it in each.outages)
+    def excused(self, name: str, begin: int, end: int, besides: Amendment | None = None) -> list[Downtime]:
+        """Return the outages in a window that a follower's excuses cover. Excuses may overlap."""
+        outages = (
+            (first, min(last, each.counts_until, end), reason)
+            for each in self.of(name)
+            if each is not besides and each.begins_at < end and begin < each.until
+            for first, last, reason in each.outages
+        )
+        found = []
+        for first, last, reason in sorted(outages):
+            if max(first, begin) < last:
+                found.append((max(first, begin), last, reason))
+                begin = last
+        return found
+
+    def uncovered(self, name: str, excuse: Amendment, begin: int) -> list[Downtime]:
+        """Return an excuse's outages from a moment on, without what another excuse covers too."""
+        covered = [(0, begin), *(each[:2] for each in self.excused(name, begin, excuse.until, excuse))]
+        return [(*span, it[2]) for it in excuse.outages for span in without([it[:2]], covered)]
 
     def enrolled_since(self, name: str, timesheet: Timesheet) -> int:
         """Return when a follower's time was first counted."""

@@ -154,16 +154,14 @@ class PeriodReader:
 def _added_points(measured: Figures, figures: Figures) -> Counter[str]:
     """Return the points that each owner gains by corrected weights and enrollment, in proportion to the
     points that were earned. Only money follows from them: the follower's balance stays as it is."""
-    points = max(0, sum(each.points for each in measured.parts))
-    weight_ms = sum(each.exact_weight_ms for each in measured.parts) or 1
-    added: Counter[str] = Counter()
+    points, old_weight, new_weight = Counter[str](), Counter[str](), Counter[str]()
     for old, new in zip(measured.parts, figures.parts, strict=True):
-        change = new.exact_weight_ms - old.exact_weight_ms
-        if old.exact_weight_ms:
-            added[new.owner] += change * old.points // old.exact_weight_ms
-        else:
-            added[new.owner] += change * points // weight_ms
-        added[new.owner] = max(-MAX_LONG, min(added[new.owner], MAX_LONG))
+        points[new.owner] += old.points
+        old_weight[new.owner] += old.exact_weight_ms
+        new_weight[new.owner] += new.exact_weight_ms
+    added = Counter[str]()
+    for owner, weight_ms in (+old_weight).items():
+        added[owner] = min(max(0, points[owner]) * (new_weight[owner] - weight_ms) // weight_ms, MAX_LONG)
     return added
 
 

@@ -2,12 +2,16 @@
 
 A follower's timesheet and points are running totals. A *cut* stores what they have gained since the previous
 cut as a part of a period. The ledger cuts at the end of each period, and before a change of owner or weight.
+
+A correction can start only within a part whose weight was steady. So a new weight, or a retirement, begins a
+new part. To bound the memory, that ends at MAX_STEADY_PARTS, and parts are joined after DETAILED_PERIODS.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable
+from functools import reduce
 from typing import Annotated
 
 import msgspec
@@ -18,6 +22,8 @@ from super_node.ledger.field_types import MAX_LONG, Long, Spans, Time
 from super_node.ledger.measurement.uptime import Timesheet, Totals, overlap_ms
 from super_node.ledger.money.periods import Period, Periods
 from super_node.runtime.rules import Rules
+
+MAX_STEADY_PARTS, DETAILED_PERIODS = 8, 3
 
 
 class Cut(msgspec.Struct, array_like=True, gc=False):
@@ -190,6 +196,15 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
             (figures.period, figures.gained_before, [each.packed() for each in figures.parts])
         )
 
+    def join_parts(self, period: Period, terms: Terms) -> bool:
+        """Join a period's parts if there are several, and all have one owner. Return whether there were."""
+        figures = self.figures(period, terms)
+        if len(figures.parts) < 2 or len({each.owner for each in figures.parts}) > 1:
+            return False
+        figures.parts = [reduce(Part.plus, reversed(figures.parts))]
+        self.keep(period, figures)
+        return True
+
     def cut_at(
         self, at_ms: int, period: Period, follower: Follower, timesheet: Timesheet, terms: Terms, rules: int
     ) -> Figures:
@@ -202,7 +217,12 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         enrolled, points = up + down + maintenance + unmeasured, follower.balance + follower.claimed
         if not enrolled and points == last.points:
             return figures
-        if not figures.parts or figures.parts[-1].owner != terms.owner:
+        is_new = not figures.parts or figures.parts[-1].owner != terms.owner
+        if not is_new and rules >= Rules.DRAFT_PERIODS and enrolled and len(figures.parts) < MAX_STEADY_PARTS:
+            before = figures.parts[-1]
+            was_retired = at_ms - before.until > enrolled
+            is_new = was_retired or before.exact_weight_ms != terms.weight * before.enrolled_ms
+        if is_new:
             figures.parts.append(Part(terms.owner, at_ms))
         part = figures.parts[-1]
         part.until = max(part.until, at_ms)

@@ -7,6 +7,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     down       follower  when the outage began   its reason       the follower's name, if it has one
     still down follower  likewise                likewise         likewise
     retired    follower                                           likewise; also `transferred`, `received`
+    corrected  follower  from when its pay differs                likewise
     flapping   follower  when the latest began   its reason       likewise
     up         follower  when the outage began   its length, ms   likewise
     stable     follower  when flapping ended                      likewise
@@ -88,7 +89,7 @@ REQUEST = "request"
 STAFF = "staff"
 UNMEASURED, MEASURED = "unmeasured", "measured"
 BY_PROBE, BY_RETIREMENT = "probe", "retirement"  # what has ended a ban
-RETIRED, TRANSFERRED, RECEIVED = OF_ENROLLMENT = "retired", "transferred", "received"
+RETIRED, TRANSFERRED, RECEIVED, CORRECTED = OF_ENROLLMENT = "retired", "transferred", "received", "corrected"
 PAY_AT_RISK = "pay at risk"
 OF_HEALTH = (DOWN, STILL_DOWN, FLAPPING, UP, STABLE, CERTIFICATE)
 OF_FOLLOWER, OF_PAYOUT = (*OF_HEALTH, PAY_AT_RISK, WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)

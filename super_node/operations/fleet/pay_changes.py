@@ -25,11 +25,12 @@ def add_previews(cluster: Asker, roster: Roster, plan: Plan, progress: Progress 
 
 
 def backdate(cluster: Asker, roster: Roster, plan: Plan, correction: Correction, progress: Progress) -> None:
-    """Make the plan's weights, groups, owners and re-enrollments count from the start of an unpaid period.
+    """Make the plan's weights, groups, owners and re-enrollments count from a time in an unpaid period.
 
     Each correction also sets its values from now on, so planning again after an interruption gives the
     rest. Raises ClusterError."""
     correction = correction._replace(onward=True)
+    corrected: dict[str, Values] = {}
     for change in plan.changes:
         weight, group, owner, enrolled = change.terms
         values = Values(weight, group, owner, bool(enrolled))
@@ -39,13 +40,15 @@ def backdate(cluster: Asker, roster: Roster, plan: Plan, correction: Correction,
             problem = "a correction needs an owner who already exists: apply this row without a correction"
             plan.errors.append(Problem(change.row, "owner", problem))
         change.correction = correction.command(change.id, values)
-    commands = [each.correction for each in plan.changes if each.correction]
+        corrected[change.id] = values
     scope = (
-        f"the correction covers {counted(len(commands), 'service')}: those that this sheet changes or "
+        f"the correction covers {counted(len(corrected), 'service')}: those that this sheet changes or "
         "enrolls again. Additions and retirements count from now on. For any other service, use "
         + worded("`fleet correct`", page="“Correct a period”")
     )
     plan.warnings.append(Problem(None, None, scope))
-    if commands and not plan.errors:
+    if corrected and not plan.errors:
         later = [each for each in plan.previews if each.basis == Basis.NEXT]
-        plan.previews = preview_correction(cluster, correction, commands, progress) + later
+        past, warnings = preview_correction(cluster, correction, corrected, progress)
+        plan.previews = past + later
+        plan.warnings += [Problem(None, None, each) for each in warnings]

@@ -31,7 +31,7 @@ class CorrectionForm(Previewed):
     """What some services should have had."""
 
     services = TextAreaField("Services", [DataRequired()], description="One name on each line.")
-    period = SelectField("Period")
+    period = SelectField("Period", validate_choice=False)  # the ledger explains why a period is final
     begins = DateTimeLocalField("Start", [Optional()], description="Leave it empty for the whole period.")
     onward = BooleanField(
         "Also in later periods, and from now on",
@@ -75,32 +75,40 @@ def new() -> Response:
         SelectChoice(each.name, f"{each.name} ({'running' if each.state == 'running' else 'ended'})")
         for each in corrections.unpaid_periods(visit.cluster)
     ]
+    warnings: list[str] = []
     if form.validate_on_submit():
-        correction, commands = _commands(form, roster)
+        correction, values = _correction(form, roster)
         if not form.errors:
             with refusals(form):
-                previews = corrections.preview_correction(visit.cluster, correction, commands, visit.progress)
+                past, warnings = corrections.preview_correction(
+                    visit.cluster, correction, values, visit.progress
+                )
                 if form.is_confirmed:
-                    corrections.send(visit.cluster, commands, visit.progress)
+                    corrections.send(visit.cluster, correction.commands(values), visit.progress)
                     return done("The correction is applied.", url_for("corrections.index"))
-                form.previews = previews
+                coming = corrections.preview_onward(visit.cluster, roster, correction, values, visit.progress)
+                form.previews = past + coming
     owners = sorted(each.name for each in roster.owners.values())
     return show(
-        "corrections/new.html", form=form, owners=owners[:SUGGESTED], groups=roster.groups()[:SUGGESTED]
+        "corrections/new.html",
+        form=form,
+        warnings=warnings,
+        owners=owners[:SUGGESTED],
+        groups=roster.groups()[:SUGGESTED],
     )
 
 
-def _commands(form: CorrectionForm, roster: Roster) -> tuple[Correction, list[corrections.Command]]:
-    """Return the correction and its commands, and refuse each field that is invalid."""
-    services, begin, values = [], "", _values(form, roster)
+def _correction(form: CorrectionForm, roster: Roster) -> tuple[Correction, dict[str, Values]]:
+    """Return the correction and its values by service, and refuse each field that is invalid."""
+    services, begin, values = [], 0, _values(form, roster)
     with refusals(form, form.services):
         names = filter(None, map(str.strip, form.data["services"].splitlines()))
         services = [roster.follower(each).id for each in names]
     if form.begins.data:
         with refusals(form, form.begins):
-            begin = str(local_ms(form.begins.data, visit.zone))
+            begin = local_ms(form.begins.data, visit.zone)
     correction = Correction(visit.short_key, form.period.data, form.data["reason"], begin, form.onward.data)
-    return correction, [correction.command(each, values) for each in dict.fromkeys(services)]
+    return correction, dict.fromkeys(services, values)
 
 
 def _values(form: CorrectionForm, roster: Roster) -> Values:
@@ -125,7 +133,7 @@ def withdraw() -> Response:
     try:
         listed = corrections.find_correction(visit.cluster, request.args.get("id", ""))
     except NotFoundError:
-        abort(404, "there is no such excuse or correction, or a payout already includes it")
+        abort(404, "there is no such excuse or correction, or a payout includes it: undo that payout first")
     message = f"The {'excuse' if listed.first.outages else 'correction'} is withdrawn."
     if listed.first.withdrawal:
         return done(message, url_for("corrections.index"))
@@ -136,4 +144,7 @@ def withdraw() -> Response:
         if is_valid:
             corrections.send(visit.cluster, listed.withdrawals(form.data["reason"]), visit.progress)
             return done(message, url_for("corrections.index"))
-    return show("corrections/withdraw.html", form=form, it=listed, found=found, services=_services)
+    warnings = listed.remains(read_roster(visit.cluster))
+    return show(
+        "corrections/withdraw.html", form=form, it=listed, found=found, warnings=warnings, services=_services
+    )

@@ -78,7 +78,7 @@ def new() -> Response:
                 planned = _announce(form, window) if window.end_s > window.now_s else ""
                 return done(f"{_excuse(form, window)} {planned}", url_for("corrections.index"))
             services = services_of(roster, window.follower, window.group)
-            span = 1000 * window.begin_s, 1000 * min(window.end_s, window.now_s)
+            span = 1000 * window.begin_s, 1000 * window.end_s if window.end_s < window.now_s else None
             form.previews = preview_excuse(visit.cluster, services, *span, visit.progress)
     names = sorted(each.name for each in roster.select())[:SUGGESTED]
     return show("corrections/excuse.html", form=form, names=names, pays_points=_pays_points())

@@ -11,6 +11,7 @@ from flask import abort, request, url_for
 from werkzeug import Response
 from wtforms import (
     BooleanField,
+    DateTimeLocalField,
     FileField,
     HiddenField,
     SelectChoice,
@@ -19,6 +20,7 @@ from wtforms import (
     TextAreaField,
     ValidationError,
 )
+from wtforms.validators import Optional
 
 from super_node.database.xlsx import XLSX
 from super_node.ledger.arguments import MAX_REASON_BYTES
@@ -29,6 +31,7 @@ from super_node.operations.fleet.plan import Plan
 from super_node.operations.fleet.review import review_file, sections_of, summary
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import Sheet, SheetError, parse_encoding, parse_factor, read_sheet
+from super_node.operations.own_maintenance import local_ms
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.progress import begin_step
 from super_node.runtime.threads import free_in_steps
@@ -85,6 +88,11 @@ class SheetForm(Form):
         default="",
         description="A correction backdates weights, groups, owners, and services that are enrolled again.",
     )
+    since = DateTimeLocalField(
+        "But only since",
+        [Optional()],
+        description="A few minutes before the wrong sheet, so that earlier changes keep their dates.",
+    )
     reason = StringField("Reason for the correction", **one_line(MAX_REASON_BYTES))
     worksheet = StringField("Worksheet", description="By default, the first one that has a column “name”.")
     encoding = StringField(
@@ -121,6 +129,8 @@ def upload() -> Response:
         is_valid = form.validate()
         if form.correct.data and not form.reason.data:
             refuse(form, form.reason, "A correction requires a reason.")
+        if not form.correct.data and (form.since.data or form.reason.data):
+            refuse(form, form.correct, "Choose the period to correct, or empty the two fields below.")
         with refusals(form, form.file):
             if form.file.data or not form.carried.data:
                 form.carried.put(*uploaded(form.file))
@@ -178,8 +188,11 @@ def _read(form: SheetForm, name: str, content: bytes) -> Sheet:
 
 def _run(operation: Callable[..., Plan], form: SheetForm, sheet: Sheet) -> Plan:
     chosen = set(request.form.getlist("overwrite"))
+    begin = local_ms(form.since.data, visit.zone) if form.since.data else 0
     correction = (
-        Correction(visit.short_key, form.correct.data, form.data["reason"]) if form.correct.data else None
+        Correction(visit.short_key, form.correct.data, form.data["reason"], begin)
+        if form.correct.data
+        else None
     )
     return operation(
         visit.cluster,

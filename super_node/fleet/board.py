@@ -61,7 +61,7 @@ class BoardScan:
             plan,
             owner_names=self._names,
             announcements=ledger.announcements.newest_first(),
-            windows=tuple(each for each in ledger.terms.windows.values() if not each.follower),
+            windows=tuple(ledger.terms.windows.values()),
         )
         self._begin()
         asked, self._asked = self._asked, []

@@ -18,7 +18,8 @@ from super_node.ledger.money.amendments import Amendment, Values
 from super_node.ledger.money.payments import Share
 from super_node.operations.effects import Basis, Preview, Pricing, compared
 from super_node.operations.fleet.forecast import NewTerms, forecast
-from super_node.operations.fleet.roster import NotFoundError, Roster
+from super_node.operations.fleet.maintenance import cancel_window, list_windows
+from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
 from super_node.operations.payouts.money_list import some
 from super_node.pay.compute import PlanError
 from super_node.pay.facts import read_audit
@@ -168,6 +169,26 @@ def send(cluster: BatchAsker, commands: Sequence[Command], progress: Progress = 
         for reply in cluster.ask_all(commands[start : start + _AT_ONCE]):
             if isinstance(reply, ClusterError):
                 raise reply
+
+
+def withdraw(cluster: BatchAsker, listed: Listed, reason: str, progress: Progress = quiet) -> None:
+    """Withdraw a correction, or an excuse and the maintenance that continues it."""
+    if _has_window(cluster, listed):
+        cancel_window(cluster, listed.first.id)
+    send(cluster, listed.withdrawals(reason), progress)
+
+
+def withdrawal_warnings(cluster: Asker, listed: Listed) -> list[str]:
+    """Return what a withdrawal does besides its preview, and what it leaves."""
+    if _has_window(cluster, listed):
+        return [
+            "the maintenance that was planned with this excuse ends too. Its time so far stays maintenance"
+        ]
+    return listed.remains(read_roster(cluster))
+
+
+def _has_window(cluster: Asker, listed: Listed) -> bool:
+    return bool(listed.first.outages) and any(each["id"] == listed.first.id for each in list_windows(cluster))
 
 
 # --- Previews

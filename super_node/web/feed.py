@@ -44,7 +44,9 @@ class _Entry(NamedTuple):
 
 def planned_maintenance(board: Board) -> list[dict[str, Any]]:
     """Return the current or next occurrence of each window, earliest first."""
-    coming = sorted((span, it.group, bool(it.zone)) for it in board.windows if (span := _next(it, board.at)))
+    coming = sorted(
+        (span, it.group, bool(it.zone)) for it in _public_windows(board) if (span := _next(it, board.at))
+    )
     return [
         {"group": group, "from": begin, "until": end, "weekly": weekly}
         for (begin, end), group, weekly in coming
@@ -87,7 +89,7 @@ def _entries(board: Board, zone: ZoneInfo) -> Iterator[_Entry]:
     for each in board.announcements:
         key = f"announcement {each.posted_at} {each.id}"
         yield _Entry(each.updated_at, key, each.title, each.text or each.title, f"post-{each.id}")
-    for window in board.windows:
+    for window in _public_windows(board):
         changed_at = window.changed_at or min(window.begins_at, day_of(board.at))
         if _next(window, board.at) or (window.changed_at and board.at - changed_at < KEPT_MS):
             yield _window_entry(window, changed_at, board.at, zone)
@@ -106,3 +108,8 @@ def _window_entry(window: Window, changed_at: int, at_ms: int, zone: ZoneInfo) -
         f"From {begin} to {end}{', and then every week' if window.zone else ''}.",
         "planned-section",
     )
+
+
+def _public_windows(board: Board) -> list[Window]:
+    """A window for one service is not announced, like an owner's own maintenance."""
+    return [each for each in board.windows if not each.follower]

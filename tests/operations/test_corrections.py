@@ -21,7 +21,12 @@ from super_node.operations.corrections import Correction
 from super_node.operations.effects import Preview
 from super_node.operations.fleet import forecast
 from super_node.operations.fleet.forecast import NewTerms
-from super_node.operations.fleet.maintenance import announce_window, excuse_downtime
+from super_node.operations.fleet.maintenance import (
+    announce_window,
+    excuse_downtime,
+    list_windows,
+    window_warnings,
+)
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.pay import recompute, record
 from super_node.pay.facts import Facts
@@ -97,7 +102,7 @@ class Fleet(FragileCluster):
     def withdraw(self, its_id: str) -> None:
         listed = corrections.find_correction(self, its_id)
         previews = corrections.preview_withdrawal(self, listed)
-        self.as_previewed(previews, lambda: corrections.send(self, listed.withdrawals("not so")))
+        self.as_previewed(previews, lambda: corrections.withdraw(self, listed, "not so"))
 
     def figures(self) -> object:
         ledger = self.do.machine.ledger
@@ -205,6 +210,35 @@ def test_the_preview_of_back_pay_shows_who_bears_it() -> None:
     fleet.excuse(fleet.period(1).begins_at, fleet.period(1).until)
     assert round(float(fleet.earned(2)["bob"])) == 275
     fleet.withdraw("storm")
+
+
+def test_the_right_owner_can_dispute_an_outage_from_the_time_of_a_wrong_transfer() -> None:
+    fleet = Fleet()
+    fleet.live(1)
+    fleet.ask(*MISTAKES["owner"][0].split())
+    fleet.live(1, "a")
+    fleet.live(1)
+    fleet.correct(Values(owner="ann"), onward=True)
+    (outage,) = requests.read_outages(fleet, "a")
+    requests.dispute(fleet, "d", "a", outage.begins_at, outage.until, "not my fault")
+    assert requests.find_request(fleet, "d").owner == "ann"
+
+
+def test_the_preview_of_an_excuse_until_now_covers_a_running_outage() -> None:
+    fleet = Fleet(pool="900", steps={100: 1})
+    fleet.live(2, "a")
+    (preview,) = corrections.preview_excuse(fleet, "a", fleet.period(1).begins_at - TURN_MS, None)[-1:]
+    assert (preview.owners[-1].owner, preview.owners[-1].after) == ("ann", "300.00")
+
+
+def test_a_withdrawal_ends_the_maintenance_that_continues_the_excuse() -> None:
+    fleet = Fleet()
+    fleet.live(1, "a")
+    assert [len(window_warnings(fleet.roster(), each, None)) for each in (None, "a", "b")] == [2, 1, 0]
+    announce_window(fleet, "storm", "now", "3d", "a storm", follower="a")
+    fleet.excuse(fleet.period(1).begins_at, fleet.do.now_ms)
+    fleet.withdraw("storm")
+    assert list_windows(fleet) == []
 
 
 def test_both_owners_are_notified_of_a_backdated_transfer() -> None:

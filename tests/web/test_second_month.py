@@ -97,6 +97,7 @@ class Town:
 def town(tmp_path: Path) -> Iterator[Town]:
     settings: dict[str, Any] = {
         "checks": {"networks": ["127.0.0.1"]},
+        "web": {"public": True},
         "database": {"enabled": False},
         "payouts": PLAN | {"payer_name": "Town Net", "payer_iban": PAYER},
         "rewards": {"interval_ms": 1000, "ban_threshold": 1000, "excuse_above_percent": 100},
@@ -142,6 +143,7 @@ def make_mistakes(town: Town, olga: Page, dee: Page) -> None:
         olga, "Preview", "The maintenance is planned", service="mill", ends=minute(86_400), reason="New mast"
     )
     town.wait_for("maintenance", "Mill")
+    assert "<entry" not in dee.request.get(f"{town.url}/public/feed.atom", fail_on_status_code=True).text()
     town.hosts["Mill"].answer = services.page(status=503)
 
     dee.goto(f"{town.url}/f/{read_roster(town.cluster).follower('Shed').id}/outages")

@@ -9,7 +9,7 @@ from super_node.cli.fleet.effects import add_dry_run, print_outcome
 from super_node.cli.options import add_json
 from super_node.cli.output import print_json, print_table, step_bar
 from super_node.operations import corrections
-from super_node.operations.fleet.roster import RETRY_S, read_roster
+from super_node.operations.fleet.roster import RETRY_S
 from super_node.operations.payouts.money_list import some
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
@@ -40,9 +40,9 @@ def run(options: argparse.Namespace) -> int:
         with step_bar() as bar:
             listed = corrections.find_correction(cluster, options.correction)
             previews = corrections.preview_withdrawal(cluster, listed, bar)
-            warnings = listed.remains(read_roster(cluster))
+            warnings = corrections.withdrawal_warnings(cluster, listed)
             if not options.dry_run:
-                corrections.send(cluster, listed.withdrawals(options.reason), bar)
+                corrections.withdraw(cluster, listed, options.reason, bar)
     print_outcome(options, previews, f"{options.correction} is withdrawn.", warnings)
     return 0
 

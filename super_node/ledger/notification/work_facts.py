@@ -188,8 +188,15 @@ def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Itera
             states={state: book.states[state] for state in journal.OPEN_STATES},
             approvals=len(book.approvals) + len(book.tokens),
             lacks_approval=lacks_approval,
-            excluded=approval.excluded_user(ledger, context, book) if lacks_approval else "",
+            excluded=_excluded(ledger, context, book) if lacks_approval else "",
         )
+
+
+def _excluded(ledger: Ledger, context: Context, book: PayoutBook) -> str:
+    """The approval of the user who has just put a payment back would not suffice either."""
+    if book.reopened and book.approvals and book.approvals[-1].serial < book.reopened[-1].serial:
+        return book.reopened[-1].user
+    return approval.excluded_user(ledger, context, book)
 
 
 def _returned(ledger: Ledger, books: list[PayoutBook]) -> Iterator[Payee]:

@@ -109,6 +109,7 @@ def rows_of(
     """Yield the rows of those followers that are not members of the cluster."""
     counts_time, all_terms, trails = bool(ledger.timeline.began), ledger.terms, ledger.trails
     windows = cache(lambda group: all_terms.away_of("", Terms("", group=group), 0, at_ms + 1))
+    with_own_window = {each.follower for each in all_terms.windows.values()}
     for follower in followers:
         if follower.kind != OUTSIDE:
             continue
@@ -117,6 +118,7 @@ def rows_of(
         health = RETIRED if timesheet.retired else HEALTH_NAMES[timesheet.health]
         if not counts_time:
             health = _by_last_turn(follower)
+        has_own = terms.away or name in with_own_window
         yield Row(
             name,
             terms.name or name,
@@ -128,7 +130,7 @@ def rows_of(
             period_times(follower, timesheet, period) if period else timesheet.totals,
             recent_ms(trail.points) if trail and health == "up" and terms.check else None,
             copy(follower),
-            (*terms.away, *windows(terms.group)) if terms.away else windows(terms.group),
+            all_terms.away_of(name, terms, 0, at_ms + 1) if has_own else windows(terms.group),
             _absent_turns(ledger, follower, timesheet, at_ms) if health == "down" else 0,
             terms.owned_since,
         )

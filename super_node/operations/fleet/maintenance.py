@@ -11,7 +11,9 @@ from zoneinfo import ZoneInfo
 
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.operations.fleet.roster import Roster, read_roster
+from super_node.operations.payouts.money_list import some
 from super_node.runtime.asking import Asker, fields
+from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, quiet
 
 
@@ -86,6 +88,19 @@ def services_of(roster: Roster, follower: str | None, group: str | None) -> list
     if follower is None:
         return [each.id for each in roster.select(group=group, retired=True)]
     return [] if follower.startswith(MEMBER_PREFIX) else [roster.follower(follower).id]
+
+
+def window_warnings(roster: Roster, follower: str | None, group: str | None) -> list[str]:
+    """Return why a future window may pay for services that do not work. No amount can be known ahead."""
+    services = [roster.follower(follower)] if follower else roster.select(group=group)
+    warnings = []
+    if follower is None and group is None:
+        warnings.append(f"the whole fleet ({counted(len(services), 'service')}) will not be measured")
+    if down := [each.name for each in services if each.health == "down"]:
+        warnings.append(
+            f"these services are down now, and can be paid for the window even if they stay down: {some(down)}"
+        )
+    return warnings
 
 
 def _scope(cluster: Asker, follower: str | None, group: str | None) -> list[str]:

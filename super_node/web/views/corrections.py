@@ -142,9 +142,9 @@ def withdraw() -> Response:
     with refusals(form):
         found = corrections.preview_withdrawal(visit.cluster, listed, visit.progress)
         if is_valid:
-            corrections.send(visit.cluster, listed.withdrawals(form.data["reason"]), visit.progress)
+            corrections.withdraw(visit.cluster, listed, form.data["reason"], visit.progress)
             return done(message, url_for("corrections.index"))
-    warnings = listed.remains(read_roster(visit.cluster))
+    warnings = corrections.withdrawal_warnings(visit.cluster, listed)
     return show(
         "corrections/withdraw.html", form=form, it=listed, found=found, warnings=warnings, services=_services
     )

@@ -20,6 +20,7 @@ from super_node.operations.fleet.maintenance import (
     excuse_downtime,
     list_windows,
     services_of,
+    window_warnings,
 )
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.own_maintenance import local_ms
@@ -69,25 +70,44 @@ def new() -> Response:
     form.group.choices = [
         SelectChoice(each, f"Group {each}" if each else "All services") for each in ("", *roster.groups())
     ]
+    warnings = []
     if form.validate_on_submit() and (window := _window(form, roster)):
+        if window.end_s > window.now_s:
+            warnings = window_warnings(roster, window.follower, window.group)
         with refusals(form):
-            if window.begin_s >= window.now_s:
-                return done(_announce(form, window), url_for("announcements.index"))
-            if form.is_confirmed:
-                # In this order, no downtime remains between the two parts.
-                planned = _announce(form, window) if window.end_s > window.now_s else ""
-                return done(f"{_excuse(form, window)} {planned}", url_for("corrections.index"))
-            services = services_of(roster, window.follower, window.group)
-            span = 1000 * window.begin_s, 1000 * window.end_s if window.end_s < window.now_s else None
-            form.previews = preview_excuse(visit.cluster, services, *span, visit.progress)
+            if response := _apply_or_preview(form, roster, window, has_warnings=bool(warnings)):
+                return response
     names = sorted(each.name for each in roster.select())[:SUGGESTED]
-    return show("corrections/excuse.html", form=form, names=names, pays_points=_pays_points())
+    return show(
+        "corrections/excuse.html", form=form, names=names, warnings=warnings, pays_points=_pays_points()
+    )
 
 
 @pages.form("/announcements/maintenance", _PLAN, slow=True)
 def plan_maintenance() -> Response:
     """The form's address in 0.10.0."""
     return new()
+
+
+def _apply_or_preview(
+    form: WindowForm, roster: Roster, window: _Window, *, has_warnings: bool
+) -> Response | None:
+    """Return None if the user must confirm the form's preview first."""
+    if window.begin_s >= window.now_s:
+        if form.is_confirmed or not has_warnings:
+            return done(_announce(form, window), url_for("announcements.index"))
+        form.previews = []
+    elif form.is_confirmed:
+        # In this order, no downtime remains between the two parts.
+        planned = _announce(form, window) if window.end_s > window.now_s else ""
+        return done(f"{_excuse(form, window)} {planned}", url_for("corrections.index"))
+    else:
+        services = services_of(roster, window.follower, window.group)
+        until_ms = 1000 * window.end_s if window.end_s < window.now_s else None
+        form.previews = preview_excuse(
+            visit.cluster, services, 1000 * window.begin_s, until_ms, visit.progress
+        )
+    return None
 
 
 def _pays_points() -> bool:

@@ -339,7 +339,7 @@ def test_a_payout_has_the_amount_and_the_statement(
         "of a2": ["payout dec/1 will pay 0.00 EUR to a2"],
     }
     assert "http://n/o/ann/dec%2F1" in world.bodies["ann@example.org"]
-    assert "12.50 EUR is owed" in world.bodies["of a2"] and "no account" in world.bodies["of a2"]
+    assert "12.50 EUR is carried" in world.bodies["of a2"] and "no account" in world.bodies["of a2"]
     world.book.do("REWARD", *then)
     world.wait()
     assert world.take() == {

@@ -225,7 +225,7 @@ def test_the_right_owner_can_dispute_an_outage_from_the_time_of_a_wrong_transfer
 
 
 def test_the_preview_of_an_excuse_until_now_covers_a_running_outage() -> None:
-    fleet = Fleet(pool="900", steps={100: 1})
+    fleet = Fleet(pool="900", steps={"100": "1"})
     fleet.live(2, "a")
     (preview,) = corrections.preview_excuse(fleet, "a", fleet.period(1).begins_at - TURN_MS, None)[-1:]
     assert (preview.owners[-1].owner, preview.owners[-1].after) == ("ann", "300.00")

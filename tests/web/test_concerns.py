@@ -15,6 +15,7 @@ from playwright.sync_api import Page
 
 import super_node
 from super_node.ledger.enrollment import audit
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.unmeasured import Unmeasured
 from super_node.ledger.money import doubts, journal
 from super_node.ledger.state import Context
@@ -118,6 +119,11 @@ def overflow_audit_trail(desk: Desk) -> None:
         desk.do(*(f"FOLLOWER SET s-1 NAME n{number}" for number in range(30)))
 
 
+def stop_for_two_turns(desk: Desk) -> None:
+    desk.club.do.now_ms += 2 * DAY_MS // 3
+    desk.club.day()
+
+
 def skip_checks(desk: Desk) -> None:
     desk.club.do.machine.ledger.notices.unmeasured["partly_forbidden"] = Unmeasured(
         turns=3, services=1, probed=2
@@ -183,7 +189,12 @@ BEFORE_THE_PAYOUT: Causes = {
     ),
     Code.NO_ACCOUNT: ("1 owner without", [day(), "OWNER SET o-2 ACCOUNT "]),
     Code.EARNS_NOTHING: (r"s-2.* 66\.\d+% uptime", [plan(steps={"90%": 1}), day(s_2=1)]),
-    Code.FLAGGED: ("2 services flagged", ["FLEET ANNOUNCE id now 80000 works", day()]),
+    Code.FLAGGED: ("2 services flagged", [stop_for_two_turns]),
+    Code.MAINTENANCE: ("s-2 .* 92%", ["FLEET ANNOUNCE id now 80000 works", day()]),
+    Code.CORRECTION: (
+        "s-2.*weight 7.* eve .*typo",
+        [day(), "FLEET CORRECT id s-2 {period.name} typo WEIGHT 7"],
+    ),
     Code.NO_BUDGET: ("s-1, s-2", [plan(pool=None, budgets={"gold": {"pool": "9"}}), day()]),
     Code.NO_OWNER: ("(carried|owed): s-3", ["FOLLOWER SET s-3 ENROLL", day()]),
     Code.SKIPPED_CHECKS: ("1 of 2 services", [day(), skip_checks]),

@@ -98,7 +98,7 @@ def window_warnings(roster: Roster, follower: str | None, group: str | None) -> 
         warnings.append(f"the whole fleet ({counted(len(services), 'service')}) will not be measured")
     if down := [each.name for each in services if each.health == "down"]:
         warnings.append(
-            f"these services are down now, and can be paid for the window even if they stay down: {some(down)}"
+            f"these services are down now, and can be paid for that time even if they stay down: {some(down)}"
         )
     return warnings
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import shutil
 import time
 from collections.abc import Iterator
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from types import SimpleNamespace
 
 import pytest
@@ -16,6 +16,7 @@ import super_node
 from super_node.operations.joining import Token, parse_token
 from super_node.remote.cluster import connect
 from super_node.remote.reports import NodeReport, ask_cluster, ask_node
+from super_node.runtime.asking import ClusterError
 from super_node.security.pem import read_key
 from super_node.settings import load_settings
 from tests.cli.setup.conftest import Refused, files_in
@@ -78,7 +79,9 @@ def test_a_cluster_grows_and_outlives_its_first_machine(machines: Machines, refu
     eventually(
         lambda: [it.code for it in ask_node(old.member(1), old.security).problems()] == ["node_rejected"]
     )
-    ask(fourth, "RAFT", "REMOVE", "2")
+    with suppress(ClusterError):  # if node 2 leads, its reply can be lost, and the retry finds it removed
+        ask(fourth, "RAFT", "REMOVE", "2")
+    assert roles(fourth) == ({3, 4}, set())
     eventually(lambda: "2 voters are less available" in fourth.run("status").stdout)
 
     keys = [file.read_bytes() for each in machines.values() for file in each.directory.glob("certs/*-*.key")]

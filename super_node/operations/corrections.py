@@ -27,6 +27,7 @@ from super_node.pay.reading import Period, list_periods, read_owners, read_share
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, Paged, ask_json, ask_pages
 from super_node.runtime.formatting import duration
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
 Command = list[str]
@@ -224,7 +225,8 @@ def preview_onward(
 def _replaced_changes(cluster: Asker, values: Mapping[str, Values], span: tuple[int, int]) -> list[str]:
     """Return a warning with the changes that a correction overrides. Some of them may have been right."""
     found = []
-    for each in read_audit(cluster, span[0])[0]:
+    entries, _ = read_audit(cluster, span[0])
+    for each in entries:
         service = each.follower or ""
         is_replaced = each.action in _SETTINGS and getattr(values.get(service), each.action, None) is not None
         if is_replaced and span[0] <= each.at < span[1]:
@@ -233,6 +235,7 @@ def _replaced_changes(cluster: Asker, values: Mapping[str, Values], span: tuple[
             found.append(
                 f"{each.action} of {service_label(service)} from {old} to {new} on {moment_label(each.at)}"
             )
+    free_in_steps(entries)
     fix = "If one of them was right, choose a start after it"
     return [f"the correction overrides these changes: {_first(found)}. {fix}"] if found else []
 

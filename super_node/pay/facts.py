@@ -23,6 +23,7 @@ from super_node.pay.reading import list_periods, read_names
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Downtime, Payout, Renderer, Statement, total_ms
 from super_node.runtime.asking import Asker, Paged, ask_json, ask_pages
+from super_node.runtime.threads import free_in_steps
 
 _Outages = dict[str, dict[str, list[Downtime]]]  # by owner and follower
 _Row = TypeVar("_Row", Line, Share, BackPay)
@@ -97,6 +98,7 @@ class Facts:
                 )
         self.changes_from = known_from if known_from > period.begins_at else 0
         names |= self._past.names_then()
+        free_in_steps(entries)  # `complete` needs only the spans
         self._movements = read_movements(cluster, period.name, plan.currency)
         self.anonymous = record.anonymous(name, period, plan, result)
         figures = period, plan, result, sha256, complete_at is None

@@ -36,7 +36,7 @@ _SETTINGS = {"weight": "Weight", "name": "Name", "group": "Group", "owner.name":
 _PRIVATE_SETTINGS = {"owner.account": "Account", "owner.email": "E-mail address"}
 
 
-class Entry(msgspec.Struct, frozen=True):
+class Entry(msgspec.Struct, frozen=True, gc=False):
     """An entry of FLEET AUDIT. owner: the one that has changed, or the follower's before the change."""
 
     at: int

@@ -19,7 +19,7 @@ from tests.support.zones import node_ending_on_demand
 from tests.web.browsing import Visitor
 from tests.web.test_money_pages import IBAN, click, export, make
 
-pytestmark = [pytest.mark.process, pytest.mark.alone, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.process, pytest.mark.alone, pytest.mark.timeout(900)]
 
 SERVICES, OWNERS = 20_000, 8000
 

@@ -27,6 +27,7 @@ from super_node.pay.money import display
 from super_node.pay.plan import Plan, in_words
 from super_node.pay.reading import Period, frozen_plan
 from super_node.runtime.formatting import duration
+from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
 _BY_HAND = journal.ADJUST, journal.MOVE, journal.TAKE_BACK, journal.REVIVE, journal.REOPEN
@@ -191,6 +192,7 @@ def in_audit_trail(scope: Scope) -> Iterator[Concern]:
         counts = payout.period.begins_at <= each.at and (each.at < payout.period.until or is_first_owner)
         if counts and each.follower in services and (concern := _of_service(scope, each)):
             yield concern
+    free_in_steps(entries)
 
 
 def _replaced_plans(period: Period, entries: Sequence[Entry]) -> Iterator[Concern]:

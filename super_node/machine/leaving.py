@@ -129,7 +129,7 @@ def show_unsettled(ledger: Ledger, context: Context, words: Words) -> Reply:
     WRITE,
     on=Directory,
     bulk=True,
-    help="Erases the personal data of an owner who has left, and returns what stays",
+    help="Erases the personal data of an owner who has left, and lists the data that is retained",
 )
 def erase(directory: Directory, words: Words) -> Reply:
     ledger, context = directory.ledger, directory.context

@@ -185,7 +185,7 @@ def withdrawal_warnings(cluster: Asker, listed: Listed) -> list[str]:
         return [
             "the maintenance that was planned with this excuse ends too. Its time so far stays maintenance"
         ]
-    return listed.remains(read_roster(cluster))
+    return listed.remains(read_roster(cluster)) if listed.first.values else []
 
 
 def _has_window(cluster: Asker, listed: Listed) -> bool:
@@ -248,7 +248,9 @@ def preview_withdrawal(cluster: Asker, listed: Listed, progress: Progress = quie
 def preview_excuse(
     cluster: Asker, services: Collection[str], begin_ms: int, until_ms: int | None, progress: Progress = quiet
 ) -> list[Preview]:
-    """Return who gains and loses if these services' downtime in a window is excused. None is now."""
+    """Return who gains and loses if these services' downtime in a window is excused.
+
+    until_ms: None if the window ends now."""
     words = ["FLEET", "EXCUSE", "preview", str(begin_ms), str(until_ms or "now"), "preview", "FOLLOWER"]
 
     def commands(shares: Sequence[Share]) -> list[Command]:
@@ -295,8 +297,8 @@ def _changed(cluster: Asker, period: Period, commands: Sequence[Command], progre
     changed = _Changed([], [])
     for start in range(0, len(commands), MAX_PREVIEWED):
         progress(f"computing the effect on {period.name}", start, len(commands))
-        some = msgspec.json.encode(commands[start : start + MAX_PREVIEWED]).decode()
-        page = ask_json(cluster, _Changed, "FLEET", "PREVIEW", period.name, some)
+        batch = msgspec.json.encode(commands[start : start + MAX_PREVIEWED]).decode()
+        page = ask_json(cluster, _Changed, "FLEET", "PREVIEW", period.name, batch)
         changed.before += page.before
         changed.after += page.after
     return changed

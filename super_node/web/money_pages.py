@@ -9,8 +9,9 @@ from typing import TypeVar
 
 import wtforms
 from flask import abort, request, url_for
-from wtforms import BooleanField, Field, HiddenField, StringField
+from wtforms import BooleanField, Field, HiddenField, SelectChoice, StringField
 
+from super_node.operations.corrections import unpaid_periods
 from super_node.operations.payouts.concern import Concern, by_code, by_heading
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
@@ -141,3 +142,11 @@ def booked(known: Payout) -> tuple[PeriodPayout, PayoutState]:
     if payout.books is None:
         raise OldRulesError("the books require release 0.10.0 on every node")
     return payout, payout.books
+
+
+def unpaid_period_choices() -> list[SelectChoice]:
+    """Return the periods that have begun and have no payout, the running period first."""
+    return [
+        SelectChoice(each.name, f"{each.name} ({'running' if each.state == 'running' else 'ended'})")
+        for each in unpaid_periods(visit.cluster)
+    ]

@@ -23,7 +23,7 @@ _MOST_HASHED = 20_000  # payments, after which an older payout's approval is ass
 
 
 class Item(msgspec.Struct, frozen=True):
-    """Something that has waited since a moment. by: the user who has proposed it."""
+    """A pending period, payout or proposal. since: when it became pending. by: a proposal's author."""
 
     name: str
     since: int
@@ -193,7 +193,7 @@ def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Itera
 
 
 def _excluded(ledger: Ledger, context: Context, book: PayoutBook) -> str:
-    """The approval of the user who has just put a payment back would not suffice either."""
+    """Return the user who cannot complete the approval, such as the user who has reopened a payment."""
     if book.reopened and book.approvals and book.approvals[-1].serial < book.reopened[-1].serial:
         return book.reopened[-1].user
     return approval.excluded_user(ledger, context, book)

@@ -57,9 +57,9 @@ def forecast(
 def _previews(
     cluster: Asker, roster: Roster, changes: Mapping[str, NewTerms], progress: Progress
 ) -> Iterator[Preview]:
-    period = (
-        next((each for each in list_periods(cluster) if each.state == "running"), None) if changes else None
-    )
+    if not changes:
+        return
+    period = next((each for each in list_periods(cluster) if each.state == "running"), None)
     planned = read_period_plan(cluster, period.name) if period else None
     if period is None or planned is None:
         return

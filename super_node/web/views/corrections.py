@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from flask import abort, request, url_for
 from werkzeug import Response
-from wtforms import BooleanField, DateTimeLocalField, SelectChoice, SelectField, StringField, TextAreaField
+from wtforms import BooleanField, DateTimeLocalField, SelectField, StringField, TextAreaField
 from wtforms.validators import DataRequired, Optional
 
 from super_node.ledger import arguments
@@ -17,6 +17,7 @@ from super_node.operations.own_maintenance import local_ms
 from super_node.operations.payouts.money_list import some
 from super_node.runtime.wording import service_label
 from super_node.web.forms import SUGGESTED, Form, Paged, Previewed, done, one_line, refusals, refuse, show
+from super_node.web.money_pages import unpaid_period_choices
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -71,10 +72,7 @@ def new() -> Response:
     form = CorrectionForm(
         services=roster.label(request.args.get("service", "")), period=request.args.get("period")
     )
-    form.period.choices = [
-        SelectChoice(each.name, f"{each.name} ({'running' if each.state == 'running' else 'ended'})")
-        for each in corrections.unpaid_periods(visit.cluster)
-    ]
+    form.period.choices = unpaid_period_choices()
     warnings: list[str] = []
     if form.validate_on_submit():
         correction, values = _correction(form, roster)

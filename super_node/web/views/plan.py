@@ -30,11 +30,10 @@ from super_node.operations.payouts.review import total
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
 from super_node.pay.books import PeriodPlan
 from super_node.pay.plan import in_words
-from super_node.pay.reading import list_periods
 from super_node.runtime.numbers import has_two_readings
 from super_node.settings import ConfigError, iso_currency, settings_from
 from super_node.web.forms import Form, done, refuse, show
-from super_node.web.money_pages import READ, money_refusals
+from super_node.web.money_pages import READ, money_refusals, unpaid_period_choices
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -186,12 +185,7 @@ def change() -> Response:
 
 def _open_periods(planned: PeriodPlan) -> list[SelectChoice]:
     """Return the periods with which a plan can begin, the running one first."""
-    begun = [it for it in list_periods(visit.cluster) if it.payout is None and it.state != "expired"]
-    choices = [
-        SelectChoice(it.name, f"{it.name} ({'running' if it.state == 'running' else 'ended'})")
-        for it in begun
-    ]
-    return choices + [SelectChoice(each, each) for each in planned.coming]
+    return unpaid_period_choices() + [SelectChoice(each, each) for each in planned.coming]
 
 
 def _show(form: PlanForm, planned: PeriodPlan, **preview: Any) -> Response:

@@ -112,6 +112,7 @@ def test_the_session_errors_are_those_in_the_source() -> None:
 
 
 # --- Against a running cluster ---
+# These tests run alone: the nodes must keep up with intervals of 400 ms, and some replies appear only once.
 
 
 def as_json(value: object) -> str:
@@ -429,6 +430,7 @@ def add_follower_close_to_a_ban(node: RaftNode, comparison: Comparison) -> None:
     comparison.add("GET /api/v1/overview", "", eventually(overview, "a follower close to a ban", 30))
 
 
+@pytest.mark.alone
 def test_replies_responses_and_documents_have_the_documented_fields(
     nodes: Nodes, server: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -477,6 +479,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(
             assert sorted(indexes) == sorted(filter(None, expected))
 
 
+@pytest.mark.alone
 def test_the_documented_query_sums_what_was_paid(nodes: Nodes, server: Any) -> None:
     need_mongod()
     node, plan = nodes.leader(), Plan(currency="EUR", decimals=2, pool="0.00")
@@ -504,6 +507,7 @@ def test_the_documented_query_sums_what_was_paid(nodes: Nodes, server: Any) -> N
     assert paid["q", "EUR"] == "0.30"
 
 
+@pytest.mark.alone
 def test_the_documented_routes_exist(nodes: Nodes) -> None:
     assert set(pages.PATHS) <= DATA["routes"].keys()
     ask(nodes.leader(), *recorded_payout(nodes.leader()))
@@ -512,6 +516,7 @@ def test_the_documented_routes_exist(nodes: Nodes) -> None:
         eventually(lambda path=path: get(nodes.leader(), path.format(**names)), path, 10)
 
 
+@pytest.mark.alone
 def test_a_node_serves_the_documented_metrics(nodes: Nodes) -> None:
     text = get(nodes.leader(), "/metrics")
     served = dict(re.findall(rf"(?m)^# TYPE {PREFIX}(\S+) (\S+)", text))

@@ -57,4 +57,4 @@ def through(node: RaftNode, *commands: tuple[str, ...]) -> list[Any]:
     with ours:
         node.handle_client(theirs, ("127.0.0.1", 5))
         ours.sendall(pack(*commands))
-        return read_replies(ours, len(commands), 10)
+        return read_replies(ours, len(commands), 60)  # FLEET TEST alone may take 15 s

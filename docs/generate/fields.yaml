@@ -1012,7 +1012,8 @@ commands:
     fields:
       settings: >-
         (string) JSON with `settings` (each has `key`, `value`, `source`, `user` and `at`) and `differing` (each has a `member`, and the
-        `keys` for which its config.yaml does not count). `PLAN SHOW` has the plan in force
+        `keys` for which its config.yaml does not count). `calendar_pending` is true until the periods follow a new
+        `payouts.period` or `payouts.timezone`. `PLAN SHOW` has the plan in force
   SETTINGS SECRETS: *settings_show
 
   NODE INVITE:

@@ -9,8 +9,18 @@ import msgspec
 from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
 from super_node.ledger.money import plan_commands
+from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plans import CONFIG_USER, FROM_COMMAND, FROM_CONFIG, MAX_PLAN_BYTES, PlanFile
-from super_node.ledger.settings import APPROVAL, FROM_SET, PLAN_KEYS, SettingsFile, Values, without_secret
+from super_node.ledger.settings import (
+    APPROVAL,
+    FROM_SET,
+    PERIOD,
+    PLAN_KEYS,
+    TIMEZONE,
+    SettingsFile,
+    Values,
+    without_secret,
+)
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -137,5 +147,15 @@ def _described(ledger: Ledger, *, with_secrets: bool) -> bytes:
         {
             "settings": rows,
             "differing": [{"member": member, "keys": keys} for member, keys in differing.items()],
+            "calendar_pending": _is_calendar_pending(ledger),
         }
     )
+
+
+def _is_calendar_pending(ledger: Ledger) -> bool:
+    """Whether the leader has yet to plan the periods of the calendar that was set."""
+    if not ledger.periods.in_order:
+        return True
+    last = ledger.periods.in_order[-1]
+    planned = {PERIOD: unit_of(last.name), TIMEZONE: last.zone}
+    return any(ledger.settings.get(key, value) != value for key, value in planned.items())

@@ -5,6 +5,7 @@ The operations raise ClusterError.
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
@@ -40,6 +41,8 @@ from super_node.settings import ConfigError, Settings
 from super_node.settings.shared import DEFAULTS, SHARED_KEYS, shared_values, to_json, valid_value, with_values
 
 DEFAULT = "default"  # the source of a value that was never set
+CALENDAR_WAIT_S = 10.0
+_POLL_S = 0.05
 _CURRENCY, _TOKEN = "payouts.currency", "payouts.token"
 _NEVER_LOCAL = (TIMEZONE, "database.enabled")  # a node would contradict the ledger with its own value
 
@@ -64,6 +67,7 @@ class Shared(msgspec.Struct, frozen=True):
 
     settings: list[Row] = []
     differing: list[_Differing] = []
+    calendar_pending: bool = False
 
     @property
     def values(self) -> Values:
@@ -226,7 +230,23 @@ def change(cluster: Asker, key: str, value: Any) -> Changed:
             "the backup has: keep backups with backup.keep"
         )
     cluster.ask("SETTINGS", "SET", key, text, *more)
+    if key in (PERIOD, TIMEZONE) and not _wait_for_calendar(cluster):
+        warnings.append(
+            f"{key} is saved, but the periods do not follow it yet: check them before you set a plan"
+        )
     return Changed(without_secret(key, msgspec.json.decode(text)), words, warnings)
+
+
+def _wait_for_calendar(cluster: Asker) -> bool:
+    """Return whether the leader has planned the periods in time.
+
+    It does so in a later entry, which renames periods. The caller's next step must not read an old name."""
+    deadline = time.monotonic() + CALENDAR_WAIT_S
+    while read_shared(cluster).calendar_pending:
+        if time.monotonic() >= deadline:
+            return False
+        time.sleep(_POLL_S)
+    return True
 
 
 def change_all(cluster: Asker, settings: Settings, given: Mapping[str, Any]) -> list[str]:

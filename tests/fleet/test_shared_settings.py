@@ -34,6 +34,8 @@ class Members(Driver):
         super().__init__(rules=rules)
         self.identities = {f"node-{n}": "first" for n in "123"}
         self.is_restored = False
+        self.lag = 1  # the commands that follow a SETTINGS SET before the leader reacts to it
+        self._since_set: int | None = None
         self.take_office(*self.identities)
 
     def start(self, nodes: str, **tree: Any) -> None:
@@ -46,13 +48,20 @@ class Members(Driver):
         files = {name: settings_file(settings, self.identities[name]) for name in names}
         update = due_update(self.ledger, files, self.identities, self.at_ms, is_restored=self.is_restored)
         calendar = calendar_of(self.ledger, update.values if update else {})
-        if periods := due_plan(self.ledger.periods, calendar, self.at_ms):
+        if periods := due_plan(self.ledger.periods, calendar, self.at_ms, afresh=self.ledger.is_unused):
             self.ok(*periods)
         if update:
             self.ok("~SETTINGS", msgspec.json.encode(update))
         assert due_update(self.ledger, files, self.identities, self.at_ms) is None
 
     def ask(self, *words: str) -> Any:
+        if self._since_set == self.lag:
+            self._since_set = None
+            self.start("")
+        if words[:2] == ("SETTINGS", "SET") and self._since_set is None:
+            self._since_set = 0
+        elif self._since_set is not None:
+            self._since_set += 1
         reply = self.do(*words)
         if isinstance(reply, Error):
             raise cluster_error(reply)
@@ -152,6 +161,27 @@ def test_a_plan_stays_with_its_period_in_another_time_zone(members: Members, zon
     period = members.ledger.periods.named(members.following)
     pools = [json.loads(members.ledger.plans.at(period.begins_at + ms).plan)["pool"] for ms in (-1, 0)]
     assert (period.zone, pools) == (zone, ["1000.00", "3000.00"])
+
+
+@pytest.mark.parametrize("lag", range(6))
+@pytest.mark.parametrize("payouts", [{}, PLAN], ids=["unused", "with a plan"])
+def test_the_next_change_sees_the_periods_of_a_new_calendar(lag: int, payouts: dict[str, Any]) -> None:
+    members = Members()
+    members.start("123", payouts=payouts)
+    members.lag = lag
+    given = {"payouts.timezone": "Asia/Tokyo", "payouts.period": "week", "payouts.payer_name": "Fleet"}
+    for key, value in given.items():
+        shared.change(members, key, value)
+        assert members.ledger.periods.in_order[-1].zone == "Asia/Tokyo"
+    assert "W" in members.following and given.items() <= members.values.items()
+
+
+def test_a_calendar_that_is_not_planned_in_time_causes_a_warning(
+    members: Members, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(shared, "CALENDAR_WAIT_S", 0)
+    [warning] = members.set("payouts.timezone", "Asia/Tokyo")
+    assert "do not follow it yet" in warning and members.values["payouts.timezone"] == "Asia/Tokyo"
 
 
 def test_a_weekly_pool_is_not_paid_daily_until_it_is_set_again(members: Members) -> None:

@@ -52,8 +52,9 @@ def test_one_person_finishes_with_the_defaults_and_without_an_iban(net: Network)
 @pytest.mark.parametrize(("unit", "zone"), [("week", "Pacific/Kiritimati"), ("day", "Pacific/Pago_Pago")])
 def test_the_first_period_follows_the_chosen_calendar(net: Network, unit: str, zone: str) -> None:
     olga = net.visitor("operator")
-    assert "not reduced" not in olga.send("/settings", "Save", period=unit, timezone=zone).text
-    eventually(lambda: [(it.kind, it.zone) for it in list_periods(net.cluster)] == [(unit, zone)])
+    saved = olga.send("/settings", "Save", period=unit, timezone=zone, payer_name="Valley Net").text
+    assert "The settings are saved" in saved and "not reduced" not in saved
+    assert [(it.kind, it.zone) for it in list_periods(net.cluster)] == [(unit, zone)]
     set_plan(olga)
     change = find_plan(net.cluster, None).change
     assert change and change.unit == unit

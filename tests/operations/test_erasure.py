@@ -19,6 +19,7 @@ from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.payouts.statements import assemble_statements
 from super_node.operations.plans import set_plan
 from super_node.pay import recompute, record
+from super_node.pay.books import read_payments
 from super_node.pay.reading import list_periods
 from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import ClusterError
@@ -141,6 +142,17 @@ def test_a_restore_repeats_the_erasure(net: Network, requests: int) -> None:
     assert net.in_backup() == [] and books.read_totals(net) == totals
     net.project()
     assert net.in_mongodb() == []
+
+
+def test_an_erased_owner_gets_no_new_balance(net: Network) -> None:
+    net.settle()
+    net.ask("OWNER", "ERASE", "o-1")
+    net.ask("MONEY", "ADJUST", "o-2", "5", "EUR", "a bonus", "first")
+    for line in ("ADJUST o-1 5", "MOVE o-2 o-1 5"):
+        with pytest.raises(ClusterError, match="has left"):
+            net.ask("MONEY", *line.split(), "EUR", "a bonus", "second")
+    net.ask("MONEY", "RETURN", read_payments(net)[-1].id, "closed")
+    assert net.ask("MONEY", "ADJUST", "o-1", "-100", "EUR", "waived", "third") == "0.00"
 
 
 def test_details_that_are_entered_again_survive_a_restore(net: Network) -> None:

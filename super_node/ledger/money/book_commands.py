@@ -147,6 +147,12 @@ def _post_by_hand(
 ) -> None:
     """words: the reason and the id."""
     reason, key = arguments.reason(words[0]), words[1].decode()
+    for entry in entries:
+        owner = ledger.owners.get(entry.owner)
+        if owner and owner.is_erased and not ledger.books.owed(owner.id, currency):
+            raise RefusedError(
+                f"ERR {owner.name} has left, and cannot be paid: enter their details again first"
+            )
     booking.post(
         ledger, context, action, entries, currency=currency, decimals=decimals, key=key, reason=reason
     )

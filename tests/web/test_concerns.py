@@ -313,6 +313,16 @@ def test_a_bonus_is_shown_until_a_payout_with_it_is_sent(desk: Desk, tess: Visit
     assert "cable" in desk.printed and "travel" not in desk.printed
 
 
+def test_an_empty_payout_needs_no_review(desk: Desk) -> None:
+    desk.do(plan(steps={"90%": 1}), day(s_1=1, s_2=1), make(), BONUS)
+    assert "earlier_periods" not in codes(desk.pay("rest", "--owed"))
+
+
+def test_long_maintenance_is_named_if_its_service_earns_nothing(desk: Desk) -> None:
+    desk.do(plan(steps={"90%": 1}), "FLEET ANNOUNCE id +9h 50000 works", day(s_2=1), make())
+    assert "earns nothing, and had maintenance" in " ".join(desk.printed.split())
+
+
 def test_an_invented_debit_does_not_make_an_unapproved_payout_count_as_sent(desk: Desk) -> None:
     desk.do(plan(approval=True), BONUS, "MONEY ADJUST o-1 900 EUR mine other", pay("unapproved", "--owed"))
     desk.do(debit("77.31", 1), f"MONEY RETURN {read_payments(desk.club)[-2].id} closed")

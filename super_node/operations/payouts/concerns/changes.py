@@ -25,7 +25,7 @@ from super_node.pay.facts import read_audit
 from super_node.pay.history import Entry
 from super_node.pay.money import display
 from super_node.pay.plan import Plan, in_words
-from super_node.pay.reading import Period, frozen_plan
+from super_node.pay.reading import Period, frozen_plan, totals_of
 from super_node.runtime.formatting import duration
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import moment_label, owner_label, service_label
@@ -92,6 +92,9 @@ def unapproved_credits(scope: Scope) -> Iterator[Concern]:
     if journal.is_zero(scope.payout.result.totals.carried_in):
         return
     for each in takewhile(lambda each: each is not scope.previous, scope.earlier):
+        sums = totals_of(each)
+        if sums and sums.remainder == sums.budget and journal.is_zero(sums.total):  # it has credited nothing
+            continue
         books = read_payout_state(scope.cluster, each.name)
         # A payout that carries everything requires no approval.
         if books and (books.lacks_approval or not any(books.states.values())):

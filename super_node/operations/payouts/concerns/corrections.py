@@ -41,9 +41,11 @@ def _what(entry: Entry) -> str:
 
 
 def _long_maintenance(payout: PeriodPayout) -> Iterator[Concern]:
-    """Nothing is measured during maintenance, so a long window would also pay a dead service."""
+    """Nothing is measured during maintenance, so a long window would also pay a dead service, or keep
+    a repaired service below a step."""
     for line in payout.result.lines if payout.plan.basis == "time" else ():
         percent = 100 * (line.maintenance_ms - line.excused_ms) // (line.enrolled_ms or 1)
-        if percent >= _LONG_PERCENT and line.factor != "0":
-            text = f"service {service_label(line.follower)} is paid for maintenance in {percent}% of its time"
+        if percent >= _LONG_PERCENT:
+            effect = "earns nothing, and had" if line.factor == "0" else "is paid for"
+            text = f"service {service_label(line.follower)} {effect} maintenance in {percent}% of its time"
             yield Concern(Code.MAINTENANCE, text, [line.owner] if line.owner else [])

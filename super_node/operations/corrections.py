@@ -19,10 +19,12 @@ from super_node.ledger.money.payments import Share
 from super_node.operations.effects import Basis, Preview, Pricing, compared
 from super_node.operations.fleet.forecast import NewTerms, forecast
 from super_node.operations.fleet.maintenance import cancel_window, list_windows
+from super_node.operations.fleet.regrouping import lost_maintenance, mismatched_excuses
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
 from super_node.operations.payouts.money_list import some
 from super_node.pay.compute import PlanError
 from super_node.pay.facts import read_audit
+from super_node.pay.history import Entry
 from super_node.pay.reading import Period, list_periods, read_owners, read_shares
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, Paged, ask_json, ask_pages
 from super_node.runtime.formatting import duration
@@ -195,37 +197,50 @@ def _has_window(cluster: Asker, listed: Listed) -> bool:
 # --- Previews
 
 
-def preview_correction(
-    cluster: Asker, correction: Correction, values: Mapping[str, Values], progress: Progress = quiet
-) -> tuple[list[Preview], list[str]]:
-    """Return who gains and loses in the time so far, and warnings. values: by service."""
+def span_of(cluster: Asker, correction: Correction) -> tuple[int, int]:
+    """Return the time for which a correction holds."""
     period = next((each for each in list_periods(cluster) if each.name == correction.period), None)
     if period is None:
         raise ClusterError(f"there is no period {correction.period!r}: `payouts` lists them")
     span = correction.begin or period.begins_at, LAST_MS if correction.onward else period.until
     if not period.begins_at <= span[0] < period.until:
         raise ClusterError(f"the start must be within period {period.name}")
+    return span
+
+
+def preview_correction(
+    cluster: Asker, correction: Correction, values: Mapping[str, Values], progress: Progress = quiet
+) -> tuple[list[Preview], list[str]]:
+    """Return who gains and loses in the time so far, and warnings. values: by service."""
+    span = span_of(cluster, correction)
     previews = _previews(cluster, span, lambda _shares: correction.commands(values), progress)
-    return previews, _replaced_changes(cluster, values, span)
+    entries, _ = read_audit(cluster, span[0])
+    groups = {service: each.group for service, each in values.items()}
+    warnings = [*_replaced_changes(entries, values, span), *mismatched_excuses(entries, groups, span)]
+    free_in_steps(entries)
+    return previews, warnings
 
 
 def preview_onward(
     cluster: Asker, roster: Roster, correction: Correction, values: Mapping[str, Values], progress: Progress
-) -> list[Preview]:
-    """Return who gains and loses in the next period, if a correction holds from now on."""
+) -> tuple[list[Preview], list[str]]:
+    """Return who gains and loses in the next period, and warnings, if a correction holds from now on."""
     if not correction.onward and correction.period != list_periods(cluster)[0].name:
-        return []
+        return [], []
     terms = {
         service: NewTerms(it.weight or None, it.group, it.owner, it.enrolled or None)
         for service, it in values.items()
     }
-    return [each for each in forecast(cluster, roster, terms, progress) if each.basis == Basis.NEXT]
+    previews = [each for each in forecast(cluster, roster, terms, progress) if each.basis == Basis.NEXT]
+    groups = {service: each.group for service, each in values.items()}
+    return previews, [*lost_maintenance(cluster, roster, groups)]
 
 
-def _replaced_changes(cluster: Asker, values: Mapping[str, Values], span: tuple[int, int]) -> list[str]:
+def _replaced_changes(
+    entries: Sequence[Entry], values: Mapping[str, Values], span: tuple[int, int]
+) -> list[str]:
     """Return a warning with the changes that a correction overrides. Some of them may have been right."""
     found = []
-    entries, _ = read_audit(cluster, span[0])
     for each in entries:
         service = each.follower or ""
         is_replaced = each.action in _SETTINGS and getattr(values.get(service), each.action, None) is not None
@@ -235,7 +250,6 @@ def _replaced_changes(cluster: Asker, values: Mapping[str, Values], span: tuple[
             found.append(
                 f"{each.action} of {service_label(service)} from {old} to {new} on {moment_label(each.at)}"
             )
-    free_in_steps(entries)
     fix = "If one of them was right, choose a start after it"
     return [f"the correction overrides these changes: {_first(found)}. {fix}"] if found else []
 

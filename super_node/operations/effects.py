@@ -48,6 +48,7 @@ class Basis(StrEnum):
     BACK_PAY = auto()
     FORECAST = auto()
     NEXT = auto()
+    AT_BEST = auto()
 
 
 _TITLES = {
@@ -56,6 +57,7 @@ _TITLES = {
     Basis.BACK_PAY: "Back pay for {}, which a later payout pays",
     Basis.FORECAST: "Earned by the end of {}, if the uptimes stay as they are",
     Basis.NEXT: "Earned in {}, the first whole period with this change",
+    Basis.AT_BEST: "Earned by the end of {}, if every service is up from now on",
 }
 
 

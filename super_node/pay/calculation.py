@@ -77,6 +77,8 @@ class Calculation:
         """Return in plain words why a service has earned less than it could; "" if it has not. The sentence
         follows the service's name. left_ms: how much of a running period is still to be counted."""
         plan, factor, reasons = self._plan, to_units(line.factor, FACTOR_DECIMALS), []
+        if line.corrections and line.enrolled_ms and not line.weight_ms:
+            return "earned nothing, because the operator has corrected its weight to 0."
         if line.flagged:
             return "earned nothing, because too little of its time could be measured."
         if self._budgets[line.group].pool == "0":

@@ -7,7 +7,7 @@ import hashlib
 import io
 import re
 import zlib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
@@ -18,6 +18,7 @@ from werkzeug import Response
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
 from super_node.operations.effects import Preview
+from super_node.operations.fleet.roster import Follower
 from super_node.runtime.asking import TRY_AGAIN, ClusterError
 from super_node.settings import ConfigError
 from super_node.web.pages import HTML, MAX_UPLOAD_BYTES
@@ -49,16 +50,21 @@ class Previewed(Form):
     """A form that moves money. It applies only once its user has seen `previews` for the same values."""
 
     previews: Sequence[Preview] | None = None
+    _terms: Sequence[object] = ()
+
+    def depends_on(self, services: Iterable[Follower]) -> None:
+        """Require a new preview if another user changes what these services are paid by."""
+        self._terms = [(it.id, it.weight, it.group, it.owner, it.retired) for it in services]
 
     @property
     def digest(self) -> str:
-        """A hash of the visible values. The macro `confirmation` sends it back."""
+        """A hash of the visible values and the services' terms. The macro `confirmation` sends it back."""
         values = [str(each.data or "").split() for each in self if not each.flags.hidden]
-        return hashlib.sha256(repr(values).encode()).hexdigest()
+        return hashlib.sha256(repr((values, self._terms)).encode()).hexdigest()
 
     @property
     def is_confirmed(self) -> bool:
-        """Whether the user has confirmed the preview, and has changed no field since."""
+        """Whether the user has confirmed the preview, and nothing has changed since."""
         return request.form.get("confirmed") == self.digest
 
 

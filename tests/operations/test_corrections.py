@@ -234,7 +234,7 @@ def test_the_preview_of_an_excuse_until_now_covers_a_running_outage() -> None:
 def test_a_withdrawal_ends_the_maintenance_that_continues_the_excuse() -> None:
     fleet = Fleet()
     fleet.live(1, "a")
-    assert [len(window_warnings(fleet.roster(), each, None)) for each in (None, "a", "b")] == [2, 1, 0]
+    assert [len(window_warnings(fleet.roster(), each, None, 60)) for each in (None, "a", "b")] == [2, 2, 1]
     announce_window(fleet, "storm", "now", "3d", "a storm", follower="a")
     fleet.excuse(fleet.period(1).begins_at, fleet.do.now_ms)
     fleet.withdraw("storm")

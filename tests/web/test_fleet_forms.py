@@ -244,6 +244,8 @@ def test_maintenance_is_planned_in_local_time_and_canceled(olga: Operator) -> No
         "ends",
     ]
     page = olga.send(page, "Preview", ends=f"{noon:%F}T13:00")
+    assert "will not be measured for 1 h" in page.text and not list_windows(olga.net.cluster)
+    page = olga.send(page, "Apply")
     (window,) = list_windows(olga.net.cluster)
     assert [window[each] for each in ("group", "from", "seconds", "weekly")] == [
         "north",
@@ -252,6 +254,23 @@ def test_maintenance_is_planned_in_local_time_and_canceled(olga: Operator) -> No
         ZONE.key,
     ]
     assert olga.send(page, "Cancel").code == 200 and not list_windows(olga.net.cluster)
+
+
+def test_the_released_address_plans_maintenance_in_one_request(olga: Operator) -> None:
+    url, now = "/announcements/maintenance", datetime.now(ZONE)
+    values = {"reason": "power", "ends": f"{now + timedelta(days=2):%F}T12:00"}
+    page = olga.follow(olga.request("POST", url, olga.get(url).form("Preview").values | values))
+    assert len(list_windows(olga.net.cluster)) == 1
+    olga.send(page, "Cancel")
+
+
+def test_a_correction_is_previewed_again_after_a_colleagues_change(olga: Operator) -> None:
+    page = olga.send("/corrections/new", "Preview", services="barn", weight="5", reason="typo")
+    olga.net.cluster.ask("FOLLOWER", "SET", "barn", "GROUP", "south")
+    page = olga.send(page, "Apply")
+    assert "Nothing has changed yet" in page.text and olga.service("barn").weight == 1
+    olga.send(page, "Apply")
+    assert olga.service("barn").weight == 5
 
 
 @pytest.mark.needs_tool("chromium")

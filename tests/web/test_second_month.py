@@ -44,6 +44,7 @@ RIGHT = {
     "Shed": "Dee;town;1",
 }
 WRONG = {"Roof": "Ann;upland;1", "Mill": "Bob;hill;2", "Inn": "Bob;town;3", "Shed": "Dee;town;1"}
+WRONG["Hut"] = "Bob;town;4"
 PLAN = {
     "period": "day",
     "currency": "EUR",
@@ -109,7 +110,7 @@ def town(tmp_path: Path) -> Iterator[Town]:
         nodes = stack.enter_context(running(tmp_path, count=1, program=program, **settings))
         cluster = stack.enter_context(connect(load_settings(nodes.config, {}), 30))
         eventually(lambda: list_periods(cluster), "a period")
-        hosts = {name: stack.enter_context(services.service()) for name in RIGHT}
+        hosts = {name: stack.enter_context(services.service()) for name in RIGHT | WRONG}
         yield Town(f"http://127.0.0.1:{nodes.addresses[1]['http_port']}", cluster, ends, hosts)
 
 
@@ -139,9 +140,8 @@ def make_mistakes(town: Town, olga: Page, dee: Page) -> None:
     send(olga, "Preview", "Who gains and who loses", begins=minute(-3600), reason="Power cut")
     send(olga, "Apply", "The downtime is excused")
     follow(olga, "This time does not count")
-    send(
-        olga, "Preview", "The maintenance is planned", service="mill", ends=minute(86_400), reason="New mast"
-    )
+    send(olga, "Preview", "will not be measured", service="mill", ends=minute(86_400), reason="New mast")
+    send(olga, "Apply", "The maintenance is planned")
     town.wait_for("maintenance", "Mill")
     assert "<entry" not in dee.request.get(f"{town.url}/public/feed.atom", fail_on_status_code=True).text()
     town.hosts["Mill"].answer = services.page(status=503)
@@ -174,7 +174,14 @@ def correct_them(town: Town, olga: Page, period: str) -> None:
     follow(olga, "Sheet")
     olga.get_by_text("Take back a wrong sheet").click()
     olga.select_option("[name=correct]", period)
-    send(olga, "Show the changes", f"Earned in {period}", file=town.sheet(RIGHT), reason="An old sheet")
+    send(
+        olga,
+        "Show the changes",
+        f"Earned in {period}",
+        file=town.sheet(RIGHT),
+        prune=True,
+        reason="An old sheet",
+    )
     send(olga, "Apply", "The sheet is applied")
 
 

@@ -59,8 +59,10 @@ def run(options: argparse.Namespace) -> int:
         )
         by_service = {roster.follower(each).id: values for each in options.follower}
         previews, warnings = corrections.preview_correction(cluster, correction, by_service, bar)
-        previews += corrections.preview_onward(cluster, roster, correction, by_service, bar)
+        coming, more = corrections.preview_onward(cluster, roster, correction, by_service, bar)
         if not options.dry_run:
             corrections.send(cluster, correction.commands(by_service), bar)
-    print_outcome(options, previews, f"The correction {options.correction} is applied.", warnings)
+    print_outcome(
+        options, previews + coming, f"The correction {options.correction} is applied.", warnings + more
+    )
     return 0

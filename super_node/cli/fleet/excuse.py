@@ -12,6 +12,7 @@ from super_node.cli.output import failed, print_json, step_bar
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
 from super_node.operations.corrections import preview_excuse
 from super_node.operations.fleet.maintenance import excuse_downtime, services_of
+from super_node.operations.fleet.regrouping import changed_members
 from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
@@ -87,9 +88,11 @@ def _dry_run(options: argparse.Namespace, begin_ms: int, until_ms: int) -> int:
     if begin_ms >= until_ms:
         raise ConfigError("--until", "must be later than --from", "fleet excuse")
     with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
-        services = services_of(read_roster(cluster), options.follower, options.group)
+        roster = read_roster(cluster)
+        warnings = [*changed_members(cluster, roster, options.group, begin_ms)]
+        services = services_of(roster, options.follower, options.group)
         previews = preview_excuse(
             cluster, services, begin_ms, None if options.until == "now" else until_ms, bar
         )
-    print_outcome(options, previews)
+    print_outcome(options, previews, warnings=warnings)
     return 0

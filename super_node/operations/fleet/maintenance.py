@@ -13,7 +13,7 @@ from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.payouts.money_list import some
 from super_node.runtime.asking import Asker, fields
-from super_node.runtime.formatting import counted
+from super_node.runtime.formatting import counted, duration
 from super_node.runtime.progress import Progress, quiet
 
 
@@ -90,12 +90,14 @@ def services_of(roster: Roster, follower: str | None, group: str | None) -> list
     return [] if follower.startswith(MEMBER_PREFIX) else [roster.follower(follower).id]
 
 
-def window_warnings(roster: Roster, follower: str | None, group: str | None) -> list[str]:
-    """Return why a future window may pay for services that do not work. No amount can be known ahead."""
+def window_warnings(roster: Roster, follower: str | None, group: str | None, seconds: int) -> list[str]:
+    """Return what a future window covers, and why it may pay for services that do not work."""
     services = [roster.follower(follower)] if follower else roster.select(group=group)
-    warnings = []
-    if follower is None and group is None:
-        warnings.append(f"the whole fleet ({counted(len(services), 'service')}) will not be measured")
+    names = some([each.name for each in services]) if follower or group else "the whole fleet"
+    warnings = [
+        f"{counted(len(services), 'service')} will not be measured for {duration(str(seconds))}, and cannot "
+        f"make up for earlier downtime in that time: {names}"
+    ]
     if down := [each.name for each in services if each.health == "down"]:
         warnings.append(
             f"these services are down now, and can be paid for that time even if they stay down: {some(down)}"

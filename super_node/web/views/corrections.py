@@ -76,6 +76,7 @@ def new() -> Response:
     warnings: list[str] = []
     if form.validate_on_submit():
         correction, values = _correction(form, roster)
+        form.depends_on(roster.followers[each] for each in values)
         if not form.errors:
             with refusals(form):
                 past, warnings = corrections.preview_correction(
@@ -84,8 +85,11 @@ def new() -> Response:
                 if form.is_confirmed:
                     corrections.send(visit.cluster, correction.commands(values), visit.progress)
                     return done("The correction is applied.", url_for("corrections.index"))
-                coming = corrections.preview_onward(visit.cluster, roster, correction, values, visit.progress)
+                coming, more = corrections.preview_onward(
+                    visit.cluster, roster, correction, values, visit.progress
+                )
                 form.previews = past + coming
+                warnings += more
     owners = sorted(each.name for each in roster.owners.values())
     return show(
         "corrections/new.html",

@@ -15,6 +15,8 @@ from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.measurement.windows import MAX_WEEKLY_S
 from super_node.ledger.times import YEAR_S
 from super_node.operations.corrections import preview_excuse
+from super_node.operations.effects import Preview
+from super_node.operations.fleet.forecast import forecast_maintenance
 from super_node.operations.fleet.maintenance import (
     announce_window,
     excuse_downtime,
@@ -22,6 +24,7 @@ from super_node.operations.fleet.maintenance import (
     services_of,
     window_warnings,
 )
+from super_node.operations.fleet.regrouping import changed_members
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.own_maintenance import local_ms
 from super_node.operations.plans import find_plan
@@ -33,7 +36,7 @@ from super_node.web.visit import visit
 
 # The cluster checks the permissions for an excuse. A user without them can still plan maintenance.
 _PLAN = Needs("FLEET ANNOUNCE", "FLEET WINDOWS", "FLEET LIST", "OWNER LIST")
-_SLACK_S = 300  # a weekly window's start that has passed while the user was typing means now
+_SLACK_S = 300  # a planned start that has passed while the user was typing means now
 
 pages = Routes("excuses")
 
@@ -62,52 +65,78 @@ class _Window(NamedTuple):
     follower: str | None
     group: str | None
 
+    @property
+    def has_past(self) -> bool:
+        return self.begin_s < self.now_s
+
+    @property
+    def future_s(self) -> int:
+        return max(0, self.end_s - max(self.begin_s, self.now_s))
+
 
 @pages.form("/excuses/new", _PLAN, slow=True)
 def new() -> Response:
+    return _page(plans_at_once=False)
+
+
+@pages.form("/announcements/maintenance", _PLAN, slow=True)
+def plan_maintenance() -> Response:
+    """The form's address in 0.10.0. Only programs still post to it, and they expect no confirmation."""
+    return _page(plans_at_once=True)
+
+
+def _page(*, plans_at_once: bool) -> Response:
     roster = read_roster(visit.cluster)
     form = WindowForm(group=request.args.get("group"), service=roster.label(request.args.get("service", "")))
     form.group.choices = [
         SelectChoice(each, f"Group {each}" if each else "All services") for each in ("", *roster.groups())
     ]
-    warnings = []
+    warnings: list[str] = []
     if form.validate_on_submit() and (window := _window(form, roster)):
-        if window.end_s > window.now_s:
-            warnings = window_warnings(roster, window.follower, window.group)
+        if window.follower or window.group:
+            form.depends_on(roster.followers[it] for it in services_of(roster, window.follower, window.group))
         with refusals(form):
-            if response := _apply_or_preview(form, roster, window, has_warnings=bool(warnings)):
-                return response
+            if plans_at_once and window.future_s and window.begin_s >= window.now_s - _SLACK_S:
+                return _apply(form, window._replace(begin_s=max(window.begin_s, window.now_s)))
+            if form.is_confirmed:
+                return _apply(form, window)
+            form.previews, warnings = _preview(form, roster, window)
     names = sorted(each.name for each in roster.select())[:SUGGESTED]
     return show(
         "corrections/excuse.html", form=form, names=names, warnings=warnings, pays_points=_pays_points()
     )
 
 
-@pages.form("/announcements/maintenance", _PLAN, slow=True)
-def plan_maintenance() -> Response:
-    """The form's address in 0.10.0."""
-    return new()
+def _preview(form: WindowForm, roster: Roster, window: _Window) -> tuple[list[Preview], list[str]]:
+    """Return who gains and loses, and warnings."""
+    cluster, services = visit.cluster, services_of(roster, window.follower, window.group)
+    begin_ms, end_ms = 1000 * window.begin_s, 1000 * window.end_s
+    previews: list[Preview] = []
+    warnings: list[str] = []
+    if window.has_past:
+        warnings += changed_members(cluster, roster, window.group, begin_ms)
+        until_ms = end_ms if window.end_s < window.now_s else None
+        previews = preview_excuse(cluster, services, begin_ms, until_ms, visit.progress)
+    if window.future_s:
+        warnings += window_warnings(roster, window.follower, window.group, window.future_s)
+        if not previews:  # otherwise the forecast would count the downtime that is being excused
+            previews = forecast_maintenance(
+                cluster,
+                roster,
+                services,
+                (begin_ms, end_ms),
+                weekly=form.weekly.data,
+                progress=visit.progress,
+            )
+    return previews, warnings
 
 
-def _apply_or_preview(
-    form: WindowForm, roster: Roster, window: _Window, *, has_warnings: bool
-) -> Response | None:
-    """Return None if the user must confirm the form's preview first."""
-    if window.begin_s >= window.now_s:
-        if form.is_confirmed or not has_warnings:
-            return done(_announce(form, window), url_for("announcements.index"))
-        form.previews = []
-    elif form.is_confirmed:
-        # In this order, no downtime remains between the two parts.
-        planned = _announce(form, window) if window.end_s > window.now_s else ""
-        return done(f"{_excuse(form, window)} {planned}", url_for("corrections.index"))
-    else:
-        services = services_of(roster, window.follower, window.group)
-        until_ms = 1000 * window.end_s if window.end_s < window.now_s else None
-        form.previews = preview_excuse(
-            visit.cluster, services, 1000 * window.begin_s, until_ms, visit.progress
-        )
-    return None
+def _apply(form: WindowForm, window: _Window) -> Response:
+    # In this order, no downtime remains between the two parts.
+    planned = _announce(form, window) if window.future_s else ""
+    if not window.has_past:
+        return done(planned, url_for("announcements.index"))
+    return done(f"{_excuse(form, window)} {planned}", url_for("corrections.index"))
 
 
 def _pays_points() -> bool:
@@ -151,7 +180,7 @@ def _announce(form: WindowForm, window: _Window) -> str:
             visit.cluster,
             visit.short_key,
             str(window.begin_s) if window.begin_s > window.now_s else "now",
-            str(window.end_s - max(window.begin_s, window.now_s)),
+            str(window.future_s),
             form.data["reason"],
             follower=window.follower,
             group=window.group,

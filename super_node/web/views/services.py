@@ -195,6 +195,7 @@ def edit(follower: str) -> Response:
 
 def _service_form(roster: Roster, service: Follower | None) -> Response:
     form = ServiceForm()
+    form.depends_on([service] if service else [])
     seen: list[Seen] = []
     warnings: list[Problem] = []
     changed = form.merge(single.service_cells(service or Follower(""), roster))
@@ -235,10 +236,11 @@ def _save(plan: Plan, name: Field, url: str) -> Response:
 def _preview(follower: str, *, enrolled: bool) -> Response | None:
     """Return the page that asks for a confirmation, if retiring or enrolling the service moves money."""
     form = Previewed()
-    if form.is_confirmed:
-        return None
     roster = read_roster(visit.cluster)
     service = roster.followers.get(follower) or abort(404, "there is no such service")
+    form.depends_on([service])
+    if form.is_confirmed:
+        return None
     form.previews = forecast(visit.cluster, roster, {follower: NewTerms(enrolled=enrolled)}, visit.progress)
     if not form.previews:
         return None

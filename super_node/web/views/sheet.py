@@ -86,7 +86,8 @@ class SheetForm(Form):
     correct = SelectField(
         "The changes apply",
         default="",
-        description="A correction backdates weights, groups, owners, and services that are enrolled again.",
+        description="A correction backdates weights, groups and owners, and takes back retirements. It also "
+        "takes back additions if you retire the missing services.",
     )
     since = DateTimeLocalField(
         "But only since",

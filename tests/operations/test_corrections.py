@@ -184,6 +184,20 @@ def test_a_later_start_keeps_an_earlier_change_that_was_right(kind: str) -> None
     assert "from 1 to 4" in str(fleet.warnings)
 
 
+@pytest.mark.parametrize("noticed_after", [1, 3])
+def test_points_after_a_retirement_do_not_prevent_a_later_start(noticed_after: int) -> None:
+    fleet = Fleet(rate="30")
+    fleet.live(1)
+    fleet.ask("FOLLOWER", "RETIRE", "a")
+    begin = fleet.do.now_ms - 60_000
+    fleet.do.now_ms += 1000
+    fleet.ask("REWARD", "ADJUST", "a", "10", "like the reward of a turn that was open", "id")
+    fleet.live(noticed_after)
+    fleet.correct(Values(enrolled=True), begin=begin, onward=True)
+    fleet.live(1)
+    assert fleet.earned(1)["ann"] == "30.00"
+
+
 @pytest.mark.parametrize(
     ("withdrawn", "earned"), [(["a"], 30), (["b"], 24), (["a", "b"], 20), (["b", "a"], 20)]
 )

@@ -218,10 +218,13 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         if not enrolled and points == last.points:
             return figures
         is_new = not figures.parts or figures.parts[-1].owner != terms.owner
-        if not is_new and rules >= Rules.DRAFT_PERIODS and enrolled and len(figures.parts) < MAX_STEADY_PARTS:
+        if not is_new and rules >= Rules.DRAFT_PERIODS and len(figures.parts) < MAX_STEADY_PARTS:
             before = figures.parts[-1]
             was_retired = at_ms - before.until > enrolled
-            is_new = was_retired or before.exact_weight_ms != terms.weight * before.enrolled_ms
+            if enrolled:
+                is_new = was_retired or before.exact_weight_ms != terms.weight * before.enrolled_ms
+            else:  # only points, such as those of a turn that was open at the retirement
+                is_new = was_retired and before.enrolled_ms > 0
         if is_new:
             figures.parts.append(Part(terms.owner, at_ms))
         part = figures.parts[-1]

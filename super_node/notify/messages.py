@@ -63,7 +63,10 @@ _OF_MANY = {
 _UNEXPECTED = "If you did not expect this, contact the operator before the period is paid."
 # What has happened to a service, and what follows from it.
 _OF_ENROLLMENT = {
-    notices.RETIRED: ("retired", "A retired service no longer earns pay. You keep what it has earned."),
+    notices.RETIRED: (
+        "retired",
+        "A retired service no longer earns pay. You keep what it has earned, unless that was corrected.",
+    ),
     notices.TRANSFERRED: ("transferred from you", "You keep what a service has earned before its transfer."),
     notices.RECEIVED: ("transferred to you", "A service earns for you from its transfer on."),
     notices.CORRECTED: (

@@ -67,6 +67,11 @@ class Previewed(Form):
         """Whether the user has confirmed the preview, and nothing has changed since."""
         return request.form.get("confirmed") == self.digest
 
+    @property
+    def is_outdated(self) -> bool:
+        """Whether the user has confirmed a preview that no longer holds."""
+        return "confirmed" in request.form and not self.is_confirmed
+
 
 def sentence(error: object) -> str:
     """Return an error as a sentence, without its code."""

@@ -244,7 +244,8 @@ def test_maintenance_is_planned_in_local_time_and_canceled(olga: Operator) -> No
         "ends",
     ]
     page = olga.send(page, "Preview", ends=f"{noon:%F}T13:00")
-    assert "will not be measured for 1 h" in page.text and not list_windows(olga.net.cluster)
+    assert "will not be measured for 1 h" in page.text and "in every week" in page.text
+    assert not list_windows(olga.net.cluster)
     page = olga.send(page, "Apply")
     (window,) = list_windows(olga.net.cluster)
     assert [window[each] for each in ("group", "from", "seconds", "weekly")] == [
@@ -268,7 +269,7 @@ def test_a_correction_is_previewed_again_after_a_colleagues_change(olga: Operato
     page = olga.send("/corrections/new", "Preview", services="barn", weight="5", reason="typo")
     olga.net.cluster.ask("FOLLOWER", "SET", "barn", "GROUP", "south")
     page = olga.send(page, "Apply")
-    assert "Nothing has changed yet" in page.text and olga.service("barn").weight == 1
+    assert "since your last preview" in page.text and olga.service("barn").weight == 1
     olga.send(page, "Apply")
     assert olga.service("barn").weight == 5
 

@@ -90,13 +90,16 @@ def services_of(roster: Roster, follower: str | None, group: str | None) -> list
     return [] if follower.startswith(MEMBER_PREFIX) else [roster.follower(follower).id]
 
 
-def window_warnings(roster: Roster, follower: str | None, group: str | None, seconds: int) -> list[str]:
+def window_warnings(
+    roster: Roster, follower: str | None, group: str | None, seconds: int, *, weekly: bool = False
+) -> list[str]:
     """Return what a future window covers, and why it may pay for services that do not work."""
     services = [roster.follower(follower)] if follower else roster.select(group=group)
     names = some([each.name for each in services]) if follower or group else "the whole fleet"
+    length = duration(str(seconds)) + (" in every week" if weekly else "")
     warnings = [
-        f"{counted(len(services), 'service')} will not be measured for {duration(str(seconds))}, and cannot "
-        f"make up for earlier downtime in that time: {names}"
+        f"{counted(len(services), 'service')} will not be measured for {length}: {names}. In that time, an "
+        "outage is not noticed, and no service can make up for earlier downtime. Owners get no mail about it"
     ]
     if down := [each.name for each in services if each.health == "down"]:
         warnings.append(

@@ -54,7 +54,7 @@ def backdate(cluster: Asker, roster: Roster, plan: Plan, correction: Correction,
         corrected[change.id] = values
     scope = (
         f"the correction covers {counted(len(corrected), 'service')}: those that this sheet changes. "
-        "Additions count from now on. For any other service, use "
+        "Its additions count from now on. For any other service, use "
         + worded("`fleet correct`", page="“Correct a period”")
     )
     plan.warnings += [Problem(None, None, each) for each in (scope, *_retirement_warnings(plan))]

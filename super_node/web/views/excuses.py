@@ -118,7 +118,9 @@ def _preview(form: WindowForm, roster: Roster, window: _Window) -> tuple[list[Pr
         until_ms = end_ms if window.end_s < window.now_s else None
         previews = preview_excuse(cluster, services, begin_ms, until_ms, visit.progress)
     if window.future_s:
-        warnings += window_warnings(roster, window.follower, window.group, window.future_s)
+        warnings += window_warnings(
+            roster, window.follower, window.group, window.future_s, weekly=form.weekly.data
+        )
         if not previews:  # otherwise the forecast would count the downtime that is being excused
             previews = forecast_maintenance(
                 cluster,

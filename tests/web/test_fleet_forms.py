@@ -237,7 +237,7 @@ def test_an_announcement_is_posted_corrected_and_removed(olga: Operator) -> None
 def test_maintenance_is_planned_in_local_time_and_canceled(olga: Operator) -> None:
     noon = datetime.now(ZONE).replace(hour=12, minute=0, second=0, microsecond=0) + timedelta(days=2)
     values = {"group": "north", "reason": "power", "begins": f"{noon:%F}T12:00", "weekly": "y"}
-    page = olga.send("/announcements/maintenance", "Preview", ends=f"{noon:%F}T11:00", **values)
+    page = olga.send("/excuses/new", "Preview", ends=f"{noon:%F}T11:00", **values)
     assert page.invalid == ["ends"]
     assert olga.send(page, "Preview", begins="0001-01-01T00:00", ends="9999-12-31T23:59").invalid == [
         "begins",
@@ -258,9 +258,8 @@ def test_maintenance_is_planned_in_local_time_and_canceled(olga: Operator) -> No
 
 
 def test_the_released_address_plans_maintenance_in_one_request(olga: Operator) -> None:
-    url, now = "/announcements/maintenance", datetime.now(ZONE)
-    values = {"reason": "power", "ends": f"{now + timedelta(days=2):%F}T12:00"}
-    page = olga.follow(olga.request("POST", url, olga.get(url).form("Preview").values | values))
+    ends = f"{datetime.now(ZONE) + timedelta(days=2):%F}T12:00"
+    page = olga.send("/announcements/maintenance", "Plan maintenance", reason="power", ends=ends)
     assert len(list_windows(olga.net.cluster)) == 1
     olga.send(page, "Cancel")
 

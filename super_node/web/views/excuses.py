@@ -81,7 +81,7 @@ def new() -> Response:
 
 @pages.form("/announcements/maintenance", _PLAN, slow=True)
 def plan_maintenance() -> Response:
-    """The form's address in 0.10.0. Only programs still post to it, and they expect no confirmation."""
+    """The form's address in 0.10.0. No page links to it. As in that release, it plans without a preview."""
     return _page(plans_at_once=True)
 
 
@@ -103,7 +103,12 @@ def _page(*, plans_at_once: bool) -> Response:
             form.previews, warnings = _preview(form, roster, window)
     names = sorted(each.name for each in roster.select())[:SUGGESTED]
     return show(
-        "corrections/excuse.html", form=form, names=names, warnings=warnings, pays_points=_pays_points()
+        "corrections/excuse.html",
+        form=form,
+        names=names,
+        warnings=warnings,
+        pays_points=_pays_points(),
+        plans_at_once=plans_at_once,
     )
 
 

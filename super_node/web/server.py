@@ -464,6 +464,8 @@ class HttpServer:
     def _close(self, client: _Client) -> None:
         del self._clients[client.sock.fileno()]
         self._waiting.pop(client, None)
+        # While a forked child has a copy, epoll would report this socket under the next client's descriptor.
+        self._poller.epoll.unregister(client.sock.fileno())
         with suppress(OSError):
             client.sock.shutdown(socket.SHUT_WR)
         client.sock.close()

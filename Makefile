@@ -114,10 +114,10 @@ $(INSTALLED): dist
 	$(PYTHON) -m venv --clear .venv-installed
 	.venv-installed/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock dist/*.whl
 
-# The previous release, 0.9.0, which the benchmarks run beside this one.
+# The previous release, 0.10.0, which the benchmarks run beside this one.
 PREVIOUS := .venv-previous/bin/super-node
 $(PREVIOUS):
-	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && git archive 4f58074 | tar -x -C "$$directory" && \
+	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && git archive f283046f | tar -x -C "$$directory" && \
 	$(PYTHON) -m venv --clear .venv-previous && \
 	.venv-previous/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock "$$directory"
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import http.client
 import json
+import select
 import socket
 import ssl
 import threading
@@ -75,16 +76,17 @@ def test_clients_that_never_finish_keep_no_monitor_out(server: HttpServer) -> No
         assert all(ended(sock) for sock in stuck[:12])
 
 
-def test_a_client_that_never_reads_is_cut_off_and_disturbs_nobody(server: HttpServer) -> None:
+def test_a_client_that_never_reads_is_cut_off_and_disturbs_nobody(serve: Serve) -> None:
+    server = serve(deadline_s=1)
+    requests = b"GET /api/v1/openapi.json HTTP/1.1\r\nHost: localhost\r\n\r\n" * 500
     with dial(server) as greedy:
-        greedy.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-        greedy.settimeout(1)
-        try:
-            for _ in range(200):
-                greedy.sendall(b"GET /status HTTP/1.1\r\nHost: x\r\n\r\n" * 500)
-        except OSError:
-            pass  # cut off, or no more is taken from it
+        greedy.sendall(requests)  # the responses exceed the sockets' buffers
+        assert greedy.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"
         assert get(server) == (200, b"live\n")
+        closed = select.poll()
+        closed.register(greedy, select.POLLRDHUP)
+        greedy.sendall(requests)  # unread data makes the server's close a reset, which is not queued
+        assert closed.poll(20_000)
 
 
 def test_who_is_silent_is_cut_off_after_the_deadline(serve: Serve) -> None:

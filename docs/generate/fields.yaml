@@ -795,7 +795,7 @@ commands:
       The command is idempotent for each follower and `claim-id`: a retry returns the first reply and deducts nothing.
       A rejected claim can be sent again with the same id once the balance covers it. A follower that is banned or has
       left can still claim. `REWARD UNPAID` lists an accepted claim until `REWARD SETTLE` marks it as paid. After a
-      [transfer](../guides/owners.md#transfer-a-follower), the former owner's points must be paid first, and an admin's
+      [transfer](../guides/owners.md#transfer-a-service), the former owner's points must be paid first, and an admin's
       claim of those points is listed for the former owner.
     reply: balance
     fields:

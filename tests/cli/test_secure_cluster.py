@@ -156,18 +156,18 @@ def test_a_certificate_for_another_host_is_told_with_its_cure(cluster: Cluster) 
     assert "not valid for the host" in told and "certs node 1" in told
 
 
-def test_the_cashier_of_the_manual_pays(
+def test_the_treasurer_of_the_manual_pays(
     cluster: Cluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     assert cluster.protection is not None
-    (line,) = re.findall(r"`(cashier on .*)`", (ROOT / "docs/operating/users.md").read_text())
-    users, secret = Path(cluster.security.users_file), "a-secret-for-the-cashier"
+    (line,) = re.findall(r"`(treasurer on .*)`", (ROOT / "docs/operating/users.md").read_text())
+    users, secret = Path(cluster.security.users_file), "a-secret-for-the-treasurer"
     with users.open("a") as file:
         file.write(f"user {line} >{secret}\n".replace("\\|", "|"))
     for node in cluster.ids:
         cluster.client(node).execute_command("ACL", "LOAD")
     eventually(lambda: cluster.info(1)["rules"] == str(NEWEST), "the newest rules")
-    monkeypatch.setenv("SUPER_NODE_SECURITY__LOGIN__USER", "cashier")
+    monkeypatch.setenv("SUPER_NODE_SECURITY__LOGIN__USER", "treasurer")
     monkeypatch.setenv("SUPER_NODE_SECURITY__LOGIN__SECRET", secret)
     for words, state in (
         (["x", "--dry-run"], "dry run"), (["x"], "new"), (["x", "--undo"], "undone"),

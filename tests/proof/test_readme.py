@@ -33,6 +33,11 @@ python3 -c 'import urllib.request; urllib.request.urlopen("http://127.0.0.1:7301
 kill -INT -- -$!
 timeout 60 bash -c 'while (: </dev/tcp/127.0.0.1/7301) 2>/dev/null; do sleep 1; done'
 """
+(START_NODES,) = re.findall(r"(?s)```sh\n(python3 -m venv.*?)```", QUICK_START)
+(STOP_NODES,) = re.findall(r"`(kill %.*?)`", QUICK_START)
+# As the README says, the last line is repeated until it succeeds.
+*STARTS, STATUS = START_NODES.splitlines()
+RUN_NODES = "\n".join([*STARTS, f"until {STATUS}", "do ((SECONDS < 120)); done", STOP_NODES, "wait"])
 
 
 def typed(system: Path, script: str, user: str = "user", *, online: bool = False) -> str:
@@ -92,6 +97,10 @@ def system(tmp_path_factory: pytest.TempPathFactory, require_tool: Callable[[str
 def test_the_demo_runs_until_it_is_interrupted(system: Path) -> None:
     printed = typed(system, WATCH_DEMO)
     assert "db.rewards.find()" in printed and "Traceback" not in printed
+
+
+def test_the_nodes_elect_a_leader_and_stop(system: Path) -> None:
+    assert "leader" in typed(system, RUN_NODES)
 
 
 def test_the_tests_pass(system: Path) -> None:

@@ -214,6 +214,8 @@ class Aftermath(Turns):
                 money.compare(ledger, "after a restore")
                 if 0 < settings.index <= mongo.checkpoint:
                     settings.check_restore(ledger, at_ms)
+                if self.machines.books.revisions.index <= mongo.checkpoint:
+                    self.machines.books.revisions.compare(ledger, "after a restore")
                 money.cases["books restored"] += 1
 
     def _expect_peace(self) -> None:

@@ -19,6 +19,7 @@ from tests.proof.simulation.money import Money
 from tests.proof.simulation.office import Office
 from tests.proof.simulation.periods import Periods
 from tests.proof.simulation.process import Happenings
+from tests.proof.simulation.revisions import Revisions
 from tests.proof.simulation.roster import Roster, Standing
 from tests.proof.simulation.shared_settings import SharedValues
 from tests.proof.simulation.terms import Agreements
@@ -71,6 +72,7 @@ class Books:
     office: Office = field(init=False)
     periods: Periods = field(init=False)
     money: Money = field(init=False)
+    revisions: Revisions = field(init=False)
     settings: SharedValues = field(init=False)
     verdicts: Verdicts = field(default_factory=Verdicts)
     before: dict[str, Standing] = field(default_factory=dict)  # the banned and gone ones, before the entry
@@ -83,6 +85,7 @@ class Books:
         self.office = Office(self.terms, self.roster, self.times)
         self.periods = Periods(self.times)
         self.money = Money(self.office, self.verdicts.cases)
+        self.revisions = Revisions(self.periods, self.money)
         self.settings = SharedValues(self.verdicts.cases)
 
     def take(
@@ -105,6 +108,7 @@ class Books:
             self.times.take(words, at_ms, machine.ledger.timeline.began)
             self.periods.take(words, at_ms)
             self.money.take(words)
+            self.revisions.take(words)
         self.settings.take(machine.ledger, commands, machine.rules, machine.applied_index, at_ms)
         if any(words[0] in (b"FOLLOWER", b"~BY") for words in commands):
             self.terms.compare(machine)
@@ -143,6 +147,7 @@ class Books:
             self.periods.note_points(each.id, at_ms, sums.earned - sums.penalties + sums.adjusted)
         self.periods.write(state, index, events, at_ms)
         self.money.write(state, index, at_ms)
+        self.revisions.write(machine)
 
     def _hear(self, payload: str, at_ms: int) -> None:
         if payload.startswith("banned"):

@@ -175,6 +175,8 @@ class Cashier:
         lines = self._change_state(rng, ids)
         if self._money.office.terms.rules >= Rules.BANK_BOOKINGS and rng.random() < 0.25:
             lines += [self._booking(rng, rng.choice(ids)) for _ in range(3)]
+        if self._money.office.terms.rules >= Rules.REOPENED_PAYMENTS and rng.random() < 0.4:
+            lines += [f"MONEY REOPEN {each} mistake" for each in ids]
         return lines
 
     def _change_state(self, rng: random.Random, ids: list[str]) -> list[str]:

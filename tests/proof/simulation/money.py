@@ -29,12 +29,13 @@ _CHANGES = {
     "confirm": (["CONFIRM"], OPEN, "paid"),
     "revive": (["CONFIRM"], ("returned", "cancelled"), "paid"),
     "take back": (["RETURN"], LIVE, "returned"),
+    "reopen": (["REOPEN"], ("paid",), "due"),
     "debit": (["RECONCILE", "DEBIT"], LIVE, "paid"),
     "reject": (["RECONCILE", "REJECT"], LIVE, "returned"),
     "return": (["RECONCILE", "RETURN"], LIVE, "returned"),
 }
-# The bank's reports that must not change a payment after an action.
-_OVERRULED = {"debit": ("debit", "reject"), "revive": ("debit", "reject", "return")}
+# The actions that must not change a payment after an action.
+_OVERRULED = {"debit": ("debit", "reject", "reopen"), "revive": ("debit", "reject", "return", "reopen")}
 Row = dict[str, Any]  # of a page's payments
 
 
@@ -273,6 +274,8 @@ class Money:
             payment.changed_by = action
             if payment.extra and action == "take back":
                 payment.extra -= 1
+            elif action == "reopen" and payment.account:
+                payment.state = "exported"
             else:
                 payment.state = after
 

@@ -11,10 +11,11 @@ from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.state import Ledger
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.roster import UNKNOWN, Roster
-from tests.proof.simulation.terms import Agreed, Agreements
+from tests.proof.simulation.terms import Agreed, Agreements, Span
 from tests.proof.simulation.times import Times, covered
 
 OWNERS, GROUPS = ("ann", "bob"), ("north", "south")
+GUEST = "guest"  # the prefix of owners who come and go without a service or an account
 LEASE_MS, RENEWED_MS = 300, 5000
 _AUDITED = ("weight", "group", "owner", "owner.account", "remove")
 
@@ -23,7 +24,7 @@ _AUDITED = ("weight", "group", "owner", "owner.account", "remove")
 class Office:
     """accounts: by owner. lease: the run and its end. removed: by an admin's LEAVE. expected: the audit
     entries of the newest log entry, as (user, action, about, new value). corrections: of that entry, with the
-    followers that each one is for."""
+    followers that each one is for. excuses: the id and follower of each that has excused downtime."""
 
     terms: Agreements
     roster: Roster
@@ -31,9 +32,12 @@ class Office:
     accounts: dict[str, str] = field(default_factory=dict)
     lease: tuple[bytes, int] = (b"", 0)
     removed: set[str] = field(default_factory=set)
-    used_ids: set[bytes] = field(default_factory=set)
+    windows: dict[bytes, Span] = field(default_factory=dict)  # of the excuses, by id
     expected: list[tuple[str, str, str, object]] = field(default_factory=list)
     corrections: list[tuple[int, int, list[str]]] = field(default_factory=list)
+    excuses: list[tuple[str, str]] = field(default_factory=list)
+    guests: list[str] = field(default_factory=list)
+    withdraws: bool = False  # the newest entry
     audited: int = 0
 
     def take(self, words: Words, at_ms: int) -> Words | None:
@@ -48,6 +52,8 @@ class Office:
             self.lease, words = (words[2], max(self.lease[1], at_ms + RENEWED_MS)), words[3:]
         if words[0] == b"FLEET":
             self._fleet(words, at_ms)
+        elif words[0] == b"OWNER" and words[2].decode().startswith(GUEST):
+            self.guests.append(words[2].decode())
         elif words[0] == b"OWNER":
             owner, account = words[2].decode(), words[4].decode()
             if self.accounts.setdefault(owner, account) != account:
@@ -64,9 +70,10 @@ class Office:
             return
         for name in self.roster.standings:
             self.roster.named[name].append(words[1])
+        self.withdraws |= words[1] == b"WITHDRAW"
         group = words[-1].decode() if words[-2] == b"GROUP" else ""
-        if words[1] == b"EXCUSE" and words[2] not in self.used_ids and self.terms.has_group(group):
-            self.used_ids.add(words[2])
+        if words[1] == b"EXCUSE" and words[2] not in self.windows and self.terms.has_group(group):
+            self.windows[words[2]] = int(words[3]), int(words[4])
             names = [
                 name
                 for name in self.times.timesheets
@@ -112,14 +119,16 @@ class Office:
             index
         }:
             violated(f"the audit entries of {index} are {entries}, not {self.expected}")
-        if entries and {name: each.account for name, each in ledger.owners.items()} != self.accounts:
+        accounts = {name: each.account for name, each in ledger.owners.items() if name not in self.guests}
+        if entries and accounts != self.accounts:
             violated(f"after {index} the owners are {ledger.owners}, not {self.accounts}")
         for name in self.removed:
             if ledger.known(name).state == "active":
                 violated(f"after {index} {name} is active, though an admin has removed it")
-        if self.corrections:
+        if self.corrections or self.withdraws:
             self._compare_corrections(ledger, index)
         self.expected, self.corrections = [], []
+        self.withdraws = False
 
     def _compare_corrections(self, ledger: Ledger, index: int) -> None:
         """Check that a correction excuses exactly the downtime already counted within its windows."""
@@ -127,6 +136,8 @@ class Office:
             row for row in ledger.outbox.rows if isinstance(row, CorrectionRow) and row.applied_index == index
         ]
         for name, old in self.times.timesheets.items():
+            if any(row.withdrawn for row in rows if row.node == name):
+                continue  # the outages have changed within the entry
             windows = [(begin, end) for begin, end, names in self.corrections if name in names]
             spans = [span for row in rows if row.node == name for span in row.spans]
             outages = [
@@ -141,6 +152,20 @@ class Office:
             self.roster.cases["followers with excused downtime"] += bool(spans)
         for row in rows:
             self.times.excused_ms[row.node] += sum(end - begin for begin, end in row.spans)
+            if row.withdrawn:
+                self._reinstate(row)
+            else:
+                self.excuses.append((row.id, row.node))
+
+    def _reinstate(self, row: CorrectionRow) -> None:
+        """A withdrawal puts back downtime only within its excuse's window, and only once."""
+        down_ms = sum(end - begin for begin, end in row.withdrawn)
+        window = self.windows[row.id.encode()]
+        if covered(row.withdrawn, *window) != down_ms or (row.id, row.node) not in self.excuses:
+            violated(f"{row} withdraws more than the excuse of {window}")
+        self.excuses.remove((row.id, row.node))
+        self.times.excused_ms[row.node] -= down_ms
+        self.roster.cases["excuses withdrawn"] += 1
 
 
 def typed(

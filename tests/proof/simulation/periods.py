@@ -74,6 +74,8 @@ class Periods:
             self.held[name].append((since, self.times.terms.latest.get(name, Agreed())))
         self._must_compare |= words[0] in (b"PERIOD", b"~FINISH") or words[1:2] in (
             [b"EXCUSE"],
+            [b"CORRECT"],
+            [b"WITHDRAW"],
             [b"OWED"],
             [b"UNDO"],
         )
@@ -230,7 +232,7 @@ class Periods:
 
 
 def _figures(ledger: Ledger, name: str) -> Figures:
-    """Return what PERIOD SHARES returns."""
+    """Return the measured figures. revisions.py checks what FLEET CORRECT makes of them."""
     period = ledger.periods.named(name)
     assert period is not None
     reader = PeriodReader(ledger, period)
@@ -238,7 +240,7 @@ def _figures(ledger: Ledger, name: str) -> Figures:
         [
             (each.id, {key: getattr(part, key) for key in part.__struct_fields__})
             for each in ledger.followers.in_order
-            for part in reader.figures(each).parts
+            for part in reader.measured(each).parts
         ]
     )
 
@@ -247,7 +249,7 @@ def _summed(parts: list[tuple[str, dict[str, Any]]]) -> Figures:
     found: defaultdict[tuple[str, str], Counter[str]] = defaultdict(Counter)
     for name, part in parts:
         found[name, part["owner"]].update({key: part[key] for key in (*TIMES, "weight_ms", "points")})
-    return dict(found)
+    return {key: each for key, each in found.items() if any(each.values())}
 
 
 def _total(*figures: Counter[str]) -> Counter[str]:

@@ -233,6 +233,8 @@ class SimulatedNode:
         process.fleet.feed = SimulatedFeed(self.connections.wake)
         process.parts.snapshot_receiver = SimulatedReceiver(self, process)
         process.parts.snapshot_sender.repeat_ms = REPEAT_MS
+        # A child process cannot write to the simulated disk, so an erasure only seals the log.
+        process.parts.snapshots._is_purge_due = lambda: False
         if self.scenario.snapshots is not None:
             process.parts.snapshot_sender.chunk_bytes = self.scenario.snapshots.chunk_bytes
         self._watch(process)
@@ -603,6 +605,7 @@ class StoppingLog:
         self.store = node.disk.running.log
         self.term, self.entries = self.store.term, self.store.entries
         self.configurations, self.room = self.store.configurations, self.store.room
+        self.seal = self.store.seal
 
     @property
     def first_index(self) -> int:

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any, cast
 
+from mongomock.filtering import filter_applies
 from pymongo import UpdateMany, UpdateOne
 from pymongo.errors import AutoReconnect, BulkWriteError, DuplicateKeyError, PyMongoError
 
@@ -66,9 +67,11 @@ class Table:
         updates = [update for each in requests for update in _single_updates(each)]
         return Updated(sum(each.matched_count for each in self._each(self.update_one, updates)), None)
 
-    def find(self, query: Document, _fields: Document) -> list[Document]:
-        """See pymongo; query: a list of _id."""
+    def find(self, query: Document, _fields: Document | None = None) -> list[Document]:
+        """See pymongo."""
         self.mongo.lose()()
+        if "_id" not in query:
+            return [each for each in self.documents.values() if filter_applies(query, each)]
         return [*filter(None, (self.documents.get(_key(each)) for each in query["_id"]["$in"]))]
 
     def _each(self, operation: Callable[..., Any], arguments: list[tuple[Any, ...]]) -> list[Any]:
@@ -95,7 +98,7 @@ class Table:
         key, found = _key(query["_id"]), self.documents.get(_key(query["_id"]))
         conditions = {name: query[name] for name in ("applied_index", "cluster_id") if name in query}
         if found is not None and _fits(found, conditions):
-            if update["$set"]["applied_index"] < found["applied_index"]:
+            if (found | update["$set"])["applied_index"] < found["applied_index"]:
                 violated(f"MongoDB's {self.name} {key} goes back from {found} to {update['$set']}")
             found.update(update["$set"])
             result = Updated(1, None)
@@ -159,6 +162,8 @@ class Mongo:
 
     def check_rows(self, ledger: Ledger) -> None:
         """At the end: no follower's row is from another life than the ledger's, nor behind the checkpoint."""
+        personal = [self.tables[each].documents for each in ("owners", "audit")]
+        self.books.revisions.check_documents(repr(personal), self.checkpoint)
         for entry in ledger.audit_trail.entries:
             stored = self.tables["audit"].documents.get(entry.serial, {})
             if entry.applied_index <= self.checkpoint and stored.get("applied_index") != entry.applied_index:

@@ -37,6 +37,7 @@ from tests.proof.simulation.network import Network
 from tests.proof.simulation.process import SimulatedNode
 from tests.proof.simulation.projector import Mongo
 from tests.proof.simulation.races import Races
+from tests.proof.simulation.revisions import Reviser
 from tests.proof.simulation.services import Services, SimulatedTester
 from tests.proof.simulation.shared_settings import Operator
 from tests.proof.simulation.stored import StoredDisk
@@ -161,6 +162,7 @@ class Simulation(FaultEvents, Aftermath):
             self._begin(self.services.administer, self.plan.stream("admin"), 150, 300)
             self._begin(self.services.manage, self.plan.stream("office"), 300, 600)
             self._begin(self.cashier.act, self.plan.stream("cashier"), 300, 600)
+            self._begin(Reviser(self).act, self.plan.stream("reviser"), 300, 600)
             self._begin(self.operator.act, self.plan.stream("operator"), 0, 200)
             self._begin(self.services.strike, self.plan.schedule("t"), 100, 600)
         for host in self.hosts.values() if self.scenario.sites else ():

@@ -8,7 +8,16 @@ from typing import Any
 import pytest
 
 from super_node.fleet import shared_settings
-from super_node.ledger.money import approval, book_commands, booking, budget, period_payouts
+from super_node.ledger.enrollment import erasure
+from super_node.ledger.money import (
+    amendment_commands,
+    approval,
+    book_commands,
+    booking,
+    budget,
+    period_payouts,
+)
+from super_node.ledger.money.amendments import Amendment
 from super_node.ledger.money.books import Books
 from super_node.ledger.settings import SettingsFile, SharedSettings, Values
 from super_node.ledger.state import Ledger
@@ -32,6 +41,9 @@ BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
     "is booked twice": (is_for_checks, book_commands, "_is_repeated", lambda *_: False),
     "without an approval": (is_for_checks, approval, "lacks_approval", lambda *_: False),
     "the books lag": (is_for_checks, booking, "_cancel_page", lambda *_: False),
+    "changes a period that has": (is_for_checks, amendment_commands, "require_correctable", lambda *_: None),
+    "the corrected figures": (is_for_checks, Amendment, "counts_until", property(lambda it: it.until)),
+    "of the erased owner": (is_for_checks, erasure, "erase_history", lambda *_: None),
     "a minority's files": (is_for_checks, shared_settings, "_agreed", _any_file),
     "after a restore the settings": (is_for_checks, SharedSettings, "recover", lambda *_: None),
     "followed a wrong clock": (has_cold_starts, MemberClocks, "majority_shows", lambda *_: True),

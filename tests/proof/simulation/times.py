@@ -190,6 +190,8 @@ class Times:
         down_ms += (until - ms_of(reward["health_since"])) * (reward["health"] == "down")
         made = [each for each in corrections if each["applied_index"] <= reward["applied_index"]]
         down_ms -= sum(ms_of(span["until"]) - ms_of(span["from"]) for each in made for span in each["spans"])
+        withdrawn = (span for each in made for span in each.get("withdrawn", ()))
+        down_ms += sum(ms_of(span["until"]) - ms_of(span["from"]) for span in withdrawn)
         if down_ms != round(1000 * reward["down_s"]):
             violated(f"the outages of {name} in MongoDB last {down_ms} ms, but it has {reward}")
         self.roster.cases["outages in MongoDB"] += len(ended)

@@ -58,11 +58,14 @@ def pools_of(plan: Mapping[str, Any]) -> Decimal:
 
 @dataclass
 class Model:
-    """plans: by their first period. heirs: the first owner of each payee "service:ID"."""
+    """plans: by their first period. heirs: the first owner of each payee "service:ID".
+    approval: the shared setting of rules 11; until it is set, the running plan decides."""
 
     accounts: dict[str, str]
     plans: dict[str, Mapping[str, Any]]
     has_books: bool = False
+    has_rules_11: bool = False
+    approval: bool | None = None
     credited: defaultdict[str, Decimal] = field(default_factory=lambda: defaultdict(Decimal))
     payouts: dict[str, Payout] = field(default_factory=dict)
     heirs: dict[str, str] = field(default_factory=dict)
@@ -89,8 +92,11 @@ class Model:
         is_fixed = payment.state != "due" or payment.payout.is_old
         return payment.account if is_fixed else self.accounts[payment.owner]
 
+    def _requires_approval(self, running: str) -> bool:
+        return bool(self.plan_of(running).get("approval")) if self.approval is None else self.approval
+
     def lacks_approval(self, payout: Payout, running: str) -> bool:
-        is_required = self.plan_of(running).get("approval") and payout.payments and not payout.is_old
+        is_required = self._requires_approval(running) and payout.payments and not payout.is_old
         return bool(is_required) and payout.approved != [*map(self.account_of, payout.payments)]
 
     def may_undo(self, payout: Payout) -> bool:
@@ -100,6 +106,13 @@ class Model:
         return is_latest and self.unfinished() in (None, payout)
 
     # --- Changes
+
+    def set_plan(self, first: str, plan: Mapping[str, Any], running: str) -> None:
+        """Under rules 11, any plan turns approval on, but only the running plan turns it off."""
+        differs = plan["approval"] != self._requires_approval(running)
+        self.plans[first] = plan
+        if self.has_rules_11 and differs and (plan["approval"] or self.plan_of(running) is plan):
+            self.approval = plan["approval"]
 
     def credit(self, amounts: Iterable[tuple[str, Decimal]]) -> None:
         """A service's first owner takes over its balance."""
@@ -147,7 +160,8 @@ class Model:
 
     def mark(self, payout: Payout) -> None:
         for each in payout.payments:
-            if each.state == ("exported" if payout.has_export else "due"):
+            covers_all = self.has_rules_11 and payout.is_old
+            if each.state in (OPEN if covers_all else ("exported" if payout.has_export else "due",)):
                 self._set(each, "paid", "mark")
         payout.is_marked = True
 
@@ -156,6 +170,13 @@ class Model:
         self._set(payment, state, by)
         payout, states = payment.payout, {each.state for each in payment.payout.payments}
         payout.is_marked |= "paid" in states and states.isdisjoint(OPEN) and not payout.is_undone
+
+    def reopen(self, payment: Payment) -> None:
+        """A further file requires a new approval."""
+        payout = payment.payout
+        self._set(payment, "exported" if payment.form else "due", "")
+        payout.approved = None
+        payout.is_marked &= any(each.state == "paid" for each in payout.payments)
 
     def _set(self, payment: Payment, state: str, by: str) -> None:
         payment.account, payment.state, payment.by = self.account_of(payment), state, by

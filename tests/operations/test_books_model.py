@@ -41,7 +41,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.operations.plans import set_plan
 from super_node.pay.reading import list_payouts, list_periods
 from super_node.runtime.asking import ClusterError
-from super_node.runtime.rules import Rules
+from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import settings_from
 from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN
 from tests.operations.books_cluster import TURNS, FragileCluster
@@ -142,10 +142,11 @@ class Office(FaultyOffice):
         super().__init__(uri, client, cases)
         self.model, self.owners = Model(dict(ACCOUNTS), {"": PLAN}), dict(SERVICES)
         self.adjustments: dict[str, Decimal] = {}  # by id
+        self.corrections: list[tuple[str, str, str]] = []  # id, service and period
 
     @initialize(seed=st.integers(0, 2**32))
     def found(self, seed: int) -> None:
-        """Half of the clusters have a history under rules 9."""
+        """Half of the clusters have a history under rules 9. Half go on to the newest rules."""
         self.rng = Random(seed)
         is_old = self.rng.random() < 0.5
         self.cluster = cluster = FragileCluster(Rules.PERIODS if is_old else Rules.BOOKS, *self._database)
@@ -160,6 +161,11 @@ class Office(FaultyOffice):
             for _ in range(20):
                 self._act([each for each in ACTIONS if each.is_old])
             self._upgrade()
+        if self.rng.random() < 0.5:
+            for _ in range(self.rng.choice((0, 10))):
+                self._act(ACTIONS)
+            cluster.ok("~RULES", NEWEST)
+            self.model.has_rules_11 = True
 
     @rule(seed=st.integers(0, 2**32))
     def step(self, seed: int) -> None:
@@ -283,18 +289,41 @@ class Office(FaultyOffice):
         name = self.rng.choice([*MISSES])
         self._run(lambda: self.cluster.ask("FLEET", "EXCUSE", *words, "FOLLOWER", name))
 
+    @action(3)
+    def correct_a_period(self) -> None:
+        """Only an unpaid period takes a correction, and neither it nor its withdrawal moves money."""
+        if not self.model.has_rules_11:
+            return
+        period, name = self._recent(self._periods("closed")), self.rng.choice("abcd")
+        key = self._new_name()
+        words = key, name, period, "typo", "WEIGHT", self.rng.choice("127")
+        is_allowed = all(each.period != period for each in self.model.live())
+        if self._run(lambda: self.cluster.ask("FLEET", "CORRECT", *words), is_allowed=is_allowed):
+            self.corrections.append((key, name, period))
+            self.cases["corrections"] += 1
+
+    @action(2)
+    def withdraw_a_correction(self) -> None:
+        if self.corrections:
+            key, name, period = self.corrections.pop()
+            is_allowed = all(each.period != period for each in self.model.live())
+            self._run(lambda: self.cluster.ask("FLEET", "WITHDRAW", key, name, "no"), is_allowed=is_allowed)
+            self.cases["withdrawals"] += is_allowed
+
     @action(2)
     def change_the_plan(self) -> None:
         rng, model = self.rng, self.model
         options = {"cap": "150.00", "approval": True, "budgets": {"north": {"pool": "333.33"}}}
         plan = PLAN | {"pool": f"{rng.randrange(600, 900)}.01", "minimum": rng.choice(("0", "90", "200"))}
         plan |= {key: value for key, value in options.items() if rng.random() < 0.45}
+        plan.setdefault("approval", False)
         first = rng.choice(self._periods("closed")[-2:] + self._periods("running"))
         until = min((each for each in model.plans if each > first), default="9999")
         is_allowed = not any(first <= each.period < until for each in model.live())
         if plan != model.plan_of(first):
             self._run(lambda: set_plan(self.cluster, {"payouts": plan}, "file", first), is_allowed=is_allowed)
-            model.plans |= {first: plan} if is_allowed else {}
+            if is_allowed:
+                model.set_plan(first, plan, *self._periods("running"))
 
     # --- Payouts
 
@@ -370,6 +399,8 @@ class Office(FaultyOffice):
     def approve(self) -> None:
         if payout := self._complete_payout():
             self.cluster.user = user = self.rng.choice(("", "checker", "checker", "checker"))
+            if self.model.has_rules_11:  # test_approval.py has the maker's approval of later changes
+                self.cluster.user = user = "checker"
             self._run(
                 lambda: approvals.approve(self.cluster, self._payout(payout)),
                 is_allowed=bool(user) or payout.is_old,
@@ -445,6 +476,8 @@ class Office(FaultyOffice):
             reason = self.rng.choice((None, "paid all the same"))
             is_allowed = payment.state in LIVE or bool(reason and not self.model.unfinished())
             is_allowed &= payment.state != "due" or not self._lacks_approval(payment.payout)
+            if self.model.has_rules_11 and payment.state not in LIVE and not payment.form:
+                is_allowed &= not self._lacks_approval(payment.payout)
             self.cases["confirmations"] += self._settle(payment, "paid", reason, is_allowed=is_allowed)
 
     @action(3)
@@ -452,6 +485,16 @@ class Office(FaultyOffice):
         if payment := self._recent(self.model.payments()):
             is_allowed = payment.state != "cancelled"
             self.cases["returns"] += self._settle(payment, "returned", "closed", is_allowed=is_allowed)
+
+    @action(3)
+    def reopen(self) -> None:
+        settled = [each for each in self.model.payments() if each.state not in OPEN]
+        if self.model.has_rules_11 and (payment := self._recent(settled)):
+            named = self._id_of(payment)
+            is_allowed = payment.state == "paid" and payment.by in ("mark", "hand")
+            if self._run(lambda: self.cluster.ask("MONEY", "REOPEN", named, "early"), is_allowed=is_allowed):
+                self.model.reopen(payment)
+                self.cases["reopened payments"] += 1
 
     def _settle(self, payment: Payment, state: str, reason: str | None, *, is_allowed: bool) -> bool:
         """Return whether the payment has changed."""
@@ -468,6 +511,8 @@ class Office(FaultyOffice):
     def read_a_reply(self) -> None:
         """No reply revives a payment or overrules its revival, and a rejection does not overrule a debit."""
         rng, recent = self.rng, self.model.payments()[-6:]
+        if self.model.has_rules_11:  # test_bank_model.py has the bookings that contradict the books
+            recent = [each for each in recent if each.state in LIVE and each.by != "revival"]
         payments = rng.sample(recent, min(len(recent), rng.randint(1, 4)))
         outcome, wrong = (
             rng.choice(("debited", "rejected", "returned")),

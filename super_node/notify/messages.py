@@ -391,14 +391,19 @@ def _told_about_payment(event: Event, payment: Payment, network: Network) -> tup
         return f"{payout} of {money} to {payee} was canceled", [period, "A later payout can replace it."]
     if event.kind == notices.PAID:
         return f"{payout} has paid {money} to {payee}", [period, _SENT]
-    lines = [period, "You will be notified when the money is sent." * (not is_zero(payment.amount))]
+    lines = [period]
+    if is_zero(payment.amount):
+        subject = f"{payout} has no payment for {payee}"
+    else:
+        subject = f"{payout} will pay {money} to {payee}"
+        lines.append("You will be notified when the money is sent.")
     if not is_zero(payment.carried):
         why = (
             "there is no account to pay it to" if payment.held == "no account" else "it is below the minimum"
         )
         carried = f"{payment.carried} {as_text(payment.currency)} is carried to the next payout"
         lines.append(f"{carried}, because {why}." if payment.held else f"{carried}.")
-    return f"{payout} will pay {money} to {payee}", lines
+    return subject, lines
 
 
 def _told_about_owner(event: Event) -> tuple[str, list[str]]:

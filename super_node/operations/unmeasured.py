@@ -43,7 +43,8 @@ _UNMEASURED = {
     ),
     unmeasured.OVERLOADED: (
         "nodes are overloaded, or their results do not reach the leader",
-        "Check their load and their logs. Raising rewards.turn_every reduces the load",
+        "After restarts or a restore, this ends within three turns. Otherwise check their load and their "
+        "logs. Raising rewards.turn_every reduces the load",
     ),
     unmeasured.SPLIT: (
         "the nodes disagree, and there is no majority",

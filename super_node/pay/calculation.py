@@ -6,6 +6,7 @@ pay.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from fractions import Fraction
 from functools import lru_cache
@@ -48,6 +49,7 @@ class Calculation:
         self._thresholds = thresholds(plan)
         # A weight of 1 for the whole period is a base of 1, which a rate pays exactly once.
         self._base_unit = length_ms if plan.basis == "time" else 1
+        self._longest_ms = _longest_enrollments(result.lines)
         scores, back_pay = self._scores(result.lines), charged(plan, result.back_pay)
         self._prices = {
             group: self._pricing(each, scores[group], to_money(back_pay[group], plan.decimals))
@@ -98,13 +100,22 @@ class Calculation:
             )
         if reasons and not factor:
             return f"earned nothing, because {reasons[0]}."
-        if plan.basis == "time" and line.enrolled_ms + left_ms < self._length_ms:
+        if plan.basis == "time" and self._has_lost_time(line, left_ms):
             reasons.append(f"it was yours and enrolled for only {_length(line.enrolled_ms)} of the period")
         if plan.basis == "points" and line.payable_points < line.points:
             reasons.append(f"{line.points - line.payable_points:,} of its points were already claimed")
         return (
             f"earned {'less' if factor else 'nothing'}, because {', and '.join(reasons)}." if reasons else ""
         )
+
+    def _has_lost_time(self, line: Line, left_ms: int) -> bool:
+        """A pool is divided in full, so time that all of its services lack costs nothing.
+
+        A sheet adds its services one by one, so their times may differ slightly."""
+        longest_ms = self._longest_ms[line.group]
+        if self._budgets[line.group].pool is not None and longest_ms + left_ms < self._length_ms:
+            return 100 * (line.enrolled_ms + left_ms) < 99 * (longest_ms + left_ms)
+        return line.enrolled_ms + left_ms < self._length_ms
 
     def capped(self, payment: Payment, lines: Iterable[Line]) -> str:
         """Return how much of an owner's lines is above the plan's cap."""
@@ -205,6 +216,15 @@ def _steps_in_words(budget: Budget) -> str:
         return "the uptime."
     steps = (f"{step.factor} from {step.uptime_percent}%" for step in reversed(budget.steps))
     return f"{', '.join(steps)} uptime{', otherwise 0' * (budget.steps[0].uptime_percent != '0')}."
+
+
+def _longest_enrollments(lines: Iterable[Line]) -> Counter[str]:
+    """Return the longest time that a service of each group was enrolled, under any owners."""
+    enrolled_ms, longest_ms = Counter[str](), Counter[str]()
+    for line in lines:
+        enrolled_ms[line.follower] += line.enrolled_ms
+        longest_ms[line.group] = max(longest_ms[line.group], enrolled_ms[line.follower])
+    return longest_ms
 
 
 def _length(ms: int) -> str:

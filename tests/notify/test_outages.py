@@ -336,7 +336,7 @@ def test_a_payout_has_the_amount_and_the_statement(
     assert world.take() == {
         "ann@example.org": ["payout dec/1 will pay 12.50 EUR to Ann"],
         "of a1": ["a1 has earned 10.00 EUR in payout dec/1"],
-        "of a2": ["payout dec/1 will pay 0.00 EUR to a2"],
+        "of a2": ["payout dec/1 has no payment for a2"],
     }
     assert "http://n/o/ann/dec%2F1" in world.bodies["ann@example.org"]
     assert "12.50 EUR is carried" in world.bodies["of a2"] and "no account" in world.bodies["of a2"]

@@ -297,6 +297,16 @@ def test_an_ordinary_period_has_no_concerns_even_after_an_eventful_one(desk: Des
     assert shown["concerns"] == [] and "warning" not in desk.printed
 
 
+def test_paying_periods_out_of_order_is_no_change_of_the_plan(desk: Desk, tess: Visitor) -> None:
+    desk.do(day())
+    skipped = list_periods(desk.club)[1].name
+    desk.do(plan(pool="900"), day())
+    assert "changed_plan" in codes(desk.make("--sepa", "early.xml", name="early"))
+    assert "changed_plan" not in codes(desk.pay("late", "--period", skipped, "--sepa", "late.xml"))
+    desk.do(day())
+    assert "changed_plan" not in codes(tess.get(desk.review()))
+
+
 def test_the_first_payout_has_its_accounts_and_a_replaced_plan(club: Club, tess: Visitor) -> None:
     club.set_plan(club.period, pool="900")
     assert codes(click(tess, "/payouts", "Review")) == ["changed_plan", "new_account"]

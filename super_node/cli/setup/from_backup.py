@@ -123,7 +123,10 @@ def restore_node(installation: Installation, file: Path, paid: Sequence[str]) ->
     ]
     console().print("\n".join(lines))
     if restored.later and restored.later.warning:
-        warn(f"later payouts may be missing; see above. To restore again, {installation.how_to_vacate()}")
+        warn(
+            f"the backup has every payout until {restored.backup_at:%Y-%m-%d %H:%M} UTC. If there was a "
+            f"later payout that is not named above, restore again: {installation.how_to_vacate()}"
+        )
     if restored.settings.replaced.keys() - {"database.enabled"}:  # that is what --database asks for
         warn(replacement_warning(restored.settings))
     if settings.database.enabled and restored.later and restored.later.database == "other":

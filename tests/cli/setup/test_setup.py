@@ -54,7 +54,7 @@ def test_one_command_leaves_a_login_mail_and_a_backup_that_restores(
         assert second.launch("setup", "--restore", backup, "--paid", "missing.csv").wait(60) == 1
         assert "has not finished" in refused(second, "setup")
         assert "never overwrites" in refused(first, "setup", "--restore", backup)
-        second.start("setup", "--restore", backup)
+        assert "has every payout until" in second.start("setup", "--restore", backup)
         assert shared(second) == settings
         assert yaml.safe_load(second.config.read_text())["rewards"] == {"reward": 7, "away_budget_s": 60}
         assert '{"1":"Bern","2":"Chur"}' in second.run("cli", "NODE", "SITES").stdout

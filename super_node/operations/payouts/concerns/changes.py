@@ -148,10 +148,10 @@ def _changed_plan(change: Change | Entry, before: Plan, after: Plan, period: Per
 
 
 def _previous_plan(scope: Scope) -> Plan | None:
-    if scope.previous is None or not scope.previous.sha256:
+    if scope.preceding is None or not scope.preceding.sha256:
         return None
-    planned = read_period_plan(scope.cluster, scope.previous.period)
-    return (planned.plan if planned else None) or frozen_plan(scope.previous)
+    planned = read_period_plan(scope.cluster, scope.preceding.period)
+    return (planned.plan if planned else None) or frozen_plan(scope.preceding)
 
 
 def _difference(before: Plan, after: Plan, unit: str) -> str:
@@ -187,7 +187,7 @@ def in_audit_trail(scope: Scope) -> Iterator[Concern]:
     entries = [each for each in entries if since <= each.at <= made_at]
     yield from corrections_in(payout, entries)
     yield from _excuses(scope, entries, previous_at)
-    if scope.previous is None:  # so `of_plan` has nothing to compare with
+    if scope.preceding is None:  # so `of_plan` has nothing to compare with
         yield from _replaced_plans(payout.period, entries)
     services = {line.follower for line in payout.result.lines}
     for each in entries:

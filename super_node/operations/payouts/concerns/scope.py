@@ -9,7 +9,7 @@ from super_node.ledger.money.journal import DEBIT, DUE, PAID, is_zero
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import is_in_force
 from super_node.pay.books import PayoutState, read_payments, read_payout_state
-from super_node.pay.reading import Payout, list_payouts, totals_of
+from super_node.pay.reading import Payout, list_payouts, list_periods, totals_of
 from super_node.runtime.asking import Asker
 
 
@@ -74,6 +74,17 @@ class Scope:
     def previous(self) -> Payout | None:
         """The latest of the sent payouts that paid a period."""
         return next((each for each, _ in self.sent if each.period), None)
+
+    @cached_property
+    def preceding(self) -> Payout | None:
+        """The sent payout of the nearest earlier period. Periods may be paid in any order."""
+        starts = {each.name: each.begins_at for each in list_periods(self.cluster)}
+        for each in sorted(self.earlier, key=lambda each: -starts.get(each.period, 0)):
+            if each.period and starts.get(each.period, 0) < self.payout.period.begins_at:
+                books = read_payout_state(self.cluster, each.name)
+                if books and self._was_sent(books):
+                    return each
+        return None
 
     @property
     def previous_serial(self) -> int:

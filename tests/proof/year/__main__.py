@@ -1,5 +1,6 @@
-"""Runs a node and a mongod through a year under an injected clock, and compares them with a simple model.
+"""Runs a node through a year under an injected clock, and compares it with a simple model.
 
+One year has MongoDB. The other has only the node's own backups, and people who act on its mail.
 Then two runs of a week compare the cost of the fleet with that of ten times the fleet.
 docs/operating/capacity.md has the method. The exit code is 1 if there are violations.
 """
@@ -21,7 +22,9 @@ from super_node.cli.output import print_json, print_table
 from super_node.demo.mongodb import MONGOD, find_program
 from tests.proof.year.figures import BOOKS, HISTORY, PAGES
 from tests.proof.year.node import RunError
-from tests.proof.year.run import Report, Run, cost_ratios, days_of, live
+from tests.proof.year.run import MailRun, MongoRun, Report, Run, cost_ratios, days_of, live
+
+VARIANTS = {"mongodb": MongoRun, "mail": MailRun}
 
 
 def main() -> int:
@@ -29,11 +32,13 @@ def main() -> int:
     given, reports = _arguments(), {}
     out = Path(tempfile.mkdtemp(prefix="super-node-year-"))
     try:
-        if given.months:
-            reports |= _live(out, {"year": given.services}, days_of(given.months), given.seed)
+        for name, kind in VARIANTS.items():
+            if given.months and given.only in (None, name):
+                fleets = {f"year with {name}": given.services}
+                reports |= _live(out, kind, fleets, days_of(given.months), given.seed)
         if given.times > 1:
             fleets = {"week": given.services, "large week": given.times * given.services}
-            reports |= _live(out, fleets, days_of(1, first_day=27), given.seed)
+            reports |= _live(out, MongoRun, fleets, days_of(1, first_day=27), given.seed)
     except RunError as error:
         print(f"{error}\nThe files are in {out}", file=sys.stderr)
         return 1
@@ -62,7 +67,9 @@ def main() -> int:
     return 0
 
 
-def _live(out: Path, fleets: dict[str, int], days: list[date], seed: int) -> dict[str, Report]:
+def _live(
+    out: Path, kind: type[Run], fleets: dict[str, int], days: list[date], seed: int
+) -> dict[str, Report]:
     console = Console(file=sys.stderr)  # the run redirects sys.stderr for each command
     with Progress(console=console, transient=True, disable=not console.is_terminal) as bar:
         title = " and ".join(fleets)
@@ -72,7 +79,7 @@ def _live(out: Path, fleets: dict[str, int], days: list[date], seed: int) -> dic
             bar.update(task, completed=days.index(day), description=f"{title}: {day}")
 
         runs = (
-            Run(out / name.replace(" ", "-"), services, days, seed, incidents=name == "year")
+            kind(out / name.replace(" ", "-"), services, days, seed, incidents=name.startswith("year"))
             for name, services in fleets.items()
         )
         return dict(zip(fleets, live(*runs, on_day=show), strict=True))
@@ -95,7 +102,7 @@ def _print_report(name: str, report: Report) -> None:
     for it in report.months:
         sizes = it.memory, it.log_cache, it.disk, it.backup, it.size(BOOKS), it.size(HISTORY), it.mongodb
         times = (f"{1000 * each:,.0f}" for each in (it.restart_s, *it.pages_s.values()))
-        rows.append([it.name, *(f"{each / 1e6:.1f}" if each else "down" for each in sizes), *times])
+        rows.append([it.name, *(f"{each / 1e6:.1f}" if each else "-" for each in sizes), *times])
     title = f"{name}: {report.services:,} services, {report.days} days in {report.took_s:.0f} s"
     print_table(head, rows, right=head[1:], title=f"{title}; sizes in MB, restart and pages in ms of CPU")
     print("CPU for a day:", ", ".join(f"{what} {each:.2f} s" for what, each in report.cpu_s.items()))
@@ -109,10 +116,13 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--times", type=int, default=10, help="the larger fleet; 1 skips both weeks (10)")
     parser.add_argument("--seed", type=int, default=1, help="decides the outages and the changes (1)")
     parser.add_argument("--json", action="store_true", help="print JSON, with each part of the state")
+    parser.add_argument("--only", choices=VARIANTS, help="run one of the years; mail skips both weeks")
     given = parser.parse_args()
+    if given.only == "mail":
+        given.times = 1
     if given.services < 12 or not (given.months >= 2 or (given.months == 0 and given.times > 1)):
         parser.error("give at least 12 services, and at least 2 months or else --months 0 with both weeks")
-    if find_program(MONGOD) is None:
+    if given.only != "mail" and find_program(MONGOD) is None:
         parser.error("mongod is not installed")
     return given
 

@@ -40,7 +40,8 @@ class Month:
     """The figures after a month's payout. Sizes are in bytes, and times in seconds of the node's CPU.
 
     run: the node's process. surplus_objects, surplus_memory: what it has more than a copy that has just been
-    started. parts: the packed state. collections: the documents and bytes in MongoDB; empty while it is down.
+    started. parts: the packed state. collections: the documents and bytes in MongoDB; empty without it.
+    is_queuing: MongoDB is down, so the state has its queue.
     log_cache: the part of the memory that holds recent log entries. It shrinks when a log segment is deleted.
     reference_s: the time of a fixed workload between the pages. On a shared machine it varies twofold.
     """
@@ -61,6 +62,7 @@ class Month:
     reference_s: float
     parts: dict[str, int]
     collections: dict[str, tuple[int, int]]
+    is_queuing: bool
 
     @property
     def mongodb(self) -> int:
@@ -80,7 +82,8 @@ def measure(name: str, node: Node, backup: Path, database: Database[Any] | None)
         node.page(path.format(month=name))
         pages_s[page] = node.cpu_s - before_s
     sizes, usage = node.order(sizes=True, mongodb=database is not None), usage_of(node.pid)
-    copy = Node(node.data.parent / "copy", f"mongodb://127.0.0.1:{free_port()}", node.hour)
+    no_server = f"mongodb://127.0.0.1:{free_port()}" if node.uses_mongodb else None
+    copy = Node(node.data.parent / "copy", no_server, node.hour)
     shutil.copytree(node.data, copy.data)
     try:
         copy.start()
@@ -105,6 +108,7 @@ def measure(name: str, node: Node, backup: Path, database: Database[Any] | None)
         reference_s=reference_s,
         parts=sizes["parts"],
         collections={} if database is None else _collections(database),
+        is_queuing=node.uses_mongodb and database is None,
     )
 
 
@@ -122,7 +126,7 @@ def _collections(database: Database[Any]) -> dict[str, tuple[int, int]]:
 
 def growth(months: Sequence[Month]) -> Iterator[str]:
     """Yield each figure that has grown more than the books, the history and the new followers explain."""
-    months = [each for each in months if each.collections]  # the others have the queue for MongoDB
+    months = [each for each in months if not each.is_queuing]
     for at, month in enumerate(months):
         same_run = [each for each in months[:at] if each.run == month.run]
         limits = [*_limits(month, months[0])]
@@ -152,6 +156,8 @@ def _limits(month: Month, first: Month) -> Iterator[tuple[str, float, float]]:
     yield "the restart time", month.restart_s, 1.5 * first.restart_s + RESTING_FACTOR * REPLAY_MS / 1000
     fresh, fresh_first = month.memory - month.surplus_memory, first.memory - first.surplus_memory
     yield "the memory after a restart", fresh, 1.1 * fresh_first + 4 * (kept - kept_first)
+    if not month.collections:
+        return
     intervals = 24 * DatabaseSettings().intervals_ttl_days + 1
     yield "MongoDB's intervals", month.collections["intervals"][0], intervals * month.followers
     yield "MongoDB's summary", month.collections["summary"][0], intervals

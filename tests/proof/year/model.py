@@ -82,6 +82,13 @@ class Model:
                     if hour in month.hours:
                         month.corrected.add((service, diary[hour].owner))
 
+    def lose(self, hours: range) -> None:
+        """Forget the measurements of these hours, which no backup has."""
+        for diary in self.diary.values():
+            for hour in hours:
+                if hour in diary and diary[hour].state != MAINTENANCE:
+                    diary[hour] = diary[hour]._replace(state=UNMEASURED)
+
     def seconds(self, hours: range) -> dict[str, tuple[int, ...]]:
         """Return the time in each of STATES, for the services that were enrolled in these hours."""
         found = {}

@@ -36,26 +36,32 @@ class RunError(Exception):
 
 
 class Node:
-    """hour: the injected time, in hours since the epoch. The caller moves it while the node is stopped."""
+    """hour: the injected time, in hours since the epoch. The caller moves it while the node is stopped.
+    post: the socket of post.py, without which the node starts no notifier. sections: of config.yaml."""
 
-    def __init__(self, directory: Path, database_uri: str, hour: int) -> None:
+    def __init__(
+        self, directory: Path, database_uri: str | None, hour: int, post: str = "", **sections: object
+    ) -> None:
+        self.uses_mongodb = database_uri is not None
+        self._post = post
         self.hour, self.data = hour, directory / "data"
         self._config, self._log = directory / "config.yaml", directory / "node.log"
         self._process: subprocess.Popen[str] | None = None
         self._ended_cpu_s = 0.0
         self._browser = urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
         self._ports = dict(zip(("raft_port", "client_port", "http_port"), free_ports(3), strict=True))
+        self.http_port = self._ports["http_port"]
         settings = {
             "cluster": {"nodes": [{"id": 1, "host": "127.0.0.1", **self._ports}]},
             "storage": {"data_dir": str(self.data)},
-            "database": {"uri": database_uri},
+            "database": {"uri": database_uri} if database_uri else {"enabled": False},
             "rewards": {"interval_ms": "1h"},
             "checks": {"networks": ["127.0.0.1"]},
             "payouts": {"timezone": ZONE.key, "payer_name": "The network", "payer_iban": iban(0)},
             "web": {"public": True},
         }
         directory.mkdir(parents=True, exist_ok=True)
-        self._config.write_text(yaml.safe_dump(settings))
+        self._config.write_text(yaml.safe_dump(settings | sections))
 
     @property
     def pid(self) -> int:
@@ -89,7 +95,7 @@ class Node:
             self._process = subprocess.Popen(
                 [sys.executable, "-X", "faulthandler", *PROGRAM, *options],
                 cwd=ROOT,
-                env=os.environ | {"YEAR_HOUR": str(self.hour)},
+                env=os.environ | {"YEAR_HOUR": str(self.hour), "YEAR_POST": self._post},
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=log,
@@ -139,7 +145,7 @@ class Node:
 
     def page(self, path: str) -> bytes:
         """Return a page. Like a browser, follow the page that reports on long work."""
-        url, deadline = f"http://127.0.0.1:{self._ports['http_port']}{path}", time.monotonic() + PATIENCE_S
+        url, deadline = f"http://127.0.0.1:{self.http_port}{path}", time.monotonic() + PATIENCE_S
         while time.monotonic() < deadline:
             try:
                 with self._browser.open(url, timeout=PATIENCE_S) as response:

@@ -3,6 +3,7 @@
 Log time and the time of day stand still at a full hour, YEAR_HOUR since the epoch at first. The monotonic
 clock runs, and also jumps with them. Each line on standard input is an order in JSON, and gets a reply:
 
+    "backup": true               first let the node make a backup, if one is due
     "down": [[service, …], …]    live through one hour for each list of failing services
     "mongodb": true              then wait until MongoDB has everything
     "sizes": true                then measure the replicated state and the Python heap
@@ -28,7 +29,10 @@ from super_node.cli.main import main
 from super_node.ledger.measurement.findings import Saw, pack
 from super_node.machine.snapshot import REPLICATED
 from super_node.raft.node import RaftNode
+from super_node.raft.worker import child
 from super_node.raft.worker.clock import LogClock, SystemClock
+from super_node.server import notifier
+from super_node.server.backups import AutomaticBackups
 
 HOUR_MS = 3_600_000
 
@@ -41,6 +45,7 @@ class FastForward:
         self._time_of_day = time_machine.travel(self._at_ms // 1000, tick=False).start()
         self._orders: deque[dict[str, Any]] = deque()
         self._round: tuple[ChildTester, Round] | None = None
+        self._backups: AutomaticBackups
 
     def install(self) -> None:
         monotonic_ms, start, turn = SystemClock.monotonic_ms, RaftNode.start, RaftNode.turn
@@ -59,12 +64,22 @@ class FastForward:
 
         SystemClock.monotonic_ms = lambda clock: monotonic_ms(clock) + self._skipped_ms
         LogClock.stamp = lambda *_, **__: self._at_ms
+        LogClock.ahead_s = lambda _clock: ()
+        child.NICE = 0  # the run waits for each backup's snapshot
         ChildTester.begin = lambda tester, tests: setattr(self, "_round", (tester, tests))
         RaftNode.start, RaftNode.turn = started, turned
+        AutomaticBackups.run = lambda backups, _stopping: setattr(self, "_backups", backups)
+        notifier.COMMAND = (sys.executable, "-m", "tests.proof.year.notifier_program")
+        notifier.HANGS_S = 3600  # it stands still between two deliveries
+        if not os.environ["YEAR_POST"]:
+            notifier.NotifierSupervisor.start = lambda _supervisor: None
 
     def _read_orders(self, node: RaftNode) -> None:
         for line in open(sys.stdin.fileno()):  # noqa: SIM115, PTH123 - sys.stdin's lock would block the exit
-            self._orders.append(json.loads(line))
+            order = json.loads(line)
+            if order.get("backup"):
+                self._backups.step()
+            self._orders.append(order)
             node.parts.network.poller.wake()
 
     def _step(self, node: RaftNode, order: dict[str, Any]) -> bool:

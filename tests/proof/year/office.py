@@ -8,7 +8,7 @@ from datetime import date, timedelta
 from decimal import Decimal
 from itertools import count, takewhile
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 from xml.etree import ElementTree
 
 import yaml
@@ -17,6 +17,14 @@ from tests.operations.test_books_model import bank_reply
 from tests.proof.year.model import DOWN, STATES, Model, Plan
 from tests.proof.year.node import Node
 from tests.proof.year.world import PATCHED, STORMY, ZONE, World, hour_of, local, typed
+
+Payments = dict[str, tuple[str, Decimal]]  # each owner's payment id and amount
+
+
+class Dispute(NamedTuple):
+    id: str
+    service: str
+    hours: list[int]
 
 
 class Office:
@@ -34,6 +42,10 @@ class Office:
     @property
     def _today(self) -> date:
         return local(self._node.hour).date()
+
+    @property
+    def previous_month(self) -> str:
+        return f"{self._today.replace(day=1) - timedelta(days=1):%Y-%m}"
 
     def _file(self, name: str, content: bytes) -> Path:
         (self._directory / name).write_bytes(content)
@@ -78,7 +90,7 @@ class Office:
             if service.group == STORMY:
                 self._model.excuse(name, storm)
 
-    def settle_disputes(self) -> None:
+    def dispute_outages(self) -> None:
         """Owners dispute their first outage of the last 40 days, which is often in a month that is paid."""
         for name in self._world.some(3):
             diary, owner = self._model.diary[name], self._world.services[name].owner
@@ -91,11 +103,20 @@ class Office:
             hours, request = [*takewhile(down.__contains__, count(down[0]))], next(self._ids)
             span = typed(hours[0]), typed(hours[-1] + 1)
             self._node.run("cli", "REQUEST", "DISPUTE", request, name, *span, "Your uplink failed.")
-            self.done["disputes"] += 1
-            accepts = self.done["disputes"] % 4 > 0
-            self._node.run("cli", "REQUEST", "ACCEPT" if accepts else "REJECT", request, "see our logs")
-            if accepts:
-                self._model.excuse(name, hours)
+            self._receive(Dispute(request, name, hours))
+
+    def _receive(self, dispute: Dispute) -> None:
+        self._decide(dispute)
+
+    def _decide(self, dispute: Dispute) -> None:
+        self.done["disputes"] += 1
+        accepts = self.done["disputes"] % 4 > 0
+        self._answer(dispute, "Accept" if accepts else "Reject")
+        if accepts:
+            self._model.excuse(dispute.service, dispute.hours)
+
+    def _answer(self, dispute: Dispute, decision: str) -> None:
+        self._node.run("cli", "REQUEST", decision.upper(), dispute.id, "see our logs")
 
     # --- money
 
@@ -116,30 +137,49 @@ class Office:
 
     def pay_month(self) -> None:
         """Pay the previous month. One transfer comes back, and every second time it is repeated at once."""
-        model, year, end = self._model, self._today.year, self._today.replace(day=1)
-        begin = (end - timedelta(days=1)).replace(day=1)
-        month, hours = f"{begin:%Y-%m}", range(hour_of(begin), hour_of(end))
+        month = self.previous_month
+        transfers = self._close_month(month)
+        payments = self._pay(month, transfers, "--period", month)
+        owner = self._come_back(transfers)
+        self._reconcile("returned", dict([payments[owner]]))
+        self.open_account(owner)
+        if self.done["returns"] % 2:
+            again = self._model.transfer(self._today.year, [owner], 0)
+            self._pay(f"{month}-again", again, "--owed", "--owner", owner)
+        self._keep_statements(month)
+
+    def _close_month(self, month: str) -> dict[str, int]:
+        """Pay a month in the model, and return the transfers."""
+        begin = date.fromisoformat(f"{month}-01")
+        hours = range(hour_of(begin), hour_of((begin + timedelta(days=31)).replace(day=1)))
         plan = self._plans[max(first for first in self._plans if first <= month)]
         self.paid_months[month] = hours
         self._compare_uptime(f"uptime of {month}", hours, "--period", month)
-        model.credit_month(begin.year, hours, plan)
-        transfers = model.transfer(year, self._world.accounts, plan.minimum)
-        payments = self._pay(month, transfers, "--period", month)
-        owner = self._world.random.choice(sorted(payments))
-        self._reconcile("returned", dict([payments[owner]]))
-        model.come_back(year, owner, transfers.get(owner, 0))
-        self.open_account(owner)
+        self._model.credit_month(begin.year, hours, plan)
+        return self._model.transfer(self._today.year, self._world.accounts, plan.minimum)
+
+    def _come_back(self, transfers: Mapping[str, int]) -> str:
+        """Choose an owner whose bank returns the transfer."""
+        owner = self._world.random.choice(sorted(transfers))
+        self._model.come_back(self._today.year, owner, transfers[owner])
         self.done["returns"] += 1
-        if self.done["returns"] % 2:
-            self._pay(f"{month}-again", model.transfer(year, [owner], 0), "--owed", "--owner", owner)
+        return owner
+
+    def _keep_statements(self, month: str) -> None:
         self._node.run("payout", month, "--statements", self._directory / month)
 
-    def _pay(self, name: str, expected: Mapping[str, int], *options: str) -> dict[str, tuple[str, Decimal]]:
-        """Have the bank execute a payout's file. Return each owner's payment id and amount."""
-        file, holders = self._directory / f"{name}.xml", {it: of for of, it in self._world.accounts.items()}
+    def _pay(self, name: str, expected: Mapping[str, int], *options: str) -> Payments:
+        file = self._directory / f"{name}.xml"
         self._node.run("payout", name, *options, "--sepa", file)
+        payments = self._execute(name, file.read_bytes(), expected)
+        self._reconcile("debited", dict(payments.values()))
+        return payments
+
+    def _execute(self, name: str, file: bytes, expected: Mapping[str, int]) -> Payments:
+        """Have the bank execute a payout's file."""
+        holders = {it: of for of, it in self._world.accounts.items()}
         payments = {}
-        for each in ElementTree.parse(file).iterfind(".//{*}CdtTrfTxInf"):
+        for each in ElementTree.fromstring(file).iterfind(".//{*}CdtTrfTxInf"):
             to, its_id, amount = (
                 each.findtext(f".//{{*}}{it}", "") for it in ("IBAN", "EndToEndId", "InstdAmt")
             )
@@ -147,7 +187,6 @@ class Office:
         self._compare(
             f"bank file {name}", {it: 100 * amount for it, (_, amount) in payments.items()}, expected
         )
-        self._reconcile("debited", dict(payments.values()))
         self.done["transfers"] += len(payments)
         return payments
 
@@ -167,7 +206,8 @@ class Office:
                     f"{column} in {year}", found, {it: cents for it, cents in sums.items() if cents}
                 )
         since = f"{local(self._began - 24):%Y-%m-%d}"
-        self._compare_uptime("uptime in MongoDB", range(self._began, self._node.hour), "--since", since)
+        if self._node.uses_mongodb:
+            self._compare_uptime("uptime in MongoDB", range(self._began, self._node.hour), "--since", since)
         for month, hours in self.paid_months.items():
             self._compare_uptime(f"corrected uptime of {month}", hours, "--period", month)
             then, now = self._directory / month, self._directory / f"{month}-audit"

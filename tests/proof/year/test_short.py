@@ -12,7 +12,7 @@ import pytest
 from super_node.pay import compute
 from tests.proof.year import figures, model, node
 from tests.proof.year.figures import WARM_UP, growth
-from tests.proof.year.run import Report, Run, cost_ratios, days_of, live
+from tests.proof.year.run import MailRun, MongoRun, Report, cost_ratios, days_of, live
 from tests.support.mongodb import need_mongod
 
 pytestmark = [pytest.mark.process, pytest.mark.timeout(400)]
@@ -36,7 +36,7 @@ runpy.run_module("tests.proof.year.node_program", run_name="__main__")
 @pytest.fixture(scope="module")
 def report(tmp_path_factory: pytest.TempPathFactory) -> Report:
     need_mongod()
-    return live(Run(tmp_path_factory.mktemp("year"), 12, days_of(2), seed=1, incidents=True))[0]
+    return live(MongoRun(tmp_path_factory.mktemp("year"), 12, days_of(2), seed=1, incidents=True))[0]
 
 
 def test_two_months_with_every_incident_agree_with_the_model(report: Report) -> None:
@@ -44,9 +44,21 @@ def test_two_months_with_every_incident_agree_with_the_model(report: Report) -> 
     assert (report.done["restarts"], report.done["restores"], report.done["returns"]) == (3, 1, 2)
 
 
+def test_people_who_act_only_on_mail_pay_every_month_without_mongodb(tmp_path: Path) -> None:
+    (report,) = live(MailRun(tmp_path, 12, days_of(2), seed=1, incidents=True))
+    assert not report.violations and [each.name for each in report.months] == ["2038-01", "2038-02"]
+    assert (report.done["restores"], report.done["approvals"], report.done["reminders"]) == (1, 4, 1)
+
+
+def test_nobody_pays_without_a_mail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SUPER_NODE_NOTIFY__PENDING_WORK", "false")
+    with pytest.raises(node.RunError, match="nobody was asked to pay 2038-01"):
+        live(MailRun(tmp_path, 12, days_of(1, first_day=30), seed=1, incidents=False))
+
+
 def test_no_hour_passes_before_a_large_fleet_is_probed(tmp_path: Path) -> None:
     need_mongod()
-    run = Run(tmp_path, 300, days_of(1, first_day=31), seed=1, incidents=False)
+    run = MongoRun(tmp_path, 300, days_of(1, first_day=31), seed=1, incidents=False)
     run._lead = 24  # as in the year: a wait for MongoDB would give the node time
     assert not live(run)[0].violations
 
@@ -61,7 +73,7 @@ def test_wrong_uptime_wrong_pay_and_leaks_are_found(tmp_path: Path, monkeypatch:
     monkeypatch.setattr(compute, "_price", lambda *given: price(*given) * Fraction(9999, 10000))
     monkeypatch.setattr(node, "PROGRAM", ("-c", FAULTY_NODE))
     monkeypatch.setattr(figures, "WARM_UP", 1)
-    (faulty,) = live(Run(tmp_path, 12, days_of(2, first_day=29), seed=1, incidents=False))
+    (faulty,) = live(MongoRun(tmp_path, 12, days_of(2, first_day=29), seed=1, incidents=False))
     found = "\n".join(faulty.violations)
     for check in (
         *("bank file 2038-01", "credited in 2038", "paid in 2038", "uptime of 2038-02", "uptime in MongoDB"),

@@ -6,14 +6,19 @@ from super_node.checks.content import Body, Conditions
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.roster import split_settings
 from super_node.ledger.measurement.check_parser import parse_change, words_keeping_secrets
+from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
 from super_node.ledger.measurement.check_types import Check
 from super_node.runtime.rules import NEWEST
-from tests.proof.fuzz.target import Target, check
+from tests.proof.fuzz.target import FuzzFailure, Target, check
 
 _CHECKS = (
     b"https://a/ STATUS 2xx,401 TEXT a AND TEXT b AGE t 2m INSECURE CONNECT [::1]:8443 AND icmp://a",
     b"wss://me:pw@b/x?y SEND a SEND b JSON a == 1 JSON b >= 5 FRESH h 0 AGE t 1h PEERS x PIN " + b"AB:" * 32,
     b"grpcs://c/a.B/C HEADER K v AND KEEPSECRETS dns://d/_x.e?type=srv AND starttls://g:587 CERT 7d",
+)
+_MISSPELLED = (
+    b"https://192.168.001.010/ JSON a != 'error' JSON b == False AND tls://a:1 SEND a TEXT b",
+    b"icmp://::1 AND http://a/ JSON $.a !== None AGE $.time 2min",
 )
 _REPLIES = (
     b'{"a": 1, "t": "2026-01-02T03:04:05.6+01:00"}\n{"b": "0x10", "h": 1e3}',
@@ -33,6 +38,18 @@ def arguments(data: bytes) -> None:
         check(kept == parsed, f"{shown} is set again as {kept.shown(NEWEST)}")
 
 
+def spelling(data: bytes) -> None:
+    """Correcting the spelling never turns a valid check into an invalid check."""
+    typed = data.split(b" ")
+    meant = words_as_meant(typed)
+    parse_change(typed)
+    try:
+        parsed, _ = parse_change(meant)
+    except RefusedError as error:
+        raise FuzzFailure(f"{typed} is rewritten to {meant}: {error}") from error
+    check(all(check_warnings(parsed)), "an empty warning")
+
+
 def replies(data: bytes) -> None:
     conditions = Conditions(_WEBSOCKET, 1_790_000_000)
     for line in data.split(b"\n"):
@@ -43,5 +60,6 @@ def replies(data: bytes) -> None:
 
 TARGETS = (
     Target("check-arguments", arguments, (RefusedError,), lambda: _CHECKS, max_bytes=1024),
+    Target("check-spelling", spelling, (RefusedError,), lambda: _CHECKS + _MISSPELLED, max_bytes=1024),
     Target("check-replies", replies, (), lambda: _REPLIES, max_bytes=1024, bytes_per_byte=2000),
 )

@@ -98,7 +98,7 @@ def _words(feed: Feed) -> list[bytes]:
         words = list(_VALID[first % len(_VALID)])
     else:
         names = (*_NAMES, *_SYSTEM)
-        words = list(names[first % len(names)])
+        words = list(names[(feed.byte() << 8 | first) % len(names)])  # one byte cannot reach all
         if first % 7 == 0:
             words = [word.swapcase() for word in words]
     changes = feed.byte()
@@ -227,7 +227,9 @@ def _command_seeds() -> Iterator[bytes]:
         yield (
             head
             + rules
-            + b"".join(bytes([0x81, 100 + n, n % 5, n, n * 3 % 256, n * 7 % 256, 255, 65]) for n in range(30))
+            + b"".join(
+                bytes([0x81, 100 + n, n, n % 5, n, n * 3 % 256, n * 7 % 256, 255, 65]) for n in range(30)
+            )
         )
 
 

@@ -9,12 +9,13 @@ from functools import cache
 
 import msgspec
 
-from super_node.commands import READ, Command, Error, lookup
+from super_node.commands import INTERNAL, READ, Command, Error, lookup
 from super_node.ledger.money import journal
 from super_node.ledger.money.bank_commands import BankLine
 from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.payments import Page, Share
 from super_node.ledger.money.plans import Plan, PlanFile
+from super_node.ledger.settings_commands import Update
 from super_node.machine.machine import Machine
 from super_node.pay import bank_archives, bank_replies, record
 from super_node.pay.compute import Payee, compute
@@ -62,6 +63,10 @@ def _bank_seeds() -> Iterator[bytes]:
     yield bank.statement(bank.entry("CRDT", bank.code("RRTN"), details))
     rejected = bank.listed("a", "RJCT", bank.why("AC04", "x"))
     yield bank.status_report(bank.FILE_REJECTED + bank.why("DU01"), bank.counted("RJCT", 1), rejected)
+    yield bank.status_report(bank.at("GrpSts", "RVCM"), bank.listed("a", "RCVC"), bank.listed("b", "RVNM"))
+    text = bank.at("RmtInf/Ustrd", "p-0123456789 ABCDEF")
+    booked = bank.entry("DBIT", bank.at("AcctSvcrRef", "r"), bank.at("NtryDtls", bank.transfer("a", text)))
+    yield bank.at("Document/BkToCstmrAcctRpt/Rpt", booked).encode()
 
 
 def _archive_seeds() -> Iterator[bytes]:
@@ -98,10 +103,17 @@ PERIOD OVERRIDE p 0 {_json(PLAN)} run
 REWARD PAYOUT p 0
 PERIOD RECORD p {HASH} 0 {_json(Page(tuple(RESULT.lines), (), tuple(RESULT.payments)))}
 PERIOD COMMIT p {HASH} 1 {_json(RESULT.totals)}"""
+_UPDATE = Update(
+    version=0, files={}, agreed={}, configured=PlanFile(), values={"web.title": '"a"'}, plan=None
+)
 _SCRIPTS = (
     f"""{_PAYOUT}
 MONEY PREPARE p run 0 {_json([Recipient("ann", IBAN, "Ann", None)])}
 MONEY EXPORT p run 1 0 {_json(journal.PaymentFile("sepa", "p.xml", "2026-02-01", "{}"))}
+MONEY TOKEN p native
+MONEY CONFIRM {_PAYMENT}
+MONEY REOPEN {_PAYMENT} early
+NOTICE WORK
 MONEY RECONCILE DEBIT booked {_PAYMENT}
 MONEY RETURN {_PAYMENT} closed
 MONEY CONFIRM {_PAYMENT} mistake
@@ -140,6 +152,43 @@ FOLLOWER PUSH job TOKEN {HASH} EVERY 1h GRACE 5m
 ~INGRESS http://proxy
 FLEET POST a title text
 FLEET POSTS""",
+    f"""
+FLEET EXCUSE e -1h now storm FOLLOWER web
+FLEET PREVIEW 0 [["FLEET","CORRECT","c","web","0","typo","WEIGHT","2"],["FLEET","WITHDRAW","e","web","no"]]
+FLEET CORRECT c web 0 typo WEIGHT 3 GROUP north ENROLLED
+FLEET CORRECT d web 0 sold FROM {START_MS + 3000} OWNER bob ONWARD
+FLEET WITHDRAW e web mistake
+FLEET PREVIEW 0 [["FLEET","EXCUSE","f","-1h","now","storm","FOLLOWER","web"]]
+FLEET WITHDRAW d web mistake
+FLEET CORRECTIONS 0
+PERIOD SHARES 0 0""",
+    """
+OWNER SET ann EMAIL ann@example.org ACCOUNT other:cash
+FOLLOWER RETIRE web
+OWNER UNSETTLED ann
+OWNER ERASE ann
+FLEET AUDIT 0""",
+    f"""
+~SETTINGS {_json(_UPDATE)}
+SETTINGS SET payouts.pool "90.00" {_json(PlanFile(plan=_json(PLAN)))} 0
+SETTINGS SET notify.alerts ["jsons://me:pw@a.example/"]
+SETTINGS SET notify.mail_server "mailtos://me:pw@a.example"
+SETTINGS SET payouts.approval true
+SETTINGS SET database.enabled false
+SETTINGS SHOW
+SETTINGS SECRETS
+NOTICE OFFER run 9 1
+NOTICE DOWNTIME 0
+NOTICE WARN 2 web 1000 90""",
+    f"""
+NODE INVITE {HASH} 60 0
+~NODEINVITATION {HASH} {HASH}
+~NODEJOIN {HASH} {HASH} Rome 3
+NODE SITE 4 Bern
+NODE SITES
+LOGIN ADD u operator u@example.org on +@all
+NOTICE INVITE u {HASH} u@example.org
+LOGIN PROPOSALS""",
 )
 SCRIPTS = [each.strip().encode().split(b"\n") for each in _SCRIPTS]
 
@@ -167,10 +216,10 @@ def _machine() -> Machine:
 
 
 def _run(machine: Machine, words: list[bytes]) -> object:
-    found = lookup(words)
+    found = INTERNAL.get(words[0]) or lookup(words)
     if isinstance(found, Command) and found.kind is READ:
         reply = machine.read(words, NOW_MS)
-    elif may_be_logged(words, NEWEST):
+    elif words[0] == b"~SETTINGS" or may_be_logged(words, NEWEST):
         (reply,) = machine.apply_commands(machine.applied_index + 1, 1, NOW_MS, [words])
     else:
         return Error("ERR the node does not pass it to the state machine")

@@ -9,6 +9,7 @@ from tests.proof.fuzz import (
     machine_targets,
     money_targets,
     port_targets,
+    setup_targets,
     storage_targets,
     table_targets,
     tool_targets,
@@ -31,6 +32,7 @@ TARGETS: dict[str, Target] = {
         web_targets,
         check_targets,
         money_targets,
+        setup_targets,
     )
     for target in module.TARGETS
 }

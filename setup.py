@@ -35,6 +35,7 @@ COMPILED = (
     "ledger/measurement/health.py", "ledger/measurement/observations.py",
     "ledger/measurement/response_times.py",
     "fleet/fleet.py", "fleet/intervals.py", "raft/node.py", "raft/worker/parts.py",
+    "raft/housekeeping.py", "raft/inbox.py",
     "raft/core/core.py", "raft/core/election.py", "raft/core/log.py", "raft/core/reads.py",
     "raft/core/effects.py", "raft/core/replication.py", "raft/core/state.py",
     "raft/peers/frames.py", "raft/peers/links.py", "raft/peers/network.py",

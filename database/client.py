@@ -1,5 +1,9 @@
 """Creates MongoDB clients with bounded timeouts, and explains what is wrong with an invalid URI.
 
+Rewards and intervals reach MongoDB through these clients: the leader's thread in database/projector.py takes
+the ledger's changes, and database/writer.py writes them to `rewards`, `intervals` and the other collections.
+database/documents.py defines the documents, and database/queries.py reads them.
+
 A copy of the ledger that loses outcomes would be worse than none. So writes wait for a majority and its
 journal unless the URI overrides that, and unacknowledged writes (w=0) are rejected. No error message contains
 a password.

@@ -20,15 +20,19 @@
     raft-dial-N         Dialer                the connection to node N, until its handshake is done
     projector           Projector             the MongoDB client that writes
     http                HttpServer            the HTTP port's sockets
-    http-reader         HttpServer            an HTTP request while it reads from MongoDB
+    http-request        Application           an HTTP request, until its response is complete
     http-compute        Computations          a result for the owners' pages, until it is complete
     segment-preparer    SegmentPreparer       the log's next file, until it is used
     snapshot-loader     SnapshotReceiver      the machine that it loads, until the worker takes it
+    end-watch           cli/node.py           nothing: wakes the main thread after a fatal error
     unlink              Disk                  a deleted file, while its space is released
 
 Threads exchange immutable values: requests (submit), events (post), a NodeStatus (status), rows for MongoDB
 (ProjectorFeed), published messages (Mailbox), probes and findings (Tester). Only the worker changes term,
 vote, role, log or machine.
+
+raft/core/ has the algorithm. The loop leaves the other messages of peers to raft/inbox.py, and its periodic
+work to raft/housekeeping.py.
 """
 
 from __future__ import annotations
@@ -59,31 +63,21 @@ from super_node.raft.core.messages import (
     AppendEntries,
     AppendEntriesResponse,
     Entry,
-    InstallSnapshot,
-    InstallSnapshotResponse,
-    Message,
     RequestVote,
     TimeoutNow,
 )
 from super_node.raft.core.reads import lease_until_ms
 from super_node.raft.core.state import Role
+from super_node.raft.housekeeping import Housekeeping
+from super_node.raft.inbox import Inbox
 from super_node.raft.peers.confirmations import Confirmations
 from super_node.raft.peers.messages import (
-    Configured,
-    Delivered,
-    DigestReport,
     Forward,
-    ForwardReply,
-    Found,
     PeerMessage,
     Ping,
-    Pong,
-    Published,
-    TrialReply,
-    TrialRequest,
 )
 from super_node.raft.storage.errors import HungDiskError
-from super_node.raft.worker.clock import JUMP_MS, Clock, SystemClock
+from super_node.raft.worker.clock import Clock, SystemClock
 from super_node.raft.worker.disk_trouble import DiskWatch, limit_ms
 from super_node.raft.worker.interfaces import Network, Storage
 from super_node.raft.worker.parts import Parts
@@ -97,19 +91,16 @@ from super_node.security.users import Users
 from super_node.server.assembly import Assembly
 from super_node.server.reload import reload_users
 from super_node.settings import Member, Settings, load_settings
-from super_node.status import NodeStatus, is_recovering
+from super_node.status import NodeStatus
 from super_node.status.meter import Meter
 
 log = logging.getLogger(__name__)
 
-HOUSEKEEPING_MS = 10.0
-MAX_WAIT_MS = 500.0
 MAX_POSTED = 1024
 MAX_COLLECTED_ROWS = 250_000  # a full garbage collection pauses all threads, for up to 0.15 µs a row
 JOIN_S = 5.0
 CLIENTS_S = 2.0  # how long a stopping node continues to answer the requests that it has accepted
 HURRY_S = 0.2  # the same when its disk hangs
-DIGEST_EVERY_PINGS = 5  # a digest is repeated because it may have been lost
 
 Event = Callable[[float], None]
 
@@ -154,12 +145,8 @@ class RaftNode:
         self._owner = get_ident()
         self._posted: deque[Event] = deque()
         self._violations = QuietLog(log)  # a peer may repeat the same violation for ever
-        self._idle = False  # the last iteration did its housekeeping
         self._unfinished = False  # the last iteration left work for the next one
         self._postponed = False  # the last iteration left its reads and housekeeping for the next one
-        self.housekeeping_ms = 0.0  # when housekeeping is due
-        self._resting = False  # housekeeping is postponed while only heartbeats and pings arrive
-        self._kept_ms, self._kept_index = 0.0, 0  # the time and the applied index of the last housekeeping
         # Set by the worker, for the election thread and the heartbeat thread.
         self._election = Alarm(self.clock.monotonic_ms, self.settings.raft.election_timeout_ms[0])
         self._heartbeat = Alarm(self.clock.monotonic_ms, self.settings.raft.heartbeat_interval_ms)
@@ -210,6 +197,8 @@ class RaftNode:
         self.parts = parts = Parts(self, storage, network, founding, publish, self._answer_while_full)
         self.core, self.machine, self.router = parts.core, parts.machine, parts.router
         self.fleet = Fleet(self.settings, parts, tester, self.send_ping_request, self.wake)
+        self._inbox = Inbox(self, parts, self.fleet)
+        self._housekeeping = Housekeeping(self, parts, self.fleet, lambda: self.publish_status())
         self.now = self.core.state.now  # monotonic ms at the start of this iteration
         self.at_ms, self._stamped_ms = 0, -NEVER  # see _stamp
         self._seen: tuple[Role, int, int | None] = (Role.FOLLOWER, self.core.state.term, None)
@@ -276,16 +265,11 @@ class RaftNode:
         """Spare clients an election when a leader is stopped on purpose (thesis 3.10)."""
         if not self.is_raft_leader(self.node_id) or not self._peers():
             return
-        self.post(self._transfer)
+        self.post(self._inbox.transfer_leadership)
         deadline = time.monotonic() + self.status().timing.election_timeout_ms[1] / 1000
         while self.is_raft_leader(self.node_id) and time.monotonic() < deadline:
             if self._stopping.wait(0.005):
                 return
-
-    def _transfer(self, now: float, target: int | None = None) -> None:
-        refusal = self.core.transfer(target, now)
-        if refusal is not None:
-            log.warning("leadership was not transferred: %s", refusal)
 
     def wait(self, timeout: float | None = None) -> bool:
         """Block until the node has stopped or hit a fatal error. Returns False after `timeout` seconds."""
@@ -393,21 +377,21 @@ class RaftNode:
 
         Everything that arrived during the last fsync shares the next one (group commit)."""
         parts, state, router = self.parts, self.core.state, self.router
+        housekeeping = self._housekeeping
         now = self.clock.monotonic_ms()
-        if now - self.now > state.options.election_timeout_min_ms:
+        if now - self.now > housekeeping.longest_gap_ms():
             self.fleet.stalled()
         self.now = router.requests.now = now
         taken = [request for request in requests if router.requests.take(request)]  # each will get a reply
 
         # Peers first, then time: a heartbeat that has arrived prevents an election.
         is_routine = self._receive_all(messages) and not (taken or router.requests.submitted)
-        if self._resting and not is_routine:
-            self._resting = False
-            self.housekeeping_ms = min(self.housekeeping_ms, self._kept_ms + HOUSEKEEPING_MS)
+        if housekeeping.rests and not is_routine:
+            housekeeping.end_rest()
         self._take_events()
         self._notice_role()
-        housekeeping = now >= self.housekeeping_ms
-        if housekeeping:
+        keeps_house = now >= housekeeping.due_ms
+        if keeps_house:
             self._housekeeping_before_effects()
 
         # Clients: writes become one entry, or one message to the leader; reads ask for one read index.
@@ -435,11 +419,13 @@ class RaftNode:
             self._unfinished = True
         if self.mailbox.outgoing or self.mailbox.delivered:
             parts.relay.advance(now)
-        self._idle = housekeeping and not self._postponed
-        if self._idle:
-            self._housekeeping_after_effects()
-        elif self._resting:
-            self._continue_rest()
+        housekeeping.is_done = False
+        if keeps_house and not self._postponed:
+            housekeeping.after_effects(now, self._stamp())
+            self.reset_election_timeout()
+        elif housekeeping.rests:
+            self.reset_election_timeout()
+            housekeeping.continue_rest(now)
         parts.network.flush()
 
     def wait_s(self) -> float:
@@ -447,24 +433,23 @@ class RaftNode:
         state, router = self.core.state, self.router
         if self._unfinished or router.reads.gathered:
             return 0.0
-        now, until = self.clock.monotonic_ms(), self.housekeeping_ms
-        if self._idle:
-            until = max(self._kept_ms + HOUSEKEEPING_MS, self._next_work_ms(now))
+        now, until = self.clock.monotonic_ms(), self._housekeeping.due_ms
+        if self._housekeeping.is_done:
+            until = self._housekeeping.next_work_ms(now, self.now, self._stamp())
         if self.mailbox.outgoing:
             until = min(until, self.parts.relay.next_deadline())
         if state.role is Role.LEADER:
             until = min(until, state.round_due_ms(), now + 1 if router.proposals.gathered else NEVER)
         return max(until - now, 0.0) / 1000
 
-    def _next_work_ms(self, now: float) -> float:
-        """Return when housekeeping has work at the latest, if nothing arrives before."""
-        return min(
-            now + MAX_WAIT_MS,
-            self.router.requests.next_deadline(),
-            self.router.forwarding.next_deadline(),
-            self.parts.snapshots.next_deadline(),
-            self.fleet.next_deadline(self.now, self._stamp()),
-        )
+    @property
+    def housekeeping_ms(self) -> float:
+        """The monotonic time at which housekeeping is due."""
+        return self._housekeeping.due_ms
+
+    @housekeeping_ms.setter
+    def housekeeping_ms(self, due_ms: float) -> None:
+        self._housekeeping.due_ms = due_ms
 
     def _stamp(self) -> int:
         """Return the timestamp for this iteration's entries: log time according to this node's clock."""
@@ -475,22 +460,12 @@ class RaftNode:
 
     def _receive_all(self, messages: Iterable[tuple[int, PeerMessage]]) -> bool:
         """Handle the messages. Return whether a resting node has woken only for heartbeats or pings."""
-        state, is_routine = self.core.state, self._resting
+        state, is_routine = self.core.state, self._housekeeping.rests
         has_cause = state.role is Role.LEADER and self.now >= state.heartbeat_due_ms
         for sender, message in messages:
-            has_cause, is_routine = True, is_routine and self._changes_nothing(sender, message)
+            has_cause, is_routine = True, is_routine and self._housekeeping.changes_nothing(sender, message)
             self._receive(sender, message)
         return has_cause and is_routine
-
-    def _changes_nothing(self, sender: int, message: PeerMessage) -> bool:
-        """Return whether the message only shows that its sender is alive. _notice_role sees a new term."""
-        state = self.core.state
-        if type(message) is AppendEntries:
-            return not message.entries and message.leader_commit == state.commit_index
-        if type(message) is AppendEntriesResponse and message.success and sender in state.progress:
-            known = state.progress[sender]
-            return message.match_index == known.match_index and message.full == known.full
-        return isinstance(message, Ping)
 
     def _receive(self, sender: int, message: PeerMessage) -> None:
         try:
@@ -505,89 +480,16 @@ class RaftNode:
             elif isinstance(message, Forward):
                 self._notice_role()  # the previous message may have won an election, and ~TERM comes first
                 self.router.on_forward(sender, message)
-            elif isinstance(message, ForwardReply):
-                self.router.forwarding.on_reply(sender, message)
-            elif isinstance(message, Ping):
-                self._answer_ping(sender, message)
-            elif isinstance(message, Pong):
-                self._take_pong(sender, message)
-            elif isinstance(message, DigestReport):
-                self.parts.digests.on_report(sender, message)
-            elif isinstance(message, Published):
-                self.parts.relay.on_published(sender, message)
-            elif isinstance(message, Delivered):
-                self.parts.relay.on_delivered(sender, message, self.now)
-            elif isinstance(message, Found | Configured | TrialRequest | TrialReply):
-                self.fleet.message(sender, message, self.now)
             else:
-                self._receive_for_core(sender, message)
+                self._inbox.receive(sender, message, self.now)
         except ProtocolViolation as violation:
             text = f"{violation} (is its version the same as ours?)"
             self._violations.write(logging.ERROR, "protocol", f"dropped a message of node {sender}", text)
 
-    def _receive_for_core(self, sender: int, message: Message) -> None:
-        self.core.receive(sender, message, self.now)
-        if isinstance(message, InstallSnapshot):
-            self.parts.snapshot_receiver.on_chunk(sender, message, self.now)
-        elif isinstance(message, InstallSnapshotResponse):
-            self.parts.snapshot_sender.on_response(sender, message, self.now)
-        elif isinstance(message, TimeoutNow):
-            self.parts.placement.asked_to_lead(message.term + 1, self.now, manual=message.manual)
-
-    def _answer_ping(self, sender: int, ping: Ping) -> None:
-        parts, state = self.parts, self.core.state
-        confirmed = parts.storage.hard_state.term, min(state.commit_index, state.durable_index)
-        figures, wall_ms, moved_to = self.meter.figures, self.clock.wall_ms(), parts.own_membership.moved_to()
-        is_unfit = state.log.low or parts.log_clock.error_ms != 0 or is_recovering(parts.board.current)
-        standing = None if is_unfit else parts.placement.standing()
-        pong = Pong(ping.nonce, ping.sent_ms, figures, wall_ms, state.identity, confirmed, moved_to, standing)
-        parts.network.send(sender, pong)
-        if ping.nonce % DIGEST_EVERY_PINGS == 0:
-            parts.digests.tell(sender)
-
-    def _take_pong(self, sender: int, pong: Pong) -> None:
-        self.parts.pings.answered(sender, pong.nonce, self.now, pong.figures, pong.wall_ms)
-        self.confirmations.note(pong.identity, pong.confirmed)
-        self.router.membership.moved(pong.moved_to)
-        self.parts.relay.ask_again(sender)
-        self._follow_round_trips()
-        # A node needs two peers to notice that its clock is wrong, so its standing does not prove the time.
-        has_other_time = pong.wall_ms != 0 and abs(pong.wall_ms - self.clock.wall_ms()) > JUMP_MS
-        self.parts.placement.note(
-            sender, None if has_other_time else pong.standing, pong.figures.fsync_p99_ms, self.now
-        )
-        better_leader = self.parts.clock_check.check(self.now) or self.parts.placement.check(self.now)
-        if better_leader is not None:
-            self._transfer(self.now, better_leader)
-
-    def _follow_round_trips(self) -> None:
-        """Adapt timeouts, batching and the threshold for a slow command to the farthest member."""
-        round_trip_ms = self.parts.pings.farthest_ms(self.core.state.configuration.peers(self.node_id))
-        if round_trip_ms is not None:
-            self.core.set_round_trip(round_trip_ms)
-            self.parts.network.batches = round_trip_ms > 0
-            self.meter.allow_for_distance(round_trip_ms)
-
     def _take_events(self) -> None:
         """Handle unfinished messages, broken connections and the events that other threads have posted."""
-        network = self.parts.network
-        while network.receiving:
-            if (peer := network.receiving.pop()) == self.core.state.leader_id:
-                self.parts.pings.forgive(peer)  # its pongs queue behind the long message
-                self.core.receiving(peer, self.now)
-        if not (network.broken or network.refused or self._posted):
-            return
-        self.housekeeping_ms = self.now
-        broken, refused, network.broken, network.refused = network.broken, network.refused, [], []
-        for peer in broken:
-            self.core.disconnected(peer, self.now)
-            self.parts.relay.disconnected(peer)
-            self.fleet.disconnected(peer)
-            if peer == self.core.state.leader_id:
-                self.router.forwarding.leader_lost(peer)
-        for peer in refused:
-            self.parts.pings.refused(peer)
-            self.core.suspect(peer, self.now)
+        if self._inbox.take_connection_events(self.now) or self._posted:
+            self._housekeeping.due_ms = self.now
         while self._posted:
             try:
                 self._posted.popleft()(self.now)
@@ -602,7 +504,7 @@ class RaftNode:
             return
         at_ms = self._stamp()
         self._seen = (state.role, state.term, state.leader_id)
-        self.housekeeping_ms = self.now
+        self._housekeeping.due_ms = self.now
         self.parts.placement.note_leader(self.now)
         if old_role is Role.LEADER and (state.role, state.term) != (old_role, old_term):
             self.router.leadership_lost()
@@ -617,67 +519,14 @@ class RaftNode:
             self.reset_election()
 
     def _housekeeping_before_effects(self) -> None:
-        """Do the periodic work whose effects this iteration executes."""
-        parts, now, state = self.parts, self.now, self.core.state
+        """Run the core's timers, and then the other periodic work that has effects."""
         self._stamp()  # on every node, to notice when its clock jumps
-        if state.role is Role.LEADER:
+        if self.core.state.role is Role.LEADER:
             self.send_heartbeat()  # if it is due
         else:
             self.start_election()  # if it is due
         self._notice_role()
-        if parts.network.peers.cluster_heard:
-            state.founded = True
-        parts.digests.poll(now)
-        parts.snapshot_sender.advance(now)
-        parts.snapshot_receiver.advance(now)
-        parts.full_disk.advance(now)
-        self.router.transfers.advance()
-        self.router.membership.moved(parts.own_membership.moved_to())
-        self.router.membership.advance(now)
-        if state.role is Role.LEADER and state.transfer_target is None:
-            may_compare = self.fleet.may_propose and state.quorum_is_near()
-            self.fleet.propose(now, self.at_ms)
-            if may_compare and parts.digests.due(now):
-                self.router.proposals.add_system([b"~DIGEST"])
-        for request in self.router.requests.take_held():
-            self.router.route(request)
-
-    def _housekeeping_after_effects(self) -> None:
-        """Do the remaining periodic work. It comes last because a fork must not see half-executed effects."""
-        parts, now, state = self.parts, self.now, self.core.state
-        self.housekeeping_ms = now + HOUSEKEEPING_MS
-        self.reset_election_timeout()
-        parts.storage.log.check_alive()
-        self.confirmations.note_replication(state)
-        self.router.expire()
-        self._idle = not self.fleet.tick(now, self._stamp())
-        if parts.snapshots.busy and not parts.snapshot_receiver.loading:
-            parts.snapshots.advance(now)
-        leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
-        parts.network.keep_house(state.leader_id, leaderless, self.machine.rules)
-        self.publish_status()
-        parts.snapshots.deliver()  # after the status: a client may look for its snapshot there
-        self._resting = self._idle and self._is_settled()
-        self._kept_ms, self._kept_index = now, self.machine.applied_index
-        if self._resting:
-            self.housekeeping_ms = max(self.housekeeping_ms, self._next_work_ms(now))
-
-    def _continue_rest(self) -> None:
-        """Reset the timers of a resting node. Resume housekeeping if the leader or its quorum is lost."""
-        self.reset_election_timeout()
-        if not self.core.state.leader_is_alive():
-            self.housekeeping_ms = self.now
-
-    def _is_settled(self) -> bool:
-        """Return whether the log is unchanged since the last housekeeping, and no work is under way."""
-        parts, state = self.parts, self.core.state
-        return (
-            state.log.last_index == self._kept_index
-            and state.leader_is_alive()
-            and not (parts.board.current.pending_requests or state.log.low or parts.snapshots.busy)
-            and parts.snapshot_receiver.incoming is None
-            and state.transfer_target is None
-        )
+        self._housekeeping.before_effects(self.now, self.at_ms)
 
     # --- the core's effects ---------------------------------------------------------------------------
 
@@ -741,7 +590,10 @@ class RaftNode:
     # --- Raft's events: any thread may call these, and they run on the worker -------------------------
 
     def start_election(self) -> None:
-        """Request pre-votes if the election timeout has expired (paper 5.2, thesis 9.6). Any thread."""
+        """Request pre-votes if the election timeout has expired (paper 5.2, thesis 9.6). Any thread.
+
+        The election continues in raft/core/election.py: on_election_timeout starts the campaign, and
+        handle_request_vote_response counts the votes."""
         self._on_worker(self.core.tick)
 
     def send_heartbeat(self) -> None:
@@ -818,7 +670,7 @@ class RaftNode:
         """Pass the core's next deadline to the election or heartbeat thread. Worker thread only."""
         due_ms, leads = self.core.next_deadline_ms(), self.core.state.role is Role.LEADER
         self._election.set(NEVER if leads else due_ms)
-        self._heartbeat.set(due_ms if leads else NEVER)
+        self._heartbeat.set(due_ms if leads and not self._housekeeping.skips_heartbeats else NEVER)
 
     def send_request_vote_request(self, raft_member: int, request: RequestVote) -> None:
         """Ask a member for its vote or pre-vote, once term and vote are on disk. Worker thread only."""

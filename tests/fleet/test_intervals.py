@@ -9,7 +9,7 @@ import pytest
 from super_node.ledger.measurement.intervals import PIECE
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
 from super_node.raft.core.messages import Entry, EntryKind
-from super_node.raft.node import HOUSEKEEPING_MS
+from super_node.raft.housekeeping import HOUSEKEEPING_MS
 from super_node.raft.peers.messages import Pong
 from super_node.raft.worker.writes import GATHER_MS, MAX_ENTRY_BYTES
 from tests.raft.worker.runtime_support import INTERVAL_MS, TIMEOUT_MIN, Bench, leading, passed_on

@@ -133,7 +133,7 @@ LAYERS = (
     ("raft.storage", "raft.peers", "web"),
     ("raft.worker",),
     ("fleet",),
-    ("server",),
+    ("server", "raft.inbox", "raft.housekeeping"),
     ("raft.node",),
     ("raft",),
     ("remote",),

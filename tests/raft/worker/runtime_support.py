@@ -258,6 +258,7 @@ class Bench:
         leave_out_ms: float = 0,
         tester: Any = None,
         managed: bool = False,
+        interval_ms: int = INTERVAL_MS,
     ) -> None:
         """founding: other members than so many voters. identity: node 1's. directory: a real data directory
         instead of none, with its log, term and snapshots. newest_rules: that node 1 can apply."""
@@ -282,7 +283,7 @@ class Bench:
                 lease_reads=lease_reads,
                 digest_interval_s=digest_interval_s,  # type: ignore[arg-type]
             ),
-            rewards=RewardSettings(interval_ms=INTERVAL_MS),
+            rewards=RewardSettings(interval_ms=interval_ms),
             limits=LimitSettings(max_pending_requests=max_pending),
             storage=StorageSettings(snapshot_every_entries=every_entries),
         )

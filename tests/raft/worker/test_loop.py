@@ -18,7 +18,8 @@ from super_node.raft.core.messages import (
     RequestVoteResponse,
 )
 from super_node.raft.core.state import Role
-from super_node.raft.node import HOUSEKEEPING_MS, MAX_POSTED, MAX_WAIT_MS, raft_node_worker
+from super_node.raft.housekeeping import HOUSEKEEPING_MS, MAX_WAIT_MS
+from super_node.raft.node import MAX_POSTED, raft_node_worker
 from super_node.raft.peers.messages import (
     Delivered,
     DigestReport,
@@ -601,6 +602,50 @@ def test_heartbeats_alone_need_little_housekeeping(leads: bool, monkeypatch: pyt
         assert bench.node.wait_s() * 1000 <= MAX_WAIT_MS
     assert len(kept) == 2
     assert bench.state.round - rounds == (20 if leads else 0)
+
+
+def wake_ups(bench: Bench, duration_ms: float) -> int:
+    """Run the worker whenever its own timeout or the heartbeat thread would wake it, and count that."""
+    until, count = bench.clock.now + duration_ms, 0
+    while bench.clock.now < until:
+        wakes_ms = min(bench.clock.now + 1000 * bench.node.wait_s(), bench.node._heartbeat._due_ms)
+        bench.clock.now = max(wakes_ms, bench.clock.now + 1)
+        bench.node.iterate([])
+        count += 1
+    return count
+
+
+def lone_leader(interval_ms: int = 60_000) -> Bench:
+    bench = Bench(voters=1, interval_ms=interval_ms)
+    wake_ups(bench, 2000)
+    assert bench.state.role is Role.LEADER
+    return bench
+
+
+def test_a_lone_leader_wakes_only_for_housekeeping() -> None:
+    assert wake_ups(lone_leader(), 10_000) == 10_000 / MAX_WAIT_MS
+
+
+@pytest.mark.parametrize(
+    ("interval_ms", "pause_ms"), [(60_000, MAX_WAIT_MS + TIMEOUT_MAX), (1000, TIMEOUT_MAX)]
+)
+def test_a_lone_leader_tells_its_rest_from_a_stall(
+    interval_ms: int, pause_ms: float, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    bench, stalls = lone_leader(interval_ms), []
+    monkeypatch.setattr(bench.node.fleet, "stalled", lambda: stalls.append(bench.clock.now))
+    wake_ups(bench, 2.5 * interval_ms)
+    assert not stalls
+    bench.turn(after_ms=pause_ms)
+    assert stalls
+
+
+def test_a_lone_leader_resumes_its_heartbeats_for_a_new_member() -> None:
+    bench = lone_leader()
+    bench.ask([b"RAFT", b"ADD", b"2", b"127.0.0.1", b"7102", b"7202", b"7302"])
+    wake_ups(bench, 1000)
+    assert 2 in bench.state.progress
+    assert wake_ups(bench, 10_000) >= 10_000 / bench.state.options.heartbeat_interval_ms
 
 
 def test_a_resting_leader_notices_a_lost_quorum_at_the_next_heartbeat() -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.raft.node import HOUSEKEEPING_MS
+from super_node.raft.housekeeping import HOUSEKEEPING_MS
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench
 
 

@@ -1,0 +1,137 @@
+"""The worker's periodic work, and when it is due.
+
+A busy node does it every HOUSEKEEPING_MS. A node *rests* while its log is unchanged and only heartbeats and
+pings arrive, and then postpones it for up to MAX_WAIT_MS. A resting leader without peers also skips its
+heartbeats.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from super_node.fleet.fleet import Fleet
+from super_node.raft.core.messages import (
+    AppendEntries,
+    AppendEntriesResponse,
+)
+from super_node.raft.core.state import Role
+from super_node.raft.peers.messages import (
+    PeerMessage,
+    Ping,
+)
+from super_node.raft.worker.parts import Owner, Parts
+
+HOUSEKEEPING_MS = 10.0
+MAX_WAIT_MS = 500.0
+LONE_WAIT_SHARE = 0.01  # of an interval: a pause of the process can go unnoticed for that much longer
+
+
+class Housekeeping:
+    """Owned by the worker. `now` is an iteration's monotonic time and `at_ms` its log time."""
+
+    def __init__(self, node: Owner, parts: Parts, fleet: Fleet, publish_status: Callable[[], None]) -> None:
+        self._node = node
+        self._parts = parts
+        self._state = parts.core.state
+        self._router = parts.router
+        self._fleet = fleet
+        self._publish_status = publish_status
+        self._lone_wait_ms = min(LONE_WAIT_SHARE * node.settings.rewards.interval_ms, MAX_WAIT_MS)
+        self._kept_ms = 0.0  # the time of the last housekeeping
+        self._kept_index = 0  # the applied index at that time
+        self.due_ms = 0.0
+        self.is_done = False  # the last iteration did all of it
+        self.rests = False
+        self.skips_heartbeats = False
+
+    def before_effects(self, now: float, at_ms: int) -> None:
+        """Do the work whose effects this iteration executes."""
+        parts, state = self._parts, self._state
+        if parts.network.peers.cluster_heard:
+            state.founded = True
+        parts.digests.poll(now)
+        parts.snapshot_sender.advance(now)
+        parts.snapshot_receiver.advance(now)
+        parts.full_disk.advance(now)
+        self._router.transfers.advance()
+        self._router.membership.moved(parts.own_membership.moved_to())
+        self._router.membership.advance(now)
+        if state.role is Role.LEADER and state.transfer_target is None:
+            may_compare = self._fleet.may_propose and state.quorum_is_near()
+            self._fleet.propose(now, at_ms)
+            if may_compare and parts.digests.due(now):
+                self._router.proposals.add_system([b"~DIGEST"])
+        for request in self._router.requests.take_held():
+            self._router.route(request)
+
+    def after_effects(self, now: float, at_ms: int) -> None:
+        """Do the remaining work. It comes last because a fork must not see half-executed effects."""
+        parts, state = self._parts, self._state
+        self.due_ms = now + HOUSEKEEPING_MS
+        parts.storage.log.check_alive()
+        self._node.confirmations.note_replication(state)
+        self._router.expire()
+        self.is_done = not self._fleet.tick(now, at_ms)
+        if parts.snapshots.busy and not parts.snapshot_receiver.loading:
+            parts.snapshots.advance(now)
+        leaderless = state.role is not Role.LEADER and not state.leader_is_alive()
+        parts.network.keep_house(state.leader_id, leaderless, parts.machine.rules)
+        self._publish_status()
+        parts.snapshots.deliver()  # after the status: a client may look for its snapshot there
+        self.rests = self.is_done and self._is_settled()
+        self.skips_heartbeats = self.rests and self._needs_no_heartbeats()
+        self._kept_ms, self._kept_index = now, parts.machine.applied_index
+        if self.rests:
+            self.due_ms = self.next_work_ms(now, now, at_ms)
+
+    def next_work_ms(self, waits_from_ms: float, now: float, at_ms: int) -> float:
+        """Return when there is work at the latest, if nothing arrives before."""
+        due_ms = min(
+            waits_from_ms + (self._lone_wait_ms if self.skips_heartbeats else MAX_WAIT_MS),
+            self._router.requests.next_deadline(),
+            self._router.forwarding.next_deadline(),
+            self._parts.snapshots.next_deadline(),
+            self._fleet.next_deadline(now, at_ms),
+        )
+        return max(self._kept_ms + HOUSEKEEPING_MS, due_ms)
+
+    def longest_gap_ms(self) -> float:
+        """Return the time between two iterations beyond which this process counts as having stalled."""
+        gap_ms = self._state.options.election_timeout_min_ms
+        return gap_ms + self._lone_wait_ms if self.skips_heartbeats else gap_ms
+
+    def continue_rest(self, now: float) -> None:
+        """Become due at once if the leader or its quorum is lost."""
+        if not self._state.leader_is_alive():
+            self.due_ms = now
+
+    def end_rest(self) -> None:
+        """Return to the pace of a busy node."""
+        self.rests = False
+        self.due_ms = min(self.due_ms, self._kept_ms + HOUSEKEEPING_MS)
+
+    def changes_nothing(self, sender: int, message: PeerMessage) -> bool:
+        """Return whether the message only shows that its sender is alive. The loop notices a new term."""
+        state = self._state
+        if type(message) is AppendEntries:
+            return not message.entries and message.leader_commit == state.commit_index
+        if type(message) is AppendEntriesResponse and message.success and sender in state.progress:
+            known = state.progress[sender]
+            return message.match_index == known.match_index and message.full == known.full
+        return isinstance(message, Ping)
+
+    def _is_settled(self) -> bool:
+        """Return whether the log is unchanged since the last housekeeping, and no work is under way."""
+        parts, state = self._parts, self._state
+        return (
+            state.log.last_index == self._kept_index
+            and state.leader_is_alive()
+            and not (parts.board.current.pending_requests or state.log.low or parts.snapshots.busy)
+            and parts.snapshot_receiver.incoming is None
+            and state.transfer_target is None
+        )
+
+    def _needs_no_heartbeats(self) -> bool:
+        state = self._state
+        is_alone = state.role is Role.LEADER and not state.progress
+        return is_alone and self._lone_wait_ms > state.options.heartbeat_interval_ms

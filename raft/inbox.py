@@ -1,0 +1,141 @@
+"""Passes peers' messages and connection events to the parts of a node that they concern."""
+
+from __future__ import annotations
+
+import logging
+
+from super_node.fleet.fleet import Fleet
+from super_node.raft.core.messages import (
+    InstallSnapshot,
+    InstallSnapshotResponse,
+    Message,
+    TimeoutNow,
+)
+from super_node.raft.peers.messages import (
+    Configured,
+    Delivered,
+    DigestReport,
+    Forward,
+    ForwardReply,
+    Found,
+    PeerMessage,
+    Ping,
+    Pong,
+    Published,
+    TrialReply,
+    TrialRequest,
+)
+from super_node.raft.worker.clock import JUMP_MS
+from super_node.raft.worker.parts import Owner, Parts
+from super_node.status import is_recovering
+
+log = logging.getLogger(__name__)
+
+DIGEST_EVERY_PINGS = 5  # a digest is repeated because it may have been lost
+
+
+class Inbox:
+    """Owned by the worker. `now` is the monotonic time of the current iteration, in milliseconds."""
+
+    def __init__(self, node: Owner, parts: Parts, fleet: Fleet) -> None:
+        self._node = node
+        self._parts = parts
+        self._core = parts.core
+        self._router = parts.router
+        self._fleet = fleet
+
+    def receive(self, sender: int, message: PeerMessage, now: float) -> None:
+        """Handle a message for which RaftNode has no method. Raises ProtocolViolation."""
+        assert not isinstance(message, Forward)
+        if isinstance(message, ForwardReply):
+            self._router.forwarding.on_reply(sender, message)
+        elif isinstance(message, Ping):
+            self._answer_ping(sender, message)
+        elif isinstance(message, Pong):
+            self._take_pong(sender, message, now)
+        elif isinstance(message, DigestReport):
+            self._parts.digests.on_report(sender, message)
+        elif isinstance(message, Published):
+            self._parts.relay.on_published(sender, message)
+        elif isinstance(message, Delivered):
+            self._parts.relay.on_delivered(sender, message, now)
+        elif isinstance(message, Found | Configured | TrialRequest | TrialReply):
+            self._fleet.message(sender, message, now)
+        else:
+            self._receive_for_core(sender, message, now)
+
+    def take_connection_events(self, now: float) -> bool:
+        """Handle unfinished messages and lost connections. Return whether one was lost or refused."""
+        network = self._parts.network
+        while network.receiving:
+            if (peer := network.receiving.pop()) == self._core.state.leader_id:
+                self._parts.pings.forgive(peer)  # its pongs queue behind the long message
+                self._core.receiving(peer, now)
+        if not (network.broken or network.refused):
+            return False
+        broken, refused, network.broken, network.refused = network.broken, network.refused, [], []
+        for peer in broken:
+            self._core.disconnected(peer, now)
+            self._parts.relay.disconnected(peer)
+            self._fleet.disconnected(peer)
+            if peer == self._core.state.leader_id:
+                self._router.forwarding.leader_lost(peer)
+        for peer in refused:
+            self._parts.pings.refused(peer)
+            self._core.suspect(peer, now)
+        return True
+
+    def transfer_leadership(self, now: float, target: int | None = None) -> None:
+        """Start a transfer, by default to the most up-to-date voter, or log why that is impossible."""
+        refusal = self._core.transfer(target, now)
+        if refusal is not None:
+            log.warning("leadership was not transferred: %s", refusal)
+
+    def _receive_for_core(self, sender: int, message: Message, now: float) -> None:
+        self._core.receive(sender, message, now)
+        if isinstance(message, InstallSnapshot):
+            self._parts.snapshot_receiver.on_chunk(sender, message, now)
+        elif isinstance(message, InstallSnapshotResponse):
+            self._parts.snapshot_sender.on_response(sender, message, now)
+        elif isinstance(message, TimeoutNow):
+            self._parts.placement.asked_to_lead(message.term + 1, now, manual=message.manual)
+
+    def _answer_ping(self, sender: int, ping: Ping) -> None:
+        parts, state = self._parts, self._core.state
+        confirmed = parts.storage.hard_state.term, min(state.commit_index, state.durable_index)
+        figures, wall_ms, moved_to = (
+            self._node.meter.figures,
+            self._node.clock.wall_ms(),
+            parts.own_membership.moved_to(),
+        )
+        is_unfit = state.log.low or parts.log_clock.error_ms != 0 or is_recovering(parts.board.current)
+        standing = None if is_unfit else parts.placement.standing()
+        pong = Pong(ping.nonce, ping.sent_ms, figures, wall_ms, state.identity, confirmed, moved_to, standing)
+        parts.network.send(sender, pong)
+        if ping.nonce % DIGEST_EVERY_PINGS == 0:
+            parts.digests.tell(sender)
+
+    def _take_pong(self, sender: int, pong: Pong, now: float) -> None:
+        self._parts.pings.answered(sender, pong.nonce, now, pong.figures, pong.wall_ms)
+        self._node.confirmations.note(pong.identity, pong.confirmed)
+        self._router.membership.moved(pong.moved_to)
+        self._parts.relay.ask_again(sender)
+        self._follow_round_trips()
+        # A node needs two peers to notice that its clock is wrong, so its standing does not prove the time.
+        has_other_time = pong.wall_ms != 0 and abs(pong.wall_ms - self._node.clock.wall_ms()) > JUMP_MS
+        self._parts.placement.note(
+            sender, None if has_other_time else pong.standing, pong.figures.fsync_p99_ms, now
+        )
+        better_leader = self._parts.clock_check.check(now) or self._parts.placement.check(now)
+        if better_leader is not None:
+            self.transfer_leadership(now, better_leader)
+
+    def _follow_round_trips(self) -> None:
+        """Adapt timeouts, batching and the threshold for a slow command to the farthest member."""
+        round_trip_ms = self._parts.pings.farthest_ms(
+            self._core.state.configuration.peers(self._node.node_id)
+        )
+        if round_trip_ms is not None:
+            self._core.set_round_trip(round_trip_ms)
+            self._parts.network.batches = round_trip_ms > 0
+            self._node.meter.allow_for_distance(round_trip_ms)

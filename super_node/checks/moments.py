@@ -6,6 +6,9 @@ a turn's probe runs at a uniform moment of the previous tail, and otherwise at a
 So each turn has one probe, and every instant is equally likely to be sampled.
 
 The moments follow from the round's seed, so they are the same on all nodes and unpredictable to an owner.
+
+Waking the process costs more than a probe. So body and tail are divided into short *spans*, and the probes
+that fall into a span all move to one uniform moment of it. Each probe's moment is still uniform.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from super_node.checks.fresh import WITNESSES, Peers, peers_of
 from super_node.checks.hosts import STEP_S, longest_gap_s, name_of
 from super_node.checks.rounds import Round, back_by_s
 from super_node.ledger.measurement.check_types import Check, Endpoint
+from super_node.runtime.rules import Rules
 
 WAIT_S = 5.0
 MAIL_WAIT_S = 11.0  # Postfix's postscreen delays its greeting by 6 s
@@ -26,6 +30,8 @@ BESIDES_WITHIN_S = 1.0  # for the handshakes and round trips, which WITHIN does 
 BATCH = 100  # about so many services with the same FRESH request are probed at one moment, at most
 RUN = WITNESSES + 1  # peers on one host that are probed in a row: at least so many, and fewer than twice that
 QUEUE_SHARE = 0.2  # of the time in which probes can start: reserved for those that wait for their hosts
+PER_SPAN = 10  # services, on average at most
+STRICT_WITHIN_MS = 500  # a check with a lower limit keeps its own moment: others would add to its time
 
 
 def wait_s(check: Endpoint, length_s: float) -> float:
@@ -64,8 +70,10 @@ def in_body(tests: Round, carried: Container[str]) -> Iterator[tuple[float, list
     passed_s = tests.passed_ms / 1000
     for label, names in _batches(tests.checks, seed):
         if left := [name for name in names if name not in carried]:
-            last_s = body_s([tests.checks[name] for name in names], length_s)
+            batch = [tests.checks[name] for name in names]
+            last_s = body_s(batch, length_s)
             moment_s = _draw(seed, f"body {tests.interval} {label}") * last_s
+            moment_s = _shared(tests, batch, moment_s, 0, last_s)
             if moment_s < passed_s and passed_s > slack_s(length_s):
                 moment_s = passed_s + moment_s / passed_s * max(last_s - passed_s, 0)
             yield moment_s, left
@@ -76,8 +84,23 @@ def in_tail(tests: Round) -> Iterator[tuple[float, list[str]]]:
     length_s = tests.length_ms / 1000
     for label, names in _batches(tests.upcoming if tests.seed else {}, tests.seed):
         moment_s = _draw(tests.seed, f"tail {tests.interval} {label}") * length_s
-        if moment_s >= body_s([tests.upcoming[name] for name in names], length_s):
-            yield moment_s, names
+        batch = [tests.upcoming[name] for name in names]
+        if moment_s >= (first_s := body_s(batch, length_s)):
+            yield _shared(tests, batch, moment_s, first_s, length_s), names
+
+
+def _shared(tests: Round, batch: list[Check], moment_s: float, first_s: float, last_s: float) -> float:
+    """Return the common moment of the span that contains moment_s. No span crosses first_s or last_s."""
+    is_strict = any((each.within_ms or math.inf) < STRICT_WITHIN_MS for each in batch[0].endpoints)
+    if is_strict or len(batch) > 1 or not tests.seed or tests.rules < Rules.SHARED_MOMENTS:
+        return moment_s
+    length_s = tests.length_ms / 1000
+    services = max(len(tests.checks), len(tests.upcoming))
+    span_s = min(longest_gap_s(length_s), length_s * PER_SPAN / services)
+    number = int(moment_s / span_s)
+    begins_s = max(number * span_s, first_s)
+    ends_s = min((number + 1) * span_s, last_s)
+    return begins_s + _draw(tests.seed, f"span {tests.interval} {number}") * (ends_s - begins_s)
 
 
 def _batches(checks: Mapping[str, Check], seed: bytes) -> Iterator[tuple[str, list[str]]]:

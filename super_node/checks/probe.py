@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable, Coroutine
+from functools import cache
 from importlib import import_module
 from typing import Any
 
@@ -33,9 +34,13 @@ _DEAD_REFERENCES = "no URL in checks.reference responds, although services do; c
 
 # Probes a service through the Attempt. The Target has an ASCII host. Raises ProbeError.
 TypeProbe = Callable[[Endpoint, Target, Attempt, Client], Awaitable[Result]]
-_PROBES: dict[str, TypeProbe] = {
-    scheme: import_module(f"super_node.checks.{each.module}").probe for scheme, each in TYPES.items()
-}
+
+
+@cache
+def probe_of(scheme: str) -> TypeProbe:
+    """Return a check type's function. Only the types in use are imported, because some need a library."""
+    probe: TypeProbe = import_module(f"super_node.checks.{TYPES[scheme].module}").probe
+    return probe
 
 
 class _Control:
@@ -126,7 +131,7 @@ class Prober:
         try:
             attempt.target, attempt.dialed = _usable_targets(check)
             async with attempt.timeout:
-                return await _PROBES[attempt.target.scheme](check, attempt.target, attempt, self._client)
+                return await probe_of(attempt.target.scheme)(check, attempt.target, attempt, self._client)
         except TimeoutError:
             return attempt.if_late
         except ProbeError as error:

@@ -18,7 +18,6 @@ from pathlib import Path
 from weakref import WeakValueDictionary
 
 import msgspec
-from cryptography.hazmat.primitives.serialization import Encoding
 
 from super_node.checks.names import ascii_host
 from super_node.checks.rounds import (
@@ -232,6 +231,7 @@ def _pair(ours: ExitStack, theirs: ExitStack, poller: Poller, events: int) -> tu
     ours.enter_context(near).setblocking(False)
     theirs.enter_context(far)
     poller.epoll.register(near, events | select.EPOLLET)
+    ours.callback(poller.epoll.unregister, near)  # closing is not enough while a forked child has a copy
     return near, far.fileno()
 
 
@@ -254,8 +254,12 @@ def _check_references(urls: tuple[str, ...]) -> None:
 
 
 def _read_ca(file: str | None) -> str:
+    if not file:
+        return ""
+    from cryptography.hazmat.primitives.serialization import Encoding  # here: see security/pem.py
+
     try:
-        certificates = read_certificates(Path(file)) if file else []
+        certificates = read_certificates(Path(file))
     except OSError as error:
         raise UnfitFileError(f"checks.ca must be a PEM file with certificates, or null: {error}") from None
     return "".join(each.public_bytes(Encoding.PEM).decode() for each in certificates)

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 
 from super_node.checks.clock import JITTER_S, Clock
 from super_node.checks.fresh import Comparison, Freshness, peers_of
-from super_node.checks.hosts import STEP_S, Hosts, name_of
+from super_node.checks.hosts import STEP_S, Hosts, dialed_target
 from super_node.checks.moments import (
     BESIDES_WITHIN_S,
     RUN,
@@ -33,15 +33,16 @@ from super_node.checks.moments import (
     slack_s,
     wait_s,
 )
-from super_node.checks.probe import Prober
+from super_node.checks.probe import Prober, probe_of
 from super_node.checks.result import Result, combine
 from super_node.checks.rounds import Order, Report, Round, Trial, Tried, back_by_s
 from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.findings import PASSED, Saw, pack
 
 TICK_S = (0.005, 0.05)  # shortest, longest. Probes start at ticks: several together cost less than each alone
-REPORT_S = (0.1, 1.0)  # between two reports: shortest, longest
-MOST_STARTS = 4  # of different moments in one tick: a backlog that starts at once would stall the process
+WATCH_S = 0.2  # between ticks that start nothing and only detect stalls, at most
+REPORT_S = (0.1, 2.0)  # between two reports: shortest, longest
+MOST_STARTS = 4  # of different batches in one tick: a backlog that starts at once would stall the process
 PLANNING_S = 0.02  # in one tick, for the same reason
 LONGEST_STALL_S = 1.0  # during a longer one, a healthy service may give up on the connection
 NOISE_S = 0.05  # a shorter delay does not prevent the measurement of any WITHIN
@@ -59,7 +60,7 @@ _DELAYED = "its probe was delayed: this machine is short of CPU time, or many na
 class _Job:
     """The probes of one service for one turn or trial. Times are monotonic. ends: its windows must fit in
     before. unsettled: the number of its probes whose windows are not over. defer_s: how long it waits for
-    its batch if it is a suspect (checks/fresh.py)."""
+    its batch if it is a suspect (checks/fresh.py). batch: the name of that batch's first service."""
 
     name: str
     check: Check
@@ -73,19 +74,20 @@ class _Job:
     probes: Sequence[_Probe] = ()
     unsettled: int = 0
     defer_s: float = 0.0
+    batch: str = ""
     result: Result | None = None
 
 
 @dataclass(slots=True, eq=False)
 class _Probe:
-    """That of one endpoint. window_s: by the loop's clock."""
+    """That of one endpoint. opened: when its window began, by the loop's clock."""
 
     job: _Job
     endpoint: Endpoint
     wait_s: float
     began: float = 0.0
     ended: float = 0.0
-    window_s: float = 0.0
+    opened: float = 0.0
     comparison: Comparison | None = None
     result: Result | None = None
 
@@ -99,6 +101,7 @@ class Schedule:
         self._order = Order(Round(0, 0, 0, {}), 0.0)
         self._length_s = self._reported = 0.0
         self._tick_s, self._ends = TICK_S[1], math.inf
+        self._watch_s = self._tick_s
         self._report, self._serial = Report(0), count()
         self._unreported: set[_Job] = set()  # of the current round
         self._missing = 0  # its findings, including those of jobs that are not planned yet
@@ -144,6 +147,7 @@ class Schedule:
         return task
 
     async def _try(self, trial: Trial) -> Tried:
+        _prepare(trial.check)
         now, future = time.monotonic(), asyncio.Future[Result]()
         job = _Job(trial.name, trial.check, 0, trial.length_ms / 1000, now, trial.ends, trial.rules, future)
         self._hosts.forget_idle(now)
@@ -184,6 +188,7 @@ class Schedule:
         strictest_s = min(limits_ms, default=math.inf) / 1000
         usual_wait_s = min(WAIT_S, length_s / 2)
         self._tick_s = _between(min(length_s / 100, strictest_s / 10), *TICK_S)
+        self._watch_s = _between(min(length_s / 300, strictest_s / 10), self._tick_s, WATCH_S)
         # A service loses a short delay only at the few steps in which it waits for the node.
         self._clock.slack_s = max(JITTER_S, usual_wait_s / 25)
         self._freshness.prompt_s = usual_wait_s / 5
@@ -191,9 +196,8 @@ class Schedule:
     def _plan(self, order: Order, carried: dict[str, _Job]) -> Iterator[None]:
         """Create a round's jobs in small steps."""
         tests, ends = order.tests, self._ends
-        for check in tests.checks.values():
-            for each in check.endpoints:
-                name_of(each)  # fills the cache
+        for check in (tests.checks | tests.upcoming).values():
+            _prepare(check)
             yield
         self._hosts.begin(tests)
         # The child may have started, or read the order, long after the node sent it.
@@ -216,6 +220,7 @@ class Schedule:
         defer_s = self._run_s(jobs) if len(jobs) > 1 else 0.0
         for job in jobs:
             job.defer_s = defer_s
+            job.batch = names[0]
             heappush(self._planned, (moment, next(self._serial), job))
         return jobs
 
@@ -241,14 +246,23 @@ class Schedule:
             self._enqueue(heappop(self._planned)[2])
         has_backlog = self._start_queued(now)
         self._to_try = self._start_admitted(self._to_try, now)
-        pause_s = 0 if self._ends == math.inf else _between(self._length_s / 100, *REPORT_S)
+        pause_s = 0 if self._ends == math.inf else _between(self._length_s / 30, *REPORT_S)
         if self._report.findings and now - self._reported >= pause_s:
             self._flush()
-        tick = now + self._tick_s
-        stages = self._queued, self._following, self._to_try, self._running, self._held, self._report.findings
-        if not any(stages):
-            tick = max(tick, self._planned[0][0] if self._planned else math.inf)
-        self._clock.tick_at(now if is_planning or has_backlog else tick)
+        self._clock.tick_at(now if is_planning or has_backlog else self._next_tick(now))
+
+    def _next_tick(self, now: float) -> float:
+        """A running probe and a held one need the same ticks, or its result would decide which stalls are
+        detected."""
+        earliest = now + self._tick_s
+        if self._queued or self._following or self._to_try:
+            return earliest
+        due = self._planned[0][0] if self._planned else math.inf
+        if self._running or self._held or self._report.findings:
+            round_ends = self._order.opened + back_by_s(self._length_s)
+            is_awaited = self._trials or (self._unreported and now + self._watch_s >= round_ends)
+            due = min(due, now if is_awaited else now + self._watch_s)
+        return max(earliest, due)
 
     # --- starting ---
 
@@ -264,14 +278,14 @@ class Schedule:
 
     def _start_queued(self, now: float) -> bool:
         """Start the jobs that hosts and slots allow, taking the hosts in turns. Return whether more could."""
-        moments: set[float] = set()
+        batches: set[str] = set()
         self._lacks_slots, refused = False, 0
         while refused < len(self._queued):
             host, queue = next(iter(self._queued.items()))
             job = queue[0][2]
             if job.result is not None or now + wait_s(job.check, job.length_s) > job.ends:
                 self._cancel(heappop(queue)[2], _TOO_LATE)
-            elif len(moments) >= MOST_STARTS and job.moment not in moments:
+            elif len(batches) >= MOST_STARTS and job.batch not in batches:
                 return True
             # A job takes all its slots at once, or its silent endpoints could keep the others from starting.
             elif self._with_slot and len(self._with_slot) + len(job.check.endpoints) > self._slots:
@@ -282,7 +296,7 @@ class Schedule:
                 refused += 1
                 if self._hosts.admit(host, now):
                     refused = 0
-                    moments.add(job.moment)
+                    batches.add(job.batch)
                     self._start_job(heappop(queue)[2], now)
             if not queue:
                 del self._queued[host]
@@ -317,11 +331,12 @@ class Schedule:
         self._running[probe] = asyncio.create_task(self._run(probe))
 
     async def _run(self, probe: _Probe) -> None:
-        job, opened, began = probe.job, self._clock.time(), time.monotonic()
+        probe.opened = self._clock.time()
+        job, began = probe.job, time.monotonic()
         spare_s = job.ends - began - probe.wait_s - 2 * self._tick_s
         extra_s = _between(spare_s, 0, slack_s(job.length_s))
         # A probe that times out needs some iterations of the loop to end, and each of them can be late.
-        probe.window_s = probe.wait_s + max(extra_s + self._tick_s, 2 * (self._tick_s + self._clock.slack_s))
+        window_s = probe.wait_s + max(extra_s + self._tick_s, 2 * (self._tick_s + self._clock.slack_s))
         try:
             result = await self._prober.probe(probe.endpoint, probe.wait_s, extra_s)
         except Exception as error:  # noqa: BLE001 - a bug here is no miss. Its message could contain a secret
@@ -332,11 +347,11 @@ class Schedule:
         if result.service_s is None:
             result.service_s = probe.ended - began
         if job.trial:
-            probe.window_s = self._clock.time() - opened
+            window_s = self._clock.time() - probe.opened
         else:
             self._with_slot.remove(probe)
             self._learn(probe, result)
-        heappush(self._held, (opened + probe.window_s, next(self._serial), probe))
+        heappush(self._held, (probe.opened + window_s, next(self._serial), probe))
         if self._lacks_slots:
             self._clock.tick_at(0)
 
@@ -383,7 +398,7 @@ class Schedule:
         """Whether this node could have failed a healthy service. The probe's result has no part in this."""
         if max(self._clock.delays_s(probe.began, now), default=0) > LONGEST_STALL_S:
             return True
-        refunded_s = now - probe.began - probe.window_s
+        refunded_s = now - probe.began - (self._clock.time() - probe.opened)
         if queued_s - refunded_s > QUEUED_SHARE * probe.wait_s:
             return True
         if probe.endpoint.within_ms is None:
@@ -427,6 +442,12 @@ class Schedule:
         report, self._report = self._report, Report(self._report.interval)
         report.last, self._reported = last, time.monotonic()
         self._send(report)
+
+
+def _prepare(check: Check) -> None:
+    """Parse a check's URLs and import their types, so that this does not delay its probes."""
+    for each in check.endpoints:
+        probe_of(dialed_target(each.url, each.connect).scheme)
 
 
 def _open(job: _Job, now: float) -> Sequence[_Probe]:

@@ -116,6 +116,7 @@ class Rules(IntEnum):
     DRAFT_PERIODS = 11  # an unpaid period can be corrected, and an excuse can be withdrawn
     SERVICE_WINDOWS = 11  # an admin's maintenance window can be for one follower
 
+    SHARED_MOMENTS = 11  # several services are probed at one moment
     SITE_NAMES = 11  # a node has a site name
     FIRST_CALENDAR = 11  # before the first service and plan, a new calendar replaces the running period
     NODE_INVITATIONS = 11  # a machine joins with a token

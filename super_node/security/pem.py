@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING
 
 from super_node.settings import read_limited
 
-# The functions import cryptography themselves: it loads slowly, and a client with PEM files can do without.
+# The functions import cryptography themselves: it is large, and neither a client with PEM files nor a node
+# without TLS needs it.
 if TYPE_CHECKING:
     from cryptography import x509
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes

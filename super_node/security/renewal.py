@@ -10,7 +10,6 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from super_node.runtime.private_files import write_private
-from super_node.security.authority import is_for_host, signed_again
 from super_node.security.pem import read_certificates
 
 ADMIN_FILE = "client-admin.pem"
@@ -30,6 +29,8 @@ def renew(file: Path, ca: Path, hosts: Sequence[str] = (), *, days: int = RENEWA
     """Renew the certificate if it expires within `days`, is not valid yet, or lacks one of the hosts.
 
     Returns whether it was renewed. Raises RenewalError."""
+    from super_node.security.authority import is_for_host, signed_again  # here: see security/pem.py
+
     now = datetime.now(UTC)
     try:
         old, cas = read_certificates(file)[0], read_certificates(ca)

@@ -16,15 +16,16 @@ import time
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote, unquote
-
-from cryptography import x509
 
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.sockets import Buffer, receive, send
 from super_node.security.pem import UnfitFileError, for_openssl, read_certificates
 from super_node.settings import TlsSettings
+
+if TYPE_CHECKING:
+    from cryptography import x509
 
 FIRST_BYTE = b"\x16"  # of every TLS connection
 RECORD_BYTES = 17 * 1024  # the largest piece that TLS encrypts in one, with what it adds
@@ -295,6 +296,8 @@ class Holder(NamedTuple):
 
 def holders(certificate: x509.Certificate) -> list[Holder]:
     """Whom the certificate names; nobody if it was not made for super node."""
+    from cryptography import x509  # here: see security/pem.py
+
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except (x509.ExtensionNotFound, ValueError):

@@ -33,6 +33,7 @@ from super_node.web.pages import (
     MAX_UPLOAD_BYTES,
     POLICY,
     TEXT,
+    HttpRequest,
     Later,
     Page,
     PageError,
@@ -42,7 +43,7 @@ from super_node.web.routes import PUBLIC, Route
 from super_node.web.site import Site
 from super_node.web.views import ROUTES
 from super_node.web.visit import ENVIRON_KEY, Visit, visit
-from super_node.web.wsgi import HttpRequest, Rest, Segment, decoded_path, environ_of
+from super_node.web.wsgi import Rest, Segment, decoded_path, environ_of
 
 # Requests that are running or waiting. Pushes, uploads and those of monitors are counted separately.
 MOST_REQUESTS, MOST_UPLOADED = 128, 4

@@ -40,6 +40,20 @@ _CODES = {
 }
 
 
+class HttpRequest(NamedTuple):
+    """One request. headers: by their names in lower case. body: None asks whether a large body is welcome,
+    which status 100 confirms. certificate_user: the user that the client's certificate names."""
+
+    method: str
+    target: str
+    headers: dict[str, str]
+    body: bytes | None = b""
+    address: str = ""
+    certificate_user: str = ""
+    secure: bool = False
+    version: str = "1.1"
+
+
 class Page(NamedTuple):
     """One answer. headers: beside content type and length."""
 

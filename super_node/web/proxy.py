@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from urllib.parse import urlsplit
 
 from super_node.settings import Member
-from super_node.web.wsgi import HttpRequest
+from super_node.web.pages import HttpRequest
 
 _HEADERS = frozenset(
     ("forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip")

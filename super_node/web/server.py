@@ -29,10 +29,17 @@ from super_node.runtime.sockets import Buffer, Poller, Stream, listen, receive_b
 from super_node.security import ports
 from super_node.security.quiet_log import QuietLog
 from super_node.security.tls import FIRST_BYTE, RECORD_BYTES, Certificates, TlsSocket
-from super_node.web.app import Application
-from super_node.web.pages import MAX_BODY_BYTES, MAX_UPLOAD_BYTES, TEXT, Later, Page, refusal
+from super_node.web.pages import (
+    INTERNAL_ERROR,
+    MAX_BODY_BYTES,
+    MAX_UPLOAD_BYTES,
+    TEXT,
+    HttpRequest,
+    Later,
+    Page,
+    refusal,
+)
 from super_node.web.site import Site
-from super_node.web.wsgi import HttpRequest
 
 MAX_CONNECTIONS = 128
 DEADLINE_S = 10.0  # for a request and the reading of its answer, and between two requests
@@ -52,6 +59,13 @@ _new_protocol = partial(h11.Connection, h11.SERVER, max_incomplete_event_size=MA
 
 Respond = Callable[[HttpRequest], Page | Later]
 log = logging.getLogger(__name__)
+
+
+def _application(site: Site) -> Respond:
+    """Load Flask and the views. They are large, so a node without web.url waits for its first request."""
+    from super_node.web.app import Application
+
+    return Application(site).begin
 
 
 class Exchange:
@@ -255,7 +269,7 @@ class HttpServer:
         max_connections: int = MAX_CONNECTIONS,
     ) -> None:
         self.site = site
-        self._application = Application(site)
+        self._begin: Respond | None = _application(site) if site.settings.web.url else None
         self._certificates = certificates
         self._buffer = Buffer(_READ_BYTES + RECORD_BYTES)
         self._quiet_log = QuietLog(log)
@@ -351,7 +365,13 @@ class HttpServer:
         if isinstance(client.sock, TlsSocket):
             named = client.sock.user(self.site.status().cluster_name)
             request = request._replace(certificate_user=named, secure=True)
-        return self._application.begin(request._replace(address=client.address))
+        if self._begin is None:
+            try:
+                self._begin = _application(self.site)
+            except Exception:  # such as a lack of file descriptors, which must not stop the node
+                log.exception("the pages cannot be loaded; restart the node if its program has been replaced")
+                return INTERNAL_ERROR
+        return self._begin(request._replace(address=client.address))
 
     def _serve(self, client: _Client, events: int) -> None:
         """Something has happened to the client's socket."""

@@ -19,9 +19,9 @@ from super_node.clients.attribution import wrapped
 from super_node.runtime.zones import zone_named
 from super_node.security.users import User
 from super_node.web.jobs import Job
+from super_node.web.pages import HttpRequest
 from super_node.web.proxy import is_proxied
 from super_node.web.site import Site
-from super_node.web.wsgi import HttpRequest
 
 ENVIRON_KEY = "super_node.visit"
 RETRY_S = 15.0  # longer than an election

@@ -9,26 +9,14 @@ import io
 import re
 import string
 import sys
-from typing import Any, NamedTuple
+from typing import Any
 from urllib.parse import quote, unquote
 
 from werkzeug.routing import BaseConverter
 
+from super_node.web.pages import HttpRequest
+
 _KEPT = re.compile("%(?=2[5Ff])")
-
-
-class HttpRequest(NamedTuple):
-    """One request. headers: by their names in lower case. body: None asks whether a large body is welcome,
-    which status 100 confirms. certificate_user: the user that the client's certificate names."""
-
-    method: str
-    target: str
-    headers: dict[str, str]
-    body: bytes | None = b""
-    address: str = ""
-    certificate_user: str = ""
-    secure: bool = False
-    version: str = "1.1"
 
 
 class Segment(BaseConverter):

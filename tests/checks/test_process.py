@@ -160,6 +160,16 @@ def test_a_ca_that_cannot_be_read_is_refused_at_the_start(tmp_path: Path) -> Non
         ChildTester(CheckSettings(ca=str(tmp_path / "absent.pem")), lambda: None)
 
 
-def test_a_node_does_not_load_libcurl() -> None:
-    code = "import sys, super_node.raft.node, super_node.checks.process; sys.exit('pycurl' in sys.modules)"
-    subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)
+@pytest.mark.parametrize(
+    ("modules", "libraries"),
+    [
+        ("super_node.cli.node, super_node.raft.node", {"pycurl", "cryptography.x509", "flask", "werkzeug"}),
+        ("super_node.checks.child", {"dns", "wsproto", "cryptography"}),
+    ],
+)
+def test_a_process_starts_without_the_libraries_that_it_may_not_need(
+    modules: str, libraries: set[str]
+) -> None:
+    code = f"import sys, {modules}; print(*sys.modules)"
+    loaded = subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True).split()
+    assert libraries.isdisjoint(loaded)

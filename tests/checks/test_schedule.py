@@ -51,7 +51,7 @@ class World(selectors.SelectSelector):
         self.reports: list[tuple[float, Report]] = []
         self.probed: list[tuple[float, Check]] = []
         self.answer: Callable[[Check], Result] = lambda _: Result(Saw.STATUS, 200)
-        self.under_way = self.most = 0
+        self.under_way = self.most = self.wake_ups = 0
         self.stalls: list[tuple[float, float]] = []  # a heap: from when, until when
         self.until = math.inf
 
@@ -63,6 +63,7 @@ class World(selectors.SelectSelector):
 
     def select(self, timeout: float | None = None) -> list[Any]:
         if timeout != 0:
+            self.wake_ups += 1
             wakes = math.inf if timeout is None else self.now + timeout + self.late_s
             self.now = max(self.now, min(wakes, self.until))
             while self.stalls and self.stalls[0][0] <= self.now:
@@ -187,6 +188,33 @@ def test_nodes_probe_at_the_same_moments_which_the_seed_decides(world: World) ->
 
     assert same(node(b"a", 0), node(b"a", 0.04))
     assert not same(node(b"a", 0), node(b"b", 0)) and not same(node(b"", 0), node(b"", 0))
+
+
+def moments_of(tests: Round) -> dict[str, float]:
+    """Return when each service is probed in a steady fleet, in seconds from the opening of an interval."""
+    tail = {name: at for at, (name,) in moments.in_tail(tests)}
+    return tail | {name: at for at, (name,) in moments.in_body(tests, tail)}
+
+
+def test_a_small_fleet_needs_few_wake_ups(world: World) -> None:
+    world.run(steady(1, named([taking(0)] * 300)))
+    assert world.wake_ups < 450
+
+
+def test_shared_moments_follow_no_grid_and_no_service_announces_another() -> None:
+    checks = named([taking(0)] * 2)
+    drawn = [moments_of(steady(interval, checks)) for interval in range(3000)]
+    tenths = Counter(int(each["0"] % 1 * 10) for each in drawn)
+    assert len(tenths) == 10 and all(abs(count - 300) < 4 * 300**0.5 for count in tenths.values())
+    assert 0 < sum(each["0"] == each["1"] for each in drawn) < 0.03 * len(drawn)
+
+
+@pytest.mark.parametrize(("rules", "within_ms", "count"), [(11, None, 61), (10, None, 600), (11, 100, 600)])
+def test_moments_are_not_shared_beside_older_nodes_or_with_a_strict_limit(
+    rules: int, within_ms: int | None, count: int
+) -> None:
+    tests = replace(steady(1, named([taking(0, within_ms=within_ms)] * 600)), rules=rules)
+    assert len(set(moments_of(tests).values())) == count
 
 
 def test_a_late_round_spreads_its_overdue_probes(world: World) -> None:
@@ -356,7 +384,8 @@ def test_the_clock_runs_on_after_an_exception_in_a_tick(world: World) -> None:
 
 
 @pytest.mark.parametrize(
-    ("length_s", "stall_s", "within_ms"), [(1, 0.15, None), (1, 0.4, None), (10, 1.5, None), (10, 0.3, 200)]
+    ("length_s", "stall_s", "within_ms"),
+    [(1, 0.15, None), (1, 0.4, None), (10, 1.5, None), (10, 0.3, 200), (60, 1.1, None)],
 )
 def test_whether_a_probe_counts_does_not_depend_on_its_result(
     world: World, length_s: int, stall_s: float, within_ms: int | None

@@ -17,9 +17,9 @@ from super_node.operations.requests import propose_account
 from super_node.security.users import User
 from super_node.settings import Settings, WebSettings
 from super_node.web import app
+from super_node.web.pages import HttpRequest
 from super_node.web.site import Site
 from super_node.web.views import ROUTES
-from super_node.web.wsgi import HttpRequest
 from tests.web.browsing import Network, Visitor, network
 from tests.web.test_site import basic
 from tests.web.web_support import answer, status

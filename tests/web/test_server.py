@@ -7,6 +7,7 @@ import json
 import select
 import socket
 import ssl
+import sys
 import threading
 import time
 from base64 import b64encode
@@ -23,11 +24,10 @@ from super_node.security.tls import client_name
 from super_node.security.users import Users
 from super_node.web import app
 from super_node.web.app import Application
-from super_node.web.pages import MAX_BODY_BYTES, TEXT, Page
+from super_node.web.pages import MAX_BODY_BYTES, TEXT, HttpRequest, Page
 from super_node.web.server import HttpServer
 from super_node.web.site import Site
 from super_node.web.views import monitoring
-from super_node.web.wsgi import HttpRequest
 from tests.support.certificates import Authority
 from tests.web.conftest import Serve
 from tests.web.web_support import get, status
@@ -163,8 +163,20 @@ def test_waiting_requests_are_limited_and_keep_no_monitor_out(
     assert (first.result.result(30).code, second.code, scrape.result.result(30).code) == (401, 503, 200)
 
 
+def test_pages_that_cannot_be_loaded_do_not_stop_the_server(server: HttpServer) -> None:
+    def status_line() -> bytes:
+        with dial(server) as sock:
+            sock.sendall(b"GET /health/live HTTP/1.0\r\n\r\n")
+            return sock.recv(12)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setitem(sys.modules, "super_node.web.app", None)
+        assert status_line() == b"HTTP/1.1 500"
+    assert status_line() == b"HTTP/1.1 200"
+
+
 def test_a_taken_port_is_named(server: HttpServer) -> None:
-    second = HttpServer(status, "127.0.0.1", server.port, print)
+    second = HttpServer(server.site, "127.0.0.1", server.port, print)
     with pytest.raises(OSError, match=f"cannot listen for HTTP on 127.0.0.1:{server.port}: .*in use"):
         second.start()
     second.stop()

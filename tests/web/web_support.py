@@ -10,10 +10,9 @@ from super_node.commands import Reply, Words
 from super_node.settings import Member
 from super_node.status import NodeStatus
 from super_node.web.app import Application
-from super_node.web.pages import Page
+from super_node.web.pages import HttpRequest, Page
 from super_node.web.server import HttpServer
 from super_node.web.site import Site
-from super_node.web.wsgi import HttpRequest
 
 MEMBERS = tuple(Member(id=n, host="h", raft_port=1, client_port=2, http_port=3) for n in (1, 2, 3))
 

@@ -23,10 +23,9 @@ from super_node.security.users import Users
 from super_node.settings import Member
 from super_node.status import NodeStatus
 from super_node.status.meter import Meter
-from super_node.web.pages import JSON, Page, answer, refusal
+from super_node.web.pages import JSON, HttpRequest, Page, answer, refusal
 from super_node.web.server import MAX_BODY_BYTES, MAX_HEAD_BYTES, MAX_UNSENT_BYTES, Exchange
 from super_node.web.site import Site
-from super_node.web.wsgi import HttpRequest
 from tests.proof.fuzz import samples
 from tests.proof.fuzz.machine_targets import _answerable
 from tests.proof.fuzz.target import Feed, Target, check, piece

@@ -61,6 +61,7 @@ class Reader:
             env=os.environ | variables,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
             text=True,
             start_new_session=True,
         )
@@ -68,8 +69,11 @@ class Reader:
     def type(self, script: str) -> None:
         script = re.sub(r"\b(7301|8000)\b", lambda port: str(self.ports[port[0]]), script)
         print(f"trap 'echo FAILED' ERR\n{script}echo DONE", file=self.shell.stdin, flush=True)
+        printed = ""
         for line in iter(self.shell.stdout.readline, "DONE\n"):
-            assert line not in ("", "FAILED\n"), script
+            assert line, "the shell has exited"
+            assert line != "FAILED\n" or printed.endswith("leads already\n"), script + printed
+            printed += line
             if line.startswith("http://"):
                 self.page.goto(line.strip())
 

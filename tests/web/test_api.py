@@ -166,9 +166,10 @@ def test_the_description_is_true(node: RaftNode) -> None:
 
 
 @pytest.mark.needs_tool("curl")
-def test_the_cashiers_recipe_saves_no_error_as_the_file(node: RaftNode, tmp_path: Path) -> None:
+def test_the_guides_recipe_saves_no_error_as_the_file(node: RaftNode, tmp_path: Path) -> None:
     (recipe,) = re.findall(r"(?m)^\$ (curl .*)", (ROOT / "docs/guides/rewards.md").read_text())
     address = f"{node.member.host}:{node.member.http_port}"
+    eventually(lambda: get(node, "turns/w-1")[1].get("turns"), "a turn in MongoDB", 20)
     for day, code, files in (("9999-12-31", 22, 0), ("2020-01-31", 0, 1)):
         *command, url = shlex.split(recipe.replace("127.0.0.1:7301", address))
         url = re.sub("from=[0-9-]+&to=[0-9-]+", f"from={day}&to={day}", url)

@@ -151,7 +151,7 @@ mishaps: setup  ## test the recovery from failure scenarios in random order: COU
 	$(BIN)/python -m tests.proof.mishaps --count $(COUNT) $(if $(SEED),--seed $(SEED))
 
 YEAR ?=
-year: setup  ## run twelve months under an injected clock; for a shorter run: YEAR="--months 3 --services 30"
+year: setup  ## run twelve months under an injected clock, with and without MongoDB; shorter: YEAR="--only mail --months 3 --services 30"
 	@$(BIN)/python -m tests.proof.year $(YEAR)
 
 RUNS ?= 1000000

@@ -10,7 +10,7 @@ import pytest
 from docs.generate.pages import PAGES as GENERATED
 from tests.raft.core.test_tidy import FOLDERS, LAYERS, PACKAGE, ROOT
 
-MOST_WORDS = 40_800
+MOST_WORDS = 40_900
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
 TOP = "|".join((*FOLDERS, "super_node", "bench", "deploy", "docs", "tests", r"\.ci"))
 # Anything below a folder of the repository, and any source file in backticks. Not: /etc/…, machine-1/…

@@ -37,7 +37,13 @@ from tests.support.load import Load
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
 
-COMMITS = {"0.1.0": "b0272b2", "0.7.0": "5c07e08", "0.8.0": "554029b", "0.9.0": "4f58074"}  # of releases
+COMMITS = {
+    "0.1.0": "b0272b2",
+    "0.7.0": "5c07e08",
+    "0.8.0": "554029b",
+    "0.9.0": "4f58074",
+    "0.10.0": "f283046f",
+}
 
 
 def checkout(release: str, place: Path) -> Path:

@@ -77,9 +77,13 @@ runpy.run_path(release + "/super_node.py", run_name="__main__")
 class Office:
     """The cluster, its MongoDB and mail server, and the programs of both releases."""
 
-    def __init__(self, directory: Path, stack: ExitStack) -> None:
+    def __init__(
+        self, directory: Path, stack: ExitStack, release: str = "0.9.0", **more: dict[str, Any]
+    ) -> None:
+        """more: further keys for the sections of config.yaml."""
         self.directory, self._stack = directory, stack
-        self.old = checkout("0.9.0", directory / "release-0.9.0")
+        self.old = checkout(release, directory / f"release-{release}")
+        self._old_rules = int(release.split(".")[1])
         self.mongo = stack.enter_context(new_server(directory / "mongo"))
         self.mails = stack.enter_context(inbox(MailServer))
         self._service = stack.enter_context(service())
@@ -92,8 +96,10 @@ class Office:
             "database": {"uri": self.mongo.uri, "name": DATABASE},
             "notify": {"mail_server": f"mailto://{self.mails.at}?from=fleet@example.org"},
         }
-        self.cluster = Cluster(directory, secure=True, **{key: sample[key] | changes[key] for key in changes})
+        sections = {key: sample[key] | changes.get(key, {}) | more.get(key, {}) for key in changes | more}
+        self.cluster = Cluster(directory, secure=True, **sections)
         stack.callback(self.cluster.stop)
+        self.options: list[str] = []  # of every program
         self._ends = directory / "ends"
         self._ends.write_text(str(int(time.time()) * 1000))
 
@@ -102,7 +108,7 @@ class Office:
         environment = os.environ | {"SUPER_NODE_SECURITY__LOGIN__USER": user}
         if user != "admin":
             environment["SUPER_NODE_SECURITY__LOGIN__SECRET"] = SECRET
-        command = [*program(release), *words]
+        command = [*program(release), *words, *self.options]
         process = subprocess.Popen(command, cwd=self.directory, env=environment, text=True, **streams)
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
@@ -119,14 +125,14 @@ class Office:
         return json.loads(self.type(release, user, f"{line} --json"))
 
     def start(self, release: Path, *nodes: int) -> None:
-        module = "fleet.calendar" if release == self.old else "super_node.fleet.calendar"
+        module = "fleet.calendar" if (release / "fleet/calendar.py").exists() else "super_node.fleet.calendar"
         self.cluster.start(
             *nodes, program=[sys.executable, "-c", NODE, str(release), module, str(self._ends)]
         )
         self.cluster.ready(*nodes)
 
     def found(self) -> None:
-        """Create certificates and users with 0.9.0 and its manual, and start its nodes."""
+        """Create certificates and users with the old release and its manual, and start its nodes."""
         shutil.rmtree(self.directory / "certs")
         for line in ("init", "node 1", "node 2", "node 3", "client admin"):
             self.type(self.old, "admin", f"certs {line}")
@@ -138,7 +144,7 @@ class Office:
         (self.directory / "users.acl").write_text("".join(["user default off\n", *users]))
         self.start(self.old)
         self.cluster.founded()
-        eventually(lambda: rules(self.cluster) == {9}, "the rules of 0.9.0", 30)
+        eventually(lambda: rules(self.cluster) == {self._old_rules}, "the old rules", 30)
         self.type(self.old, "admin", f"cli ACL SETUSER cashier on >{SECRET} {roles['cashier']}")
 
     def apply_fleet(self, **accounts: str) -> Any:
@@ -300,4 +306,8 @@ def test_an_upgrade_from_0_9_0_loses_no_write_and_changes_no_amount(office: Offi
 def paid_in_mongodb(office: Office) -> Decimal:
     with new_client(office.mongo.uri) as client:
         entries = [each for found in client[DATABASE]["journal"].find() for each in found["entries"]]
-    return sum((Decimal(each["amount"]) for each in entries if each["credit"] == "paid"), Decimal(0))
+    credited, debited = (
+        sum((Decimal(each["amount"]) for each in entries if each[side] == "paid"), Decimal(0))
+        for side in ("credit", "debit")
+    )
+    return credited - debited

@@ -714,7 +714,8 @@ commands:
     fields:
       page: >-
         (string) JSON with `cursor` and `owners`. Each owner has `id`, `name`, `email`, `account` and `account_changed_at`,
-        and since rules version 10 `holder`, `street`, `building`, `postcode`, `town` and `country`, and `edits` as in `FLEET LIST`
+        and since rules version 10 `holder`, `street`, `building`, `postcode`, `town` and `country`, and `edits` as in `FLEET LIST`.
+        An erased owner has `erased`
     errors: *invalid
 
   LOGIN ADD:
@@ -917,12 +918,13 @@ commands:
     arguments:
       cursor: *json_cursor
       OUTAGES: Adds `outages`, those that the ledger keeps, with `follower`, `owner`, `from`, `until`, `code` and `reason`. `interruptions` has the unmeasured spans that divide an outage, by follower, except for an owner's login.
-      FULL: Adds `excused_ms` to a share that has excused time, and `group` to a share that has a group, since 0.10.0. A corrected share also has `corrections` and `corrected_points`.
+      FULL: Adds `excused_ms` to a share that has excused time, and `group` to a share that has a group, since 0.10.0.
     reply: page
     fields:
       page: >-
         (string) JSON with `cursor`, `total` (followers) and `shares`. Each share has `follower`, `owner`, `weight_ms`, the
-        four times, `points` and `payable_points`, as in [`lines`](mongodb.md#payments)
+        four times, `points` and `payable_points`, as in [`lines`](mongodb.md#payments), with all corrections applied. `corrected`
+        repeats each corrected share with `corrections`, and with `corrected_points` apart from `payable_points`
     errors: *invalid
   PERIOD START:
     notes: >-
@@ -1100,6 +1102,8 @@ commands:
         `is_required`, `is_complete`, the `users` who have approved, the user who is `excluded` from the next approval, and `tokens`
     errors: *invalid
   MONEY PAGE:
+    arguments:
+      CORRECTIONS: Adds `corrections` and `corrected_points` to a corrected line, since 0.11.0. Otherwise `payable_points` includes those points.
     reply: page
     fields:
       page: (string) The JSON that `PERIOD RECORD` has stored
@@ -1470,7 +1474,7 @@ commands:
         notifier holds the lease
     errors: *invalid
   NOTICE OFFER:
-    notes: A notifier takes the lease at once from a holder with a higher rank. `NOTICE LEASE` has rank 0.
+    notes: A notifier takes the lease at once from a holder with a higher rank. `NOTICE LEASE` has rank 0, and its holder gets only the kinds of notices of 0.10.0.
     arguments:
       run: As in `NOTICE LEASE`.
       milliseconds: As in `NOTICE LEASE`.

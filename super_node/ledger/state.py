@@ -145,6 +145,7 @@ REPLICATED: dict[str, Any] = {
     "notices.watched": dict[str, Watch],
     "notices.unmeasured": dict[str, Unmeasured],
     "notices.rank": Annotated[int, Rules.SENDER_RANKS],
+    "notices.offered_turn": Annotated[int, Rules.SENDER_RANKS],
     "notices.probed": Annotated[int, Rules.OUTAGE_NOTICES],
     "timeline": Annotated[Timeline, Rules.UPTIME],
     "owners": dict[str, Owner],
@@ -154,6 +155,7 @@ REPLICATED: dict[str, Any] = {
     "amendments.first_enrolled": dict[str, int],
     "terms.windows": dict[str, Window],
     "fleet_lease": Annotated[Lease | None, Rules.OWNERS],
+    "upgraded_at": Annotated[int, Rules.UPGRADE_TIME],
     "followers_of_0_9": Annotated[int, Rules.OWN_COLUMNS],
     "periods.in_order": list[Period],
     "periods.swept": Annotated[int, Rules.PERIODS],
@@ -280,6 +282,7 @@ class Ledger:
         self.corrections: dict[str, Correction] = {}  # by id, for ever
         self.amendments = Amendments()
         self.fleet_lease: Lease | None = None
+        self.upgraded_at = 0  # to rules 11; 0 in a cluster that began with them
         self.followers_of_0_9 = 0  # how many had joined when an upgrade from 0.9.0 skipped 0.10.0
         self.trails: dict[str, Trail] = {}  # by follower
         self.timeline = Timeline()
@@ -666,7 +669,8 @@ class Ledger:
         terms = self.terms.of(follower_id)
         owner = self.owners.get(terms.owner)
         if owner and owner.email and context.rules >= Rules.OWNER_NEWS:
-            self.notices.add(context, kind, follower_id, text=terms.name, to=owner.email)
+            text = f"{terms.name}\n{owner.name or owner.id}"
+            self.notices.add(context, kind, follower_id, text=text, to=owner.email)
 
     def follow_database_setting(self, context: Context) -> None:
         """Pause or resume the outbox if database.enabled has changed."""

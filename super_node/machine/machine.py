@@ -37,6 +37,7 @@ from super_node.commands import (
 from super_node.ledger import node_invitation_commands, settings_commands, sites  # noqa: F401
 from super_node.ledger.enrollment import audit_commands, owner_commands, request_commands, roster, services  # noqa: F401
 from super_node.ledger.measurement import away, correction_commands  # noqa: F401
+from super_node.ledger.measurement.pushes import Ingress
 from super_node.ledger.money import (  # noqa: F401
     amendment_queries,
     bank_commands,
@@ -475,6 +476,9 @@ def raise_rules(machine: Machine, words: Words) -> Reply:
         booking.catch_up(machine.ledger, machine.context())
     if before == Rules.OWNERS and version >= Rules.OWN_COLUMNS:
         machine.ledger.followers_of_0_9 = len(machine.ledger.followers.in_order)
+    if Rules.FIRST < before < Rules.UPGRADE_TIME <= version:  # a new cluster comes from the first version
+        machine.ledger.upgraded_at = machine.context().at_ms
+        machine.ledger.pushes.ingress = Ingress(may_be_unreachable=True)
     if before < Rules.LOGINS <= version:
         remember_deleted_owners(machine.directory())
     if before < Rules.LASTING_REVOCATIONS <= version:

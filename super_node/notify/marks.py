@@ -90,9 +90,8 @@ class Marks:
 
     def _request_lease(self) -> int:
         length_ms = str(LEASE_S * 1000)
-        if self.rank:
-            with suppress(OldRulesError, NoPermissionError):
-                return converted(self._ask("NOTICE", "OFFER", self._run, length_ms, str(self.rank)), int)
+        with suppress(OldRulesError, NoPermissionError):
+            return converted(self._ask("NOTICE", "OFFER", self._run, length_ms, str(self.rank)), int)
         return converted(self._ask("NOTICE", "LEASE", self._run, length_ms), int)
 
     def _lose(self) -> None:

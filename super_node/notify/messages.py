@@ -266,7 +266,11 @@ def _told(event: Event, network: Network) -> tuple[str, list[str]]:
         return staff.describe(news, as_text(event.about), ": ".join(map(as_text, subjects)))
     if event.kind in _OF_ENROLLMENT:
         since = f" from {network.minute(event.number)} on" if event.number else ""
-        return f"{as_text(event.text or event.about)} was {_OF_ENROLLMENT[event.kind][0]}{since}", []
+        name, _, owner = event.text.partition("\n")
+        what = f"{as_text(name or event.about)} was {_OF_ENROLLMENT[event.kind][0]}{since}"
+        if owner and event.kind != notices.RETIRED:  # owners may share a mailbox
+            what += f" ({as_text(owner)})"
+        return what, []
     if event.kind in notices.OF_HEALTH:
         return _told_about_health(event, network)
     return _told_about_owner(event) if event.kind in OF_OWNER else _told_about_points(event, network)

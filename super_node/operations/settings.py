@@ -163,10 +163,17 @@ class NodeSettings:
         if latest[:2] != (shared, has_majority):
             values = {key: DEFAULTS[key] for key in _NEVER_LOCAL if has_majority}
             for key, each in shared.items():
-                if each.source != FROM_EXPORT or not self._own.payouts.payer_iban:
+                if not self._keeps_own(key, each, ledger):
                     values[key] = each.value
             latest = self._latest = shared, has_majority, with_values(self._own, _usable(values, self._own))
         return latest[2]
+
+    def _keeps_own(self, key: str, shared: Setting, ledger: Ledger) -> bool:
+        if shared.source == FROM_EXPORT:
+            return bool(self._own.payouts.payer_iban)
+        # Under 0.10.0, each node could serve the pages at an address of its own.
+        may_differ = bool(ledger.upgraded_at) and key.startswith("web.") and shared.source != FROM_SET
+        return may_differ and key in shared_values(self._own)
 
 
 def differing_file(member: str, keys: Sequence[str]) -> str:

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.payments import Line, Payment
 from super_node.ledger.money.plans import Budget
-from super_node.pay.compute import FACTOR_DECIMALS, Result, base_of, charged
+from super_node.pay.compute import FACTOR_DECIMALS, Result, base_of, charged, is_flagged
 from super_node.pay.money import display, to_money, to_units, trimmed
 from super_node.pay.plan import Plan, thresholds
 from super_node.runtime.formatting import duration
@@ -191,9 +191,13 @@ class Calculation:
         if not measured + line.excused_ms:
             return "flagged: none of its time was measured" if line.flagged else "it was in maintenance"
         if line.flagged:
-            share = percent(measured + line.excused_ms, line.enrolled_ms - measured - line.excused_ms)
+            known_ms, how = measured + line.excused_ms, "measured"
+            # If the line would not be flagged today, its payout is of a release that ignored maintenance.
+            if line.maintenance_ms > line.excused_ms and is_flagged(self._plan, line):
+                known_ms, how = measured + line.maintenance_ms, "measured or in maintenance"
+            share = percent(known_ms, line.enrolled_ms - known_ms)
             return (
-                f"flagged: only {share:.2f}% of its time was measured, "
+                f"flagged: only {share:.2f}% of its time was {how}, "
                 f"and {self._plan.min_measured_percent}% is required"
             )
         if not measured:

@@ -191,7 +191,7 @@ def back_pay_of(
 
 def base_of(plan: Plan, share: Share) -> int:
     """Return the figure that the factor multiplies: weight × milliseconds, or points."""
-    return share.weight_ms if plan.basis == "time" else max(0, share.payable_points + share.corrected_points)
+    return share.weight_ms if plan.basis == "time" else share.points_to_pay
 
 
 def payee_of(back_pay: BackPay) -> str:

@@ -14,6 +14,7 @@ from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
 from super_node.runtime.asking import Asker, ClusterError, OldRulesError, Paged, ask_json, ask_pages, fields
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.rules import Rules
 from super_node.runtime.zones import zone_named
 
 
@@ -121,6 +122,7 @@ class _Periods(msgspec.Struct):
 class _Shares(Paged):
     total: int
     shares: list[Share]
+    corrected: tuple[Share, ...] = ()
 
 
 class Owners(Paged):
@@ -156,7 +158,8 @@ def read_shares(
     requires the books."""
     shares: list[Share] = []
     for page in ask_pages(cluster, _Shares, "PERIOD", "SHARES", period, options=["FULL"] * full):
-        shares += page.shares
+        corrected = {(each.follower, each.owner): each for each in page.corrected}
+        shares += (corrected.get((each.follower, each.owner), each) for each in page.shares)
         progress(f"reading period {period}", page.total if page.cursor is None else page.cursor, page.total)
     return shares
 
@@ -179,8 +182,9 @@ def read_groups(cluster: Asker) -> set[str]:
 
 def read_page(cluster: Asker, payout: Payout, number: int) -> Page:
     """Return a page of a payout's recorded result. The payments are on the last pages."""
+    options = ["CORRECTIONS"] if payout.rules >= Rules.DRAFT_PERIODS else []
     try:
-        return ask_json(cluster, Page, "MONEY", "PAGE", payout.name, str(number))
+        return ask_json(cluster, Page, "MONEY", "PAGE", payout.name, str(number), *options)
     except OldRulesError:  # the node is not upgraded yet
         return ask_json(cluster, Page, "PERIOD", "PAGE", payout.name, str(number))
 

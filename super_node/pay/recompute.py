@@ -16,9 +16,7 @@ from super_node.pay.plan import Plan
 from super_node.pay.reading import Payout, frozen_plan
 from super_node.pay.settlement import Settlement
 
-_never_corrected = attrgetter(
-    "weight_ms", "up_ms", "unmeasured_ms", "enrolled_ms", "payable_points", "corrected_points"
-)
+_never_corrected = attrgetter("weight_ms", "up_ms", "unmeasured_ms", "enrolled_ms", "points_to_pay")
 
 
 def differences(settlement: Settlement, payout: Payout) -> list[str]:

@@ -77,6 +77,7 @@ class Rules(IntEnum):
     IMPORTED_PAYMENTS = 11  # marking a payout from before the books as paid covers all of its payments
     OVERRIDDEN_PLANS = 11  # PERIOD OVERRIDE pays a period under another plan than its own
     OWN_COLUMNS = 11  # the ledger knows the followers whose fleet file was written for 0.9.0
+    UPGRADE_TIME = 11  # the ledger knows when it was upgraded, so that what is older keeps its behavior
 
     PARTIAL_CHECKS = 11  # a service with several checks is judged by the checks that could run
     TLS_TEXT = 11  # tls:// takes SEND and TEXT

@@ -79,8 +79,10 @@ class IngressWatch:
         elif self._last_fault and not fault:
             log.info("the test of web.url passes again")
         self._last_fault = fault
-        self._pauses_left = 0 if fault else IDLE_PAUSES
-        if self._has_pushes():
+        self._pauses_left = 0 if fault and self._must_pass() else IDLE_PAUSES
+        if fault and not self._must_pass():
+            return
+        if self._has_pushes() or self._pushes().ingress.may_be_unreachable:
             self._report(fault)
 
     def problems(self) -> list[Problem]:
@@ -89,7 +91,7 @@ class IngressWatch:
         if url != self._url_to_test():
             return []
         found = [] if validity is None else certificate_problems(url, *validity, time.time())
-        if fault:
+        if fault and self._must_pass():
             fix = _fix(self._site.settings, self._site.status())
             detail = f"{url}{TEST_PATH}: {fault}"
             found.append(Problem(code=Code.SITE_DOWN, text="web.url does not answer", detail=detail, fix=fix))
@@ -97,6 +99,13 @@ class IngressWatch:
 
     def _url_to_test(self) -> str:
         return (self._site.settings.web.url or "") if self._site.status().role == "leader" else ""
+
+    def _must_pass(self) -> bool:
+        """Whether a failure counts. In an upgraded cluster, the site may work for everyone but the nodes."""
+        if self._site.settings.cluster.managed:
+            return True
+        is_upgraded = self._site.status().rules >= Rules.PUSH_OUTAGES
+        return is_upgraded and not self._pushes().ingress.may_be_unreachable
 
     def _has_pushes(self) -> bool:
         return self._site.status().rules >= Rules.PUSH_OUTAGES and bool(self._pushes().jobs)

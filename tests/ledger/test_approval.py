@@ -159,6 +159,16 @@ def test_only_the_command_line_exports_with_a_token_that_nobody_has_named() -> N
     assert books.news() == [StaffNews.OWN_TOKEN]
 
 
+def test_an_approval_under_0_10_needs_no_approved_token() -> None:
+    books = Books(Rules.TWO_PEOPLE - 1)
+    books.approve("otto")
+    books.do.now_ms += 1000
+    books.ok("~RULES", NEWEST)
+    books.by("tina", "MONEY", "TOKEN", "p", "0xAA")  # as the page does
+    books.export("tina", "0xAA", "browser:admin")
+    assert books.news() == [StaffNews.OWN_TOKEN]
+
+
 def test_only_the_command_line_turns_approval_off_with_a_plan() -> None:
     books = Books()
     words = "PLAN", "SET", find_plan(books, None).period, '{"unit":"day"}'

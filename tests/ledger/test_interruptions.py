@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 
 from hypothesis import given
@@ -40,6 +41,8 @@ def test_the_pages_and_the_mail_agree_on_the_beginning() -> None:
     follower = book.ledger.known("web")
     (notice,) = (each for each in book.ledger.notices.kept if each.kind == "down")
     assert health_since(follower, book.ledger.timesheet_of(follower)) == notice.number
+    listed = {each["id"]: each for each in json.loads(book.do("FLEET LIST", 0))["followers"]}
+    assert listed["web"]["health_since"] == book.info("web")["health_since"] == notice.number
     assert len(book.info("web")["outages"]) == 3
 
     book.do("FLEET EXCUSE", "ours", notice.number, book.at_ms - 60_000, "our fault")

@@ -22,6 +22,7 @@ from super_node.status.problems import Code, Problem
 from tests.notify.test_logins import ANN, Office
 from tests.notify.test_notifier import DAY_S, World
 from tests.support.inboxes import MailServer, Webhook, inbox
+from tests.support.policy import members_json, policy_json
 
 SERVER, OTHER_SERVER = (f"mailto://127.0.0.1:{port}?from=fleet@example.org" for port in (1, 2))
 HOOK = "json://127.0.0.1/ops"
@@ -308,3 +309,25 @@ def test_the_heartbeat_stops_at_a_fault(post: Post, fault: str, caplog: pytest.L
             post.machine.ledger.notices.unmeasured[DARK] = Unmeasured(turns=3, services=9, probed=9)
         assert requests_in(180) == 0
     assert "heartbeat_url" in caplog.text and "token" not in caplog.text
+
+
+def transfer(post: Post) -> None:
+    post.ask("~TERM", "1", policy_json().decode(), members_json("node-1").decode())
+    for owner in ("kim", "lee"):
+        post.ask("OWNER", "SET", owner, "NAME", owner.title(), "EMAIL", "shared@example.org")
+        post.ask("FOLLOWER", "SET", "roof", "ENROLL", "OWNER", owner)
+
+
+def test_a_transfer_names_the_owners_of_a_shared_mailbox(post: Post) -> None:
+    post.run()
+    transfer(post)
+    post.wait(30)
+    mail = str(post.take()["shared@example.org"])
+    assert "from you (Kim)" in mail and "to you (Lee)" in mail
+
+
+def test_a_notifier_of_0_10_gets_no_kind_that_it_does_not_know(post: Post) -> None:
+    post.ask("NOTICE", "LEASE", "old", "15000")
+    before = post.machine.ledger.notices.newest
+    transfer(post)
+    assert post.machine.ledger.notices.newest == before

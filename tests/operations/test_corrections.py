@@ -147,6 +147,15 @@ def test_a_plan_by_points_is_corrected_too(kind: str) -> None:
     payout = fleet.pay(1)
     assert recompute.differences(Settlement(fleet, fleet.period(1)), payout.recorded) == []
 
+    # Programs of 0.10.0 reject unknown fields, and pay for `payable_points`.
+    shares = json.loads(fleet.ask("PERIOD", "SHARES", fleet.period(1).name, "0", "FULL"))["shares"]
+    lines = json.loads(fleet.ask("MONEY", "PAGE", payout.name, "0"))["lines"]
+    for rows in (shares, lines):
+        assert not any("corrections" in each or "corrected_points" in each for each in rows)
+        assert sorted(each["payable_points"] for each in rows) == sorted(
+            each.points_to_pay for each in payout.result.lines
+        )
+
 
 def test_a_later_change_is_not_overridden_by_a_correction_of_the_running_period() -> None:
     fleet = Fleet(rate="30")

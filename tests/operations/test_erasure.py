@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 from unittest import mock
 
@@ -25,7 +26,7 @@ from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings, Settings
-from tests.cli.fleet.fleet_support import IBAN
+from tests.cli.fleet.fleet_support import IBAN, Admin, LocalCluster
 from tests.operations.books_cluster import FragileCluster
 
 NAME, ACCOUNT = IN_BOOKS = "Ann Müller", "AT611904300234573201"
@@ -187,3 +188,13 @@ def test_a_share_from_a_correction_is_not_stranded(net: Network) -> None:
     period = list_periods(net)[1]
     net.ok("FLEET", "CORRECT", "c", "s-2", period.name, "sold", "OWNER", "o-3")
     assert read_departure(net, "o-3").periods[0].name == period.name
+
+
+@pytest.mark.parametrize("owner_id", ["", "ann-meyer"])
+def test_an_old_sheet_warns_of_an_erased_owner(tmp_path: Path, owner_id: str) -> None:
+    admin = Admin(tmp_path, LocalCluster())
+    admin.cluster.ok("OWNER", "SET", "ann-meyer", "NAME", "Ann Meyer")
+    sheet = f"name,owner,owner id,email\nroof,Ann Meyer,{owner_id},ann@example.org\nbarn,Bob,,\n"
+    assert "erased owner" not in admin.run(sheet, "--dry-run", "--json").out
+    admin.cluster.ok("OWNER", "ERASE", "ann-meyer")
+    assert admin.run(sheet, "--dry-run", "--json").out.count("erased owner") == 1

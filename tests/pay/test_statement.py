@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from super_node.ledger.money.payments import BackPay, Share
 from super_node.pay.compute import Payee, compute
@@ -104,6 +105,12 @@ def test_a_calculator_gives_the_same_amounts(rules: dict[str, Any]) -> None:
     *parts, amount = map(number, re.findall(r"(\S+) EUR", sums))
     assert parts[0] == sum(number(each[0]) for each in products)
     assert sum(parts) == amount
+
+
+def test_a_flag_counts_the_maintenance(monkeypatch: pytest.MonkeyPatch) -> None:
+    cellar = replace(share("cellar", "ann", 1, 10, 0, 70), maintenance_ms=20 * HOUR_MS)
+    monkeypatch.setitem(globals(), "SHARES", [*SHARES[:3], cellar])
+    assert "flagged: only 30.00%" in text_of(page(pool="5000.00"))
 
 
 def test_each_factor_has_its_reason() -> None:

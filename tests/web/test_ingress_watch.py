@@ -11,7 +11,8 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from super_node.ledger.measurement.pushes import Pushes
+from super_node.ledger.measurement.pushes import Ingress, Job, Pushes
+from super_node.runtime.rules import NEWEST
 from super_node.settings import ClusterSettings, Member, SecuritySettings, Settings, TlsSettings, WebSettings
 from super_node.web.ingress_watch import IDLE_PAUSES, IngressWatch, certificate_problems
 from tests.support.certificates import Authority
@@ -21,7 +22,7 @@ from tests.web.web_support import status
 
 class World:
     def __init__(self) -> None:
-        self.site: Any = Mock(status=lambda: status(role="leader", cluster_id="ours"))
+        self.site: Any = Mock(status=lambda: status(role="leader", cluster_id="ours", rules=NEWEST))
         self.pushes = Pushes()
         self.watch = IngressWatch(self.site, lambda: self.pushes)
 
@@ -40,6 +41,19 @@ def test_it_follows_the_setting_and_rests_while_all_is_well() -> None:
         assert world.codes(bad.url()) == ["site_down"]
         assert world.codes(None) == []
     world.site.reader.ask.assert_not_called()
+
+
+def test_after_an_upgrade_a_failure_counts_only_once_the_test_has_passed() -> None:
+    world = World()
+    world.pushes.ingress = Ingress(may_be_unreachable=True)
+    world.pushes.put("roof", Job(60, 60))
+    world.site.reader.ask.side_effect = lambda _, url: world.pushes.test_passed(url, 1)
+    with service(page(b"ours")) as good, service(page(b"log in first")) as bad:
+        assert world.codes(bad.url()) == []
+        world.site.reader.ask.assert_not_called()
+        world.pushes.put("roof", None)
+        assert world.codes(good.url()) == []
+        assert world.codes(bad.url()) == ["site_down"]
 
 
 def test_removing_the_url_ends_the_outage_of_pushes() -> None:

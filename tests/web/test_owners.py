@@ -211,7 +211,7 @@ def test_all_owners_share_one_reading_of_a_payout(office: Office, serve: Serve) 
     office.pay("first", "--period", office.day())
     port = Port(office, serve)
     assert [port.get(f"/o/{owner}/first", owner).code for owner in ("ann", "bob", "ann")] == [200] * 3
-    assert port.asked.count("MONEY PAGE first 0") == 1
+    assert port.asked.count("MONEY PAGE first 0 CORRECTIONS") == 1
 
 
 def test_without_a_leader_the_page_opens_for_those_who_may_see_it(office: Office, serve: Serve) -> None:

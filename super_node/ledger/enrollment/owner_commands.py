@@ -215,6 +215,7 @@ def list_owners(ledger: Ledger, context: Context, words: Words) -> Reply:
         {"id": each.id, "name": each.name or each.id, "email": each.email, "account": each.account}
         | {"account_changed_at": each.account_changed_at}
         | {name: getattr(each, name) for name in details}
+        | ({"erased": True} if each.is_erased else {})
         | listed_edits(ledger, context, OWNER, each.id)
         for each in page
     ]

@@ -27,6 +27,7 @@ from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
 from super_node.ledger.measurement import push_commands
 from super_node.ledger.measurement.check_parser import parse_change
 from super_node.ledger.measurement.check_types import Check, Endpoint
+from super_node.ledger.measurement.interruptions import health_since
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, MAINTENANCE, UNKNOWN, Timesheet
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money import booking
@@ -192,7 +193,7 @@ def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) 
         "retired": timesheet.retired,
         "removed": timesheet.removed,
         "health": HEALTH_NAMES[timesheet.health],
-        "health_since": timesheet.since,
+        "health_since": health_since(follower, timesheet),
         "why": why_not_up(ledger, follower, timesheet),
         "uptime_percent": timesheet.totals.percentages(context.rules)["uptime_percent"],
         "check": check and check.shown(context.rules),

@@ -100,6 +100,7 @@ class Ingress(msgspec.Struct, frozen=True, array_like=True, gc=False):
     has_passed: bool = False  # ever, with this URL
     failed_at: int = 0  # the first failure since the last pass
     is_failing: bool = False  # for the current leader
+    may_be_unreachable: bool = False  # for the nodes, as 0.10.0 allowed: no test has passed since the upgrade
 
 
 class Pushes:

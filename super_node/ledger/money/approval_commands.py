@@ -89,12 +89,17 @@ def before_export(ledger: Ledger, context: Context, book: PayoutBook, file: Paym
 
 
 def _require_token(ledger: Ledger, context: Context, book: PayoutBook, token: str) -> None:
-    """A script for 0.10.0 may have the token only where it exports. It keeps working, but is reported."""
+    """A script for 0.10.0 may have the token only where it exports. It keeps working, but is reported.
+
+    So does the download of a payout that was approved under 0.10.0, which approved no tokens."""
     name = book.opened.payout
     user = context.actor.user
     if any(each.key.lower() == token and each.user != user for each in book.tokens):
         return
-    if context.actor.in_browser or any(each.key.lower() != token for each in book.tokens):
+    is_of_0_10 = book.approved is not None and book.approved.at < ledger.upgraded_at
+    if (context.actor.in_browser and not is_of_0_10) or any(
+        each.key.lower() != token for each in book.tokens
+    ):
         how = "on the payout's page" if context.actor.in_browser else "with `payout NAME --approve`"
         raise RefusedError(
             f"ERR payout '{name}' has a new token: a user other than {user} must approve it {how}"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import cache
 from operator import attrgetter
-from typing import Annotated, Any, Literal, TypeVar
+from typing import Annotated, Any, Literal, Self, TypeVar
 
 import msgspec
 from msgspec import Meta
@@ -64,6 +64,18 @@ class Share(_Fields, frozen=True, kw_only=True):
     def payee(self) -> str:
         """The `owner` of the Payment that this share counts for."""
         return self.owner or UNOWNED + self.follower
+
+    @property
+    def points_to_pay(self) -> int:
+        """The payable points after corrections."""
+        return max(0, self.payable_points + self.corrected_points)
+
+    def for_0_10(self) -> Self:
+        """Return the row without the fields that older programs reject. It earns the same amount."""
+        if not (self.corrections or self.corrected_points):
+            return self
+        points = min(self.points_to_pay, MAX_LONG)
+        return msgspec.structs.replace(self, payable_points=points, corrections="", corrected_points=0)
 
 
 class Line(Share, frozen=True, kw_only=True):

@@ -246,7 +246,12 @@ def list_shares(ledger: Ledger, context: Context, words: Words) -> Reply:
             outages += [{"follower": follower.id, "owner": owner, **each.shown()} for owner, each in found]
             if follower.interruptions and not own:
                 interruptions[follower.id] = interruptions_of(follower)
-    page = {"cursor": cursor if cursor < len(followers) else None, "total": len(followers), "shares": shares}
+    page: dict[str, Any] = {"cursor": cursor if cursor < len(followers) else None, "total": len(followers)}
+    page["shares"] = [each.for_0_10() for each in shares]
+    if corrected := [each for each in shares if each.corrections or each.corrected_points]:
+        page["corrected"] = corrected
+    if with_outages:
+        page["outages"] = outages
     if interruptions:
-        return msgspec.json.encode(page | {"outages": outages, "interruptions": interruptions})
-    return msgspec.json.encode(page | {"outages": outages} if with_outages else page)
+        page["interruptions"] = interruptions
+    return msgspec.json.encode(page)

@@ -237,13 +237,13 @@ def read_older_page(ledger: Ledger, context: Context, words: Words) -> Reply:
             msgspec.structs.replace(it, account=accounts.get(it.owner, it.account)) for it in page.payments
         )
         page = msgspec.structs.replace(page, payments=tuple(rows))
-    return msgspec.json.encode(versioned.without_newer(page, Rules.PERIODS))
+    return msgspec.json.encode(versioned.without_newer(_for_0_10(page), Rules.PERIODS))
 
 
 @_admin(
-    "MONEY PAGE name page",
+    "MONEY PAGE name page [CORRECTIONS]",
     kind=READ,
-    words=4,
+    words=(4, 5),
     slow=True,
     nested=False,
     rules=Rules.BOOKS,
@@ -251,7 +251,13 @@ def read_older_page(ledger: Ledger, context: Context, words: Words) -> Reply:
     help="Returns a page of the recorded result of a payout of money as JSON",
 )
 def read_page(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    return msgspec.json.encode(_recorded_page(ledger, words)[1])
+    given = arguments.options(words[4:], (), ("corrections",))
+    _, page = _recorded_page(ledger, words)
+    return msgspec.json.encode(page if "corrections" in given else _for_0_10(page))
+
+
+def _for_0_10(page: Page) -> Page:
+    return msgspec.structs.replace(page, lines=tuple(each.for_0_10() for each in page.lines))
 
 
 def _recorded_page(ledger: Ledger, words: Words) -> tuple[PayoutRecord, Page]:

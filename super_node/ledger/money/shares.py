@@ -98,7 +98,7 @@ class PeriodReader:
     ) -> list[Share]:
         """Return one corrected share for each owner that the follower had, the latest owner first.
 
-        records: instead of the follower's own. full: with the fields that 0.9.0 does not know."""
+        records: instead of the follower's own. full: with groups and excused time."""
         if records is None:
             records = self._ledger.amendments.of(follower.id)
         if not records:  # nearly always
@@ -107,8 +107,6 @@ class PeriodReader:
         added = _added_points(measured, figures)
         figures.parts = [each for each in figures.parts if each.enrolled_ms or each.points]
         shares = self._shares(follower, figures, full)
-        if not full:
-            return shares
         note = _note([each for each in records if each.corrects(self.period)])
         return [replace(each, corrections=note, corrected_points=added[each.owner]) for each in shares]
 

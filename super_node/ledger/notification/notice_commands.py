@@ -10,6 +10,8 @@ from functools import partial
 from itertools import islice
 from operator import attrgetter
 
+from msgspec.structs import replace
+
 from super_node.commands import (
     ANY,
     COMMANDS,
@@ -31,10 +33,13 @@ from super_node.ledger.enrollment.owner_commands import MAIL, abbreviated, email
 from super_node.ledger.measurement.uptime import Outage
 from super_node.ledger.money.payments import Page
 from super_node.ledger.notification.notices import (
+    ERASED,
+    IN_OUTAGE,
     MOST_WATCHED,
     OF_FOLLOWER,
     PLACE_MARK,
     PUSHING,
+    WARNING,
     Lease,
     Notice,
     Notices,
@@ -120,7 +125,9 @@ def list_notices(ledger: Ledger, context: Context, words: Words) -> Reply:
     check, and what the nodes saw at its last miss. For an outage, the last is the notice's reason."""
     after, notices = integer(words[2], "after", low=0), ledger.notices
     skipped = max(0, len(notices.kept) - max(0, notices.newest - after))
-    page = islice(notices.kept, skipped, skipped + NOTICES_A_PAGE)
+    page = list(islice(notices.kept, skipped, skipped + NOTICES_A_PAGE))
+    if notices.has_old_sender:  # it would report a gap or an unknown kind, but skips a warning about nobody
+        page = [replace(it, kind=WARNING, text=IN_OUTAGE) if it.kind == ERASED else it for it in page]
     return [notices.newest, [[*_listed(each), *_as_now(ledger, each, context.rules)] for each in page]]
 
 
@@ -267,7 +274,10 @@ def lease(ledger: Ledger, context: Context, words: Words) -> Reply:
     help="Acquires or renews the lease for sending notifications, until a lower rank requests it",
 )
 def offer(ledger: Ledger, context: Context, words: Words) -> Reply:
-    return _lease_for(integer(words[4], "rank", low=0), ledger.notices, context.at_ms, words)
+    turn = _lease_for(integer(words[4], "rank", low=0), ledger.notices, context.at_ms, words)
+    if turn:
+        ledger.notices.offered_turn = turn
+    return turn
 
 
 def _lease_for(rank: int, notices: Notices, at_ms: int, words: Words) -> int:

@@ -6,12 +6,13 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     kind       about     number                  of               text
     down       follower  when the outage began   its reason       the follower's name, if it has one
     still down follower  likewise                likewise         likewise
-    retired    follower                                           likewise; also `transferred`, `received`
     corrected  follower  from when its pay differs                likewise
     flapping   follower  when the latest began   its reason       likewise
     up         follower  when the outage began   its length, ms   likewise
     stable     follower  when flapping ended                      likewise
     certificate follower days until it fails                      likewise
+    retired    follower                                           likewise, a newline, and the owner's name;
+                                                                  also `transferred` and `received`
     pay at risk follower downtime left, ms       the period's end the uptime of the plan's step
     warning    follower  misses in a row         that bring a ban `outage` in an announced outage
     ban        follower  when it ends            1: likewise;     misses or spam
@@ -93,6 +94,7 @@ RETIRED, TRANSFERRED, RECEIVED, CORRECTED = OF_ENROLLMENT = "retired", "transfer
 PAY_AT_RISK = "pay at risk"
 OF_HEALTH = (DOWN, STILL_DOWN, FLAPPING, UP, STABLE, CERTIFICATE)
 OF_FOLLOWER, OF_PAYOUT = (*OF_HEALTH, PAY_AT_RISK, WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
+_SINCE_0_11 = frozenset({STILL_DOWN, PAY_AT_RISK, REOPENED, STAFF, *OF_ENROLLMENT})
 
 
 class StaffNews(StrEnum):
@@ -168,7 +170,13 @@ class Notices:
         self.addresses: dict[str, tuple[str, bool]] = {}
         self.lease: Lease | None = None
         self.rank = 0  # of the lease's holder: see NOTICE OFFER
+        self.offered_turn = 0  # the latest turn of the lease that NOTICE OFFER has granted
         self.marks: dict[str, str] = {}
+
+    @property
+    def has_old_sender(self) -> bool:
+        """Whether the lease's latest holder is older than 0.11.0, and so reports newer kinds as unknown."""
+        return self.lease is not None and self.lease.turn != self.offered_turn
 
     @property
     def newest(self) -> int:
@@ -185,8 +193,8 @@ class Notices:
         text: str = "",
         to: str = "",
     ) -> None:
-        """One more."""
-        if when.rules >= Rules.NOTICES:
+        """Add a notice, unless the notifier is too old for its kind."""
+        if when.rules >= Rules.NOTICES and not (kind in _SINCE_0_11 and self.has_old_sender):
             self.kept.append(Notice(self.newest + 1, when.at_ms, kind, about, number, of, text, to))
 
     @property

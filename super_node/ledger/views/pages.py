@@ -17,7 +17,7 @@ from super_node.ledger.enrollment.tenure import ALWAYS, Tenure, readable
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import response_times
 from super_node.ledger.measurement.daily import DAYS, DailyTotals, first_day, sum_of
-from super_node.ledger.measurement.interruptions import interruptions_of
+from super_node.ledger.measurement.interruptions import health_since, interruptions_of
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
 from super_node.ledger.measurement.why import Trail
@@ -57,7 +57,7 @@ def _time(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any
     timesheet = ledger.timesheet_of(follower)
     health = {
         "health": HEALTH_NAMES[timesheet.health],
-        "health_since": timesheet.since,
+        "health_since": health_since(follower, timesheet),
         "retired": timesheet.retired,
     }
     return health | timesheet.totals.shown(context.rules)

@@ -15,6 +15,7 @@ from super_node.ledger.enrollment.followers import ACTIVE, BANNED, KEPT_OUTCOMES
 from super_node.ledger.enrollment.tenure import ALWAYS, Tenure, readable, restricted_owner
 from super_node.ledger.enrollment.terms import FormerOwner
 from super_node.ledger.measurement import away
+from super_node.ledger.measurement.interruptions import health_since
 from super_node.ledger.measurement.intervals import ClosedInterval, OpenInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.measurement.why import Trail
@@ -100,7 +101,7 @@ def _time(ledger: Ledger, context: Context, follower: Follower, tenure: Tenure) 
     percentages = timesheet.totals.percentages(context.rules)
     return {
         "health": HEALTH_NAMES[timesheet.health],
-        "health_since": timesheet.since,
+        "health_since": health_since(follower, timesheet),
         "retired": int(timesheet.retired),
         **{name: round(seconds) for name, seconds in timesheet.totals.seconds().items()},
         **{name: None if value is None else f"{value:.2f}" for name, value in percentages.items()},

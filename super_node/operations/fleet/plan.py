@@ -40,6 +40,7 @@ from super_node.operations.fleet.handover import (
     newly_shared,
     renamed,
 )
+from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.matching import (
     Kind,
     Known,
@@ -419,7 +420,19 @@ def plan_owners(
         if fields or action == ADD:
             command = ["OWNER", "SET", owner_id, *_words(fields)]
             plan.changes.append(Change(OWNER, action, owner_id, new.name, command, fields, each.row))
+            plan.warnings += _returning(each.row, new, roster)
     return [owners.get(identity(each)) for each in entries]
+
+
+def _returning(row: int, new: Owner, roster: Roster) -> Iterator[Problem]:
+    """Warn if a row seems to have an erased owner's details. Only the id is left to compare."""
+    former = roster.owners.get(new.id) or roster.owners.get(new_ids([new.name], (), arguments.owner_id)[0])
+    if former and former.erased:
+        message = (
+            f"{new.name!r} may be the erased owner {former.id}, whose details this row stores again: "
+            "remove their rows unless they have returned"
+        )
+        yield Problem(row, "owner", message)
 
 
 def _without_kept(values: dict[str, str], old: Owner, row: int, conflicts: Conflicts) -> dict[str, str]:

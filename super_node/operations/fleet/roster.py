@@ -36,6 +36,7 @@ class Owner(msgspec.Struct, gc=False):
     town: str = ""
     country: str = ""
     edits: tuple[Edit, ...] = ()
+    erased: bool = False
 
     def __post_init__(self) -> None:
         self.name = self.name or self.id

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Mapping
 from datetime import date, timedelta
@@ -212,8 +213,14 @@ class Office:
             self._compare_uptime(f"corrected uptime of {month}", hours, "--period", month)
             then, now = self._directory / month, self._directory / f"{month}-audit"
             self._node.run("payout", month, "--statements", now)
-            found, expected = ({it.name: it.read_bytes() for it in each.iterdir()} for each in (now, then))
-            self._compare(f"statements of {month}", found, expected)
+            self._compare(f"statements of {month}", self._statements(now), self._statements(then))
+
+    def _statements(self, directory: Path) -> dict[str, bytes]:
+        """Without MongoDB, a statement itemizes only the outages that the ledger still keeps."""
+        files = {each.name: each.read_bytes() for each in directory.iterdir()}
+        if self._node.uses_mongodb:
+            return files
+        return {name: re.sub(rb"(?s)<h2>Outages</h2>.*?<h2>", b"", text) for name, text in files.items()}
 
     def _compare_uptime(self, what: str, hours: range, *options: str) -> None:
         rows = self._node.run("rewards", *options, "--no-members", "--json")["followers"]

@@ -150,8 +150,7 @@ class Staff(Office):
         if payout in self.paid_months:
             owner = self._come_back(self._transfers[payout])
             self._upload(page, bank_reply("returned", dict([payments[owner]])))
-        else:  # a statement names the payout that has repeated its transfer
-            self._keep_statements(self.previous_month)
+            self._keep_statements(payout)
 
     def _upload(self, page: Document, reply: bytes) -> None:
         link = page.links["Upload the bank's reply"]

@@ -2352,7 +2352,9 @@ collections:
     query: |
       db.journal.aggregate([
         {$unwind: "$entries"},
-        {$match: {$or: [{"entries.credit": "paid"}, {"entries.debit": "paid"}]}},
+        {$match: {$or: [
+          {"entries.credit": "paid", "entries.debit": {$ne: "paid"}},
+          {"entries.debit": "paid", "entries.credit": {$ne: "paid"}}]}},
         {$group: {
           _id: {owner: "$entries.owner", currency: "$currency"},
           paid: {$sum: {$multiply: [

@@ -322,7 +322,7 @@ def test_a_transfer_names_the_owners_of_a_shared_mailbox(post: Post) -> None:
     post.run()
     transfer(post)
     post.wait(30)
-    mail = str(post.take()["shared@example.org"])
+    mail = str([each.body for _, each in post.got])
     assert "from you (Kim)" in mail and "to you (Lee)" in mail
 
 

@@ -81,7 +81,11 @@ def _steps(ledger: Ledger, context: Context, line: BankLine) -> list[tuple[Booke
 def _entry(ledger: Ledger, payment: BookedPayment, step: Step) -> Entry:
     if step.kind in journal.ACCOUNT_OF_STATE:
         return booking.change(ledger, payment, step.kind)
-    accounts = {journal.OVERPAID: (OWED, PAID), journal.REFUNDED: (PAID, OWED), journal.NOTED: (PAID, PAID)}
+    accounts = {
+        journal.OVERPAID: (OWED, PAID),
+        journal.REFUNDED: (PAID, OWED),
+        journal.NOTED: (PENDING, PENDING),  # the MongoDB query of 0.10.0's manual counts every credit to PAID
+    }
     return payment.entry(step.kind, *accounts[step.kind])
 
 

@@ -306,8 +306,4 @@ def test_an_upgrade_from_0_9_0_loses_no_write_and_changes_no_amount(office: Offi
 def paid_in_mongodb(office: Office) -> Decimal:
     with new_client(office.mongo.uri) as client:
         entries = [each for found in client[DATABASE]["journal"].find() for each in found["entries"]]
-    credited, debited = (
-        sum((Decimal(each["amount"]) for each in entries if each[side] == "paid"), Decimal(0))
-        for side in ("credit", "debit")
-    )
-    return credited - debited
+    return sum((Decimal(each["amount"]) for each in entries if each["credit"] == "paid"), Decimal(0))

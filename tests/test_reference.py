@@ -489,6 +489,7 @@ def test_the_documented_query_sums_what_was_paid(nodes: Nodes, server: Any) -> N
         "1.00": ["REWARD UNDO {name} 0"],
         "2.00": ["REWARD PAID {name}", "MONEY RETURN {id} a"],
         "4.00": [],
+        "8.00": ["REWARD PAID {name}", "MONEY RECONCILE DEBIT a {id}"],
     }
     commands = [f"OWNER SET q ACCOUNT {ACCOUNT}", "MONEY ADJUST q 100 EUR a q"]
     for amount, fate in fates.items():
@@ -504,7 +505,7 @@ def test_the_documented_query_sums_what_was_paid(nodes: Nodes, server: Any) -> N
         stored = client["reference"]["journal"]
         eventually(lambda: stored.count_documents({}) >= last, "the stored journal", 10)
         paid = {tuple(each["_id"].values()): str(each["paid"]) for each in stored.aggregate(pipeline)}
-    assert paid["q", "EUR"] == "0.30"
+    assert paid["q", "EUR"] == "8.30"
 
 
 @pytest.mark.alone

@@ -216,7 +216,7 @@ class Office:
             self._compare(f"statements of {month}", self._statements(now), self._statements(then))
 
     def _statements(self, directory: Path) -> dict[str, bytes]:
-        """Without MongoDB, a statement itemizes only the outages that the ledger still keeps."""
+        """Without MongoDB, a statement no longer itemizes the outages that were dropped or excused since."""
         files = {each.name: each.read_bytes() for each in directory.iterdir()}
         if self._node.uses_mongodb:
             return files

@@ -150,7 +150,8 @@ class Staff(Office):
         if payout in self.paid_months:
             owner = self._come_back(self._transfers[payout])
             self._upload(page, bank_reply("returned", dict([payments[owner]])))
-            self._keep_statements(payout)
+        else:  # the clock stands still, so a new account may have the very time of the month's payout
+            self._keep_statements(self.previous_month)
 
     def _upload(self, page: Document, reply: bytes) -> None:
         link = page.links["Upload the bank's reply"]

@@ -22,6 +22,7 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin
 import msgspec
 import yaml
 
+from super_node.cli.setup.installation import Progress
 from super_node.database import documents
 from super_node.ledger.enrollment.admission import Member
 from super_node.ledger.enrollment.audit import AuditEntry
@@ -35,6 +36,7 @@ from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Timesheet
 from super_node.ledger.measurement.why import Why
+from super_node.ledger.money.bank_commands import BankLine
 from super_node.ledger.money.journal import Entry
 from super_node.ledger.money.payments import Page
 from super_node.ledger.money.periods import Period
@@ -43,14 +45,18 @@ from super_node.ledger.money.tally import Cut, Part, Tally
 from super_node.ledger.outbox import BanRow, DayRow, ExplainedOutcome, IntervalRow, OutageRow, PackedOutcome
 from super_node.ledger.points.claims import AdjustmentRow, ClaimRow, PayoutRow
 from super_node.ledger.points.policy import Policy
+from super_node.ledger.settings_commands import Update
 from super_node.ledger.versioned import split, type_at
 from super_node.machine import snapshot
 from super_node.machine.sessions import CommandBatch, Transaction
+from super_node.operations import joining
+from super_node.operations.sender import Sender
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.peers import frames, handshake
 from super_node.raft.peers.messages import PeerMessage
 from super_node.raft.storage import confirmed, hard_state, identity, record, snapshot_format
 from super_node.runtime.rules import FIRST, NEWEST
+from super_node.server.caddy_site import CaddySite
 
 FILE = Path(__file__).with_name("formats.yaml")
 IN_MONGODB = {Time: "date", Long: "int64"}
@@ -187,6 +193,12 @@ def grows() -> dict[str, Fields]:
         },
         f"messages between nodes {handshake.PROTOCOL_VERSION}": structs([PeerMessage, *hello], defaults=True),
         confirmed.NAME: structs([confirmed.Confirmed], defaults=True),
+        "setup.json and site.json": structs([Progress, CaddySite], defaults=True),
+        f"token and messages of join {joining.PREFIX}": structs(
+            [joining.Token, joining.Greeting, joining.Application, joining.Offer, joining.Grant],
+            defaults=True,
+        ),
+        "JSON in logged commands": structs([Update, BankLine, Sender], defaults=True),
         "entries of the log": structs(
             [CommandBatch, Transaction, Policy, Member, Configuration], defaults=True
         ),

@@ -3230,6 +3230,7 @@ state in a snapshot 13:
   ledger.notices.watched: dict[str, Watch]
   ledger.notices.unmeasured: dict[str, Unmeasured]
   ledger.notices.rank: int
+  ledger.notices.offered_turn: int
   ledger.notices.probed: int
   ledger.timeline: Timeline
   ledger.owners: dict[str, Owner]
@@ -3239,6 +3240,7 @@ state in a snapshot 13:
   ledger.amendments.first_enrolled: dict[str, int]
   ledger.terms.windows: dict[str, Window]
   ledger.fleet_lease: Lease | None
+  ledger.upgraded_at: int
   ledger.followers_of_0_9: int
   ledger.periods.in_order: list[Period]
   ledger.periods.swept: int
@@ -3577,6 +3579,7 @@ state in a snapshot 13:
   - has_passed bool
   - failed_at int
   - is_failing bool
+  - may_be_unreachable bool
   IntervalRecord:
   - applied_index int
   - interval ClosedInterval
@@ -3975,3 +3978,106 @@ state in a snapshot 13:
     from: int
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
+setup.json and site.json:
+  CaddySite:
+    name: str
+    members: tuple[Member, ...]
+    ca: str
+  Member:
+    id: int
+    host: str
+    raft_port: int
+    client_port: int
+    http_port: int
+    priority: int = 0
+  Progress:
+    node_id: int = 0
+    is_finished: bool = False
+    backup: str = ''
+    token: str = ''
+    claim: str = ''
+    replaces: int = 0
+token and messages of join sn1:
+  Application:
+    secret: bytes
+    claim: str
+    banner: bytes
+    node: Member
+    site: str
+  DatabaseSettings:
+    uri: str = 'mongodb://127.0.0.1:27017'
+    name: str = 'super_node'
+    intervals_ttl_days: int = 30
+    outcomes: str = 'all'
+    enabled: bool = True
+  Grant:
+    node_id: int
+    config: dict[str, Any]
+    ca: bytes
+    ca_key: bytes
+    files: dict[str, bytes]
+  Greeting:
+    ca: bytes
+    time_s: float
+    rules: int
+    version: str
+  Member:
+    id: int
+    host: str
+    raft_port: int
+    client_port: int
+    http_port: int
+    priority: int = 0
+  Offer:
+    members: tuple[Member, ...]
+    silent: tuple[int, ...]
+    sites: dict[int, str]
+    replaces: int
+    web_url: str | None
+    database: DatabaseSettings
+  Token:
+  - secret bytes
+  - pin bytes
+  - addresses tuple[tuple[str, int], ...]
+  - expires_s int
+JSON in logged commands:
+  BankLine:
+    action: str
+    payout: str
+    payments: list[str]
+    booking: Booking
+    reason: str
+    date: int = 0
+  Booking:
+    subject: str
+    message: str
+    day: str = ''
+    reference: str = ''
+    amount: str = ''
+    number: int = 1
+    is_duplicate: bool = False
+  Failure:
+    since: int
+    why: str
+  PlanFile:
+    unit: str = 'month'
+    plan: str = ''
+    approval: bool = False
+  Sender:
+    turn: int = 0
+    mail_works: bool = False
+    mail_failure: Failure | None = None
+    alert_failure: Failure | None = None
+    follows_settings: bool = False
+    file_turn: int = 0
+    failing_since: int = 0
+  SettingsFile:
+    identity: str
+    values: dict[str, str]
+  Update:
+    version: int
+    files: dict[str, SettingsFile]
+    agreed: dict[str, str]
+    configured: PlanFile
+    values: dict[str, str]
+    plan: PlanFile | None

@@ -37,7 +37,10 @@ from super_node.cli.main import COMMANDS as CLI_COMMANDS
 from super_node.database import client as database_client
 from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
+from super_node.settings.shared import SHARED_KEYS
 from super_node.status import NodeStatus
+from super_node.status.problems import Code
+from super_node.web.views import ROUTES
 from tests.support.cluster import ROOT, Cluster
 from tests.support.ports import free_port
 from tests.support.waiting import eventually
@@ -83,13 +86,24 @@ FOLLOWER SET t NAME T GROUP g OWNER o / FOLLOWER SET no GROUP g / FOLLOWER RETIR
 FLEET LEASE r 9999 / FLEET APPLY r FOLLOWER SET w OWNER o / FLEET APPLY s OWNER SET o / FLEET LIST
 FLEET ANNOUNCE a +1d 1h why GROUP g WEEKLY UTC / FLEET WINDOWS / FLEET CANCEL a / FLEET TEST {url}
 FLEET EXCUSE e -1s now why FOLLOWER t / FLEET AUDIT / FOLLOWER AUDIT t / PERIOD LIST / REWARD UNPAID
-REWARD SETTLE w no / NOTICE FAILING 0
+REWARD SETTLE w no / NOTICE FAILING 0 / NOTICE OFFER r 9999 1 / NOTICE DOWNTIME 0
+NOTICE WARN 2020-01 t 1000 90 / SETTINGS SET web.public true / SETTINGS SHOW / SETTINGS SECRETS
+NODE SITE 1 Bern / NODE SITES
+NODE INVITE abababababababababababababababababababababababababababababababab 60 0
+FLEET CORRECT c no 2020-01 why WEIGHT 2 / FLEET WITHDRAW c no why / LOGIN PROPOSALS / LOGIN DECIDE 1 REJECT
+OWNER SET left / OWNER UNSETTLED left / OWNER ERASE left / MONEY BANK [] / MONEY DOUBTS 0
 REWARD TOP 2 / REWARD HISTORY w COUNT 1 / REWARD ADJUST w 5 why a1 / REWARD PAYOUT p 0 / FLUSHALL
 """
 REWARDS = {"interval_ms": 1000, "penalty": 1, "max_spam": 2, "ban_threshold": 4, "ban_cooldown_s": 1}
 PAGES = "/ /cluster /status /health/live /health/ready /metrics /f/w /o/o /public /api/v1/followers/t"
 PLAN = {"currency": "EUR", "pool": 100}
-FLEET = "apply export list test excuse window"
+SUBCOMMANDS = {
+    "fleet": "apply export list test excuse window push correct withdraw",
+    "money": "balances payments entries adjust move confirm return reopen reconcile",
+    "plan": "show set",
+    "settings": "show set",
+    "certs": "init node client",
+}
 NODE = """__init__ start stop wait status handle_client start_election send_heartbeat handle_append_entries
 handle_request_vote send_ping_request send_request_vote_request reset_election reset_election_timeout
 become_leader has_responded is_raft_leader ping_nodes turn iterate measure ping_all publish_status"""
@@ -109,8 +123,16 @@ def lost(before: Any, now: Any, name: str = "") -> Iterator[str]:
     elif isinstance(before, list) and isinstance(now, list) and len(before) == len(now):
         for each, its in zip(before, now, strict=True):
             yield from lost(each, its, name)
-    elif before != now:
+    elif isinstance(before, list) and isinstance(now, list) and len(before) == 1:
+        for its in now:  # the items differ by chance, if some of them lack a value
+            yield from lost(before[0], its, name)
+    elif now not in (before, with_optional_arguments(before)):
         yield f"{name}: was {before}, is {now}"
+
+
+def with_optional_arguments(leaf: Any) -> Any:
+    """A command may gain optional arguments, which makes its arity negative."""
+    return re.sub(r"^arity (?=\d)", "arity -", leaf) if isinstance(leaf, str) else leaf
 
 
 def merged(before: Any, now: Any) -> Any:
@@ -129,10 +151,12 @@ def surface(directory: Path, enough: Callable[[Tree], bool]) -> Tree:
     found: Tree = {
         "options": options(),
         "settings": json.loads(msgspec.json.encode(settings.Settings())),
+        "shared settings": dict.fromkeys(SHARED_KEYS, "shared"),
+        "problem codes": dict.fromkeys(map(str, Code), "code"),
+        "routes": routes(),
+        "environment": environment(),
         "python": python(),
     }
-    variables = "\n".join(file.read_text() for file in ROOT.glob("super_node/cli/*.py"))
-    found["environment"] = dict.fromkeys(re.findall(r'"(SUPER_NODE_[A-Z]+)"', variables), "read")
     with EmbeddedServer(directory / "mongo", port=free_port()) as server:
         mongodb, checks = {"uri": server.uri, "name": "surface"}, {"networks": ["127.0.0.1"]}
         cluster = Cluster(
@@ -199,14 +223,35 @@ def run(*words: str) -> tuple[int, str]:
 def options() -> Tree:
     """The commands of super_node.py with what each takes."""
     found: Tree = {}
+    subcommands = [f"{name} {each}" for name, names in SUBCOMMANDS.items() for each in names.split()]
     with mock.patch.dict(os.environ, COLUMNS="200"):
-        for name in ("super_node.py", *CLI_COMMANDS, *(f"fleet {each}" for each in FLEET.split())):
+        for name in ("super_node.py", *CLI_COMMANDS, *subcommands):
             text = run(*(() if name == "super_node.py" else name.split()), "--help")[1]
             flags = re.findall(r"(?m)^  (?:-h, )?(--[a-z-]+)((?: \S+)?)", text)
             found[name] = {flag: "takes a value" if value.strip() else "switch" for flag, value in flags}
             usage = re.sub(r"\[.*?\]|--\S+ \S+", "", " ".join(text.partition("\n\n")[0].split()))
             found[name] |= dict.fromkeys(re.findall(r" ([A-Z_]{3,})(?= |$)", usage), "argument")
     return found
+
+
+def environment() -> Tree:
+    """Return the variables that the command line reads, apart from the settings."""
+    sources = "\n".join(file.read_text() for file in ROOT.glob("super_node/cli/*.py"))
+    names = re.findall(r'"(SUPER_NODE_[A-Z]+)"', sources)
+    with mock.patch.object(os.environ, "get", wraps=os.environ.get) as get:
+        run("setup", "--help")
+    names += [call.args[0] for call in get.call_args_list if call.args[0].startswith("SUPER_NODE_SETUP_")]
+    return dict.fromkeys(names, "read")
+
+
+def routes() -> Tree:
+    """Return each method and path of the HTTP port, without the names of the path's variables."""
+    return {
+        f"{method} {re.sub('<.*?>', '*', route.rule)}": "served"
+        for of_endpoint in ROUTES.values()
+        for route in of_endpoint
+        for method in route.methods
+    }
 
 
 def python() -> Tree:

@@ -62,16 +62,20 @@ commands:
   fleet|apply: arity -4 write
   fleet|audit: arity -2 readonly
   fleet|cancel: arity 3 write
+  fleet|correct: arity -6 write
+  fleet|corrections: arity 3 readonly
   fleet|excuse: arity -6 write
   fleet|help: arity 2
   fleet|lease: arity 4 write
   fleet|list: arity -2 readonly
   fleet|post: arity 5 write
   fleet|posts: arity 2 readonly
+  fleet|preview: arity 4 readonly
   fleet|test: arity -3
   fleet|testall: arity -3
   fleet|unpost: arity 3 write
   fleet|windows: arity 2 readonly
+  fleet|withdraw: arity 5 write
   flushall: arity -1 write
   flushdb: arity -1 write
   follower: arity -2
@@ -113,10 +117,12 @@ commands:
   latency|reset: arity -2
   login: arity -2
   login|add: arity -5 write
+  login|decide: arity 4 write
   login|help: arity 2
   login|invite: arity 3 write
   login|link: arity 5 write
   login|list: arity -3 readonly
+  login|proposals: arity 2 readonly
   login|restore: arity 3 write
   login|revoke: arity 3 write
   mget: arity -2 readonly
@@ -124,8 +130,10 @@ commands:
   money|adjust: arity 7 write
   money|approve: arity 4 write
   money|balances: arity -3 readonly
+  money|bank: arity 3 write
   money|book: arity 2 write
   money|confirm: arity -3 write
+  money|doubts: arity -3 readonly
   money|entries: arity 4 readonly
   money|export: arity 7 write
   money|find: arity -3 readonly
@@ -138,31 +146,46 @@ commands:
   money|payout: arity 3 readonly
   money|prepare: arity 6 write
   money|reconcile: arity -5 write
+  money|reopen: arity 4 write
   money|return: arity 4 write
+  money|token: arity 4 write
   mset: arity -3 write
   msetnx: arity -3 write
   multi: arity 1
+  node: arity -2
+  node|help: arity 2
+  node|invite: arity 5 write
+  node|site: arity 4 write
+  node|sites: arity 2 readonly
   notice: arity -2
   notice|context: arity -2 readonly
+  notice|downtime: arity 3 readonly
   notice|failing: arity 3 readonly
   notice|followers: arity -3 readonly
   notice|help: arity 2
+  notice|invite: arity 5 write
   notice|lease: arity 4 write
   notice|link: arity 5 write
   notice|list: arity 3 readonly
   notice|mark: arity -5 write
   notice|marks: arity 3 readonly
+  notice|offer: arity 5 write
   notice|payments: arity 4 readonly
+  notice|warn: arity -6 write
+  notice|work: arity 2 readonly
   once: arity -4 write
   owner: arity -2
+  owner|erase: arity 3 write
   owner|help: arity 2
   owner|list: arity -2 readonly
   owner|set: arity -3 write
+  owner|unsettled: arity 3 readonly
   period: arity -2
   period|before: arity 3 readonly
   period|commit: arity 6 write
   period|help: arity 2
   period|list: arity 2 readonly
+  period|override: arity 6 write
   period|page: arity 4 readonly
   period|record: arity 6 write
   period|shares: arity -4 readonly
@@ -241,6 +264,11 @@ commands:
   set: arity -3 write
   setex: arity 4 write
   setnx: arity 3 write
+  settings: arity -2
+  settings|help: arity 2
+  settings|secrets: arity 2 readonly
+  settings|set: arity -4 write
+  settings|show: arity 2 readonly
   slowlog: arity -2
   slowlog|get: arity -2
   slowlog|help: arity 2
@@ -261,6 +289,13 @@ commands:
   watch: arity -2
 environment:
   SUPER_NODE_CONFIG: read
+  SUPER_NODE_SETUP_DATABASE: read
+  SUPER_NODE_SETUP_DOMAIN: read
+  SUPER_NODE_SETUP_EMAIL: read
+  SUPER_NODE_SETUP_HOST: read
+  SUPER_NODE_SETUP_MAIL: read
+  SUPER_NODE_SETUP_NETWORKS: read
+  SUPER_NODE_SETUP_SITE: read
 events:
   cluster:
     adjusted: sent
@@ -398,6 +433,7 @@ http:
         from: number
         name: text
         until: number
+      problems: []
       services:
       - group: text
         health: text
@@ -412,6 +448,7 @@ http:
         unmeasured_percent: number
         uptime_percent: number
         why: text
+      site: text
       unmeasured_percent: number
       uptime_percent: number
   /api/v1/followers:
@@ -466,6 +503,10 @@ http:
         within_ms: number
       claimed: number
       counted_until: number
+      days:
+      - day: number
+        mean_ms: null
+        uptime_percent: null
       departed: bool
       down_s: number
       earned: number
@@ -487,6 +528,7 @@ http:
           ms: number
           node: number
           saw: text
+          site: text
         why: text
       id: text
       joined_at: number
@@ -531,6 +573,10 @@ http:
         reward: number
         turn_every: number
       push: null
+      recent_uptime:
+      - days: number
+        unmeasured_percent: number
+        uptime_percent: number
       removed: bool
       response_times:
       - at: number
@@ -545,6 +591,7 @@ http:
         ms: number
         node: number
         saw: text
+        site: text
       spam: number
       state: text
       turn: number
@@ -680,15 +727,19 @@ http:
         latency_p99_ms: null
         role: text
         round_trip_ms: null
+        site: text
         url: text
         version: text
         voter: bool
+        waiting: bool
   /api/v1/overview:
     answers: 200 application/json
     with:
       at: number
       cluster: text
+      cluster_health: text
       database:
+        enabled: bool
         waiting_rows: number
       fleet:
         active: number
@@ -746,10 +797,13 @@ http:
         latency_p99_ms: null
         role: text
         round_trip_ms: null
+        site: text
         url: text
         version: text
         voter: bool
+        waiting: bool
       node: number
+      problems: []
       term: number
       troubles:
       - at: number
@@ -816,6 +870,10 @@ http:
       unpaid_periods: []
       up_s: number
       uptime_percent: number
+  /api/v1/problems:
+    answers: 200 application/json
+    with:
+      problems: []
   /api/v1/public:
     answers: 200 application/json
     with:
@@ -1009,6 +1067,7 @@ http:
       python_info: gauge
       supernode_amount_total: counter
       supernode_auth_failures_total: counter
+      supernode_backup_last_timestamp_seconds: gauge
       supernode_bans_total: counter
       supernode_build_info: gauge
       supernode_clients_connected: gauge
@@ -1032,6 +1091,8 @@ http:
       supernode_network_peer_sent_bytes_total: counter
       supernode_outbox_dropped_rows_total: counter
       supernode_outbox_rows: gauge
+      supernode_problem_since_timestamp_seconds: gauge
+      supernode_problems: gauge
       supernode_raft_applied_index: gauge
       supernode_raft_commit_index: gauge
       supernode_raft_peer_lag_entries: gauge
@@ -1072,13 +1133,18 @@ http:
       expired_keys: number
       figures:
         applied_index: number
+        backup_at: number
         certificate_expires: number
         clients: number
         commands_s: number
         compiled: bool
+        database_state: text
         disk_free_bytes: number
         fsync_p99_ms: number
         latency_p99_ms: null
+        newest_rules: number
+        problem_starts: []
+        problems: []
         users_digest: text
         version: text
       first_log_index: number
@@ -1109,6 +1175,8 @@ http:
       rules: number
       run_id: text
       silent: []
+      sites:
+        '1': text
       snapshot_index: number
       snapshotting: bool
       term: number
@@ -1124,6 +1192,7 @@ http:
       voted_for: number
       voters:
       - number
+      waiting: []
 mongodb:
   adjustments:
     _id:
@@ -1186,9 +1255,13 @@ mongodb:
     correction: text
     node: text
     reason: text
+    reason_ids:
+    - number
+    revision: Int64
     spans:
     - from: datetime
       until: datetime
+    withdrawn: []
   days:
     _id:
       day: datetime
@@ -1256,6 +1329,7 @@ mongodb:
     earlier_email: text
     email: text
     email_changed_at: null
+    erased_index: Int64
     holder: text
     name: text
     owner: text
@@ -1418,6 +1492,7 @@ mongodb:
     _id: text
     applied_index: Int64
     changed_at: datetime
+    follower: text
     from: datetime
     group: text
     next_week: number
@@ -1445,6 +1520,19 @@ options:
   certs:
     --help: switch
     WHAT: argument
+  certs client:
+    --config: takes a value
+    --dir: takes a value
+    --help: switch
+    NAME: argument
+  certs init:
+    --config: takes a value
+    --dir: takes a value
+    --help: switch
+  certs node:
+    --config: takes a value
+    --dir: takes a value
+    --help: switch
   cli:
     --config: takes a value
     --help: switch
@@ -1468,16 +1556,35 @@ options:
     --config: takes a value
     --dry-run: switch
     --encoding: takes a value
+    --from: takes a value
+    --from-period: takes a value
     --help: switch
     --json: switch
     --prune: switch
     --round-weights: switch
     --scale-weights: takes a value
     --sheet: takes a value
+    --timezone: takes a value
     FILE: argument
+  fleet correct:
+    --config: takes a value
+    --dry-run: switch
+    --enrolled: switch
+    --follower: takes a value
+    --from: takes a value
+    --group: takes a value
+    --help: switch
+    --json: switch
+    --onward: switch
+    --owner: takes a value
+    --period: takes a value
+    --reason: takes a value
+    --timezone: takes a value
+    --weight: takes a value
   fleet excuse:
     --all: switch
     --config: takes a value
+    --dry-run: switch
     --follower: takes a value
     --from: takes a value
     --group: takes a value
@@ -1498,6 +1605,15 @@ options:
     --json: switch
     --owner: takes a value
     --retired: switch
+  fleet push:
+    --config: takes a value
+    --every: takes a value
+    --grace: takes a value
+    --help: switch
+    --json: switch
+    --replace: switch
+    --revoke: switch
+    NAME: argument
   fleet test:
     --config: takes a value
     --help: switch
@@ -1506,6 +1622,7 @@ options:
     --all: switch
     --cancel: switch
     --config: takes a value
+    --follower: takes a value
     --for: takes a value
     --from: takes a value
     --group: takes a value
@@ -1514,6 +1631,12 @@ options:
     --reason: takes a value
     --timezone: takes a value
     --weekly: switch
+  fleet withdraw:
+    --config: takes a value
+    --dry-run: switch
+    --help: switch
+    --json: switch
+    --reason: takes a value
   follower:
     --address: takes a value
     --config: takes a value
@@ -1539,6 +1662,20 @@ options:
     --machine: takes a value
     --name: takes a value
     --port: takes a value
+  invite-node:
+    --add: switch
+    --config: takes a value
+    --help: switch
+    --json: switch
+    --replace: takes a value
+    --valid: takes a value
+  join:
+    --dir: takes a value
+    --help: switch
+    --host: takes a value
+    --own-proxy: switch
+    --site: takes a value
+    TOKEN: argument
   login-link:
     --config: takes a value
     --email: takes a value
@@ -1550,9 +1687,76 @@ options:
   money:
     --help: switch
     SUBCOMMAND: argument
+  money adjust:
+    --config: takes a value
+    --currency: takes a value
+    --help: switch
+    --id: takes a value
+    --json: switch
+    --reason: takes a value
+    AMOUNT: argument
+    OWNER: argument
+  money balances:
+    --config: takes a value
+    --csv: switch
+    --help: switch
+    --json: switch
+    --xlsx: takes a value
+    --year: takes a value
+  money confirm:
+    --config: takes a value
+    --help: switch
+    --json: switch
+    --reason: takes a value
+    PAYMENT: argument
+  money entries:
+    --config: takes a value
+    --csv: switch
+    --help: switch
+    --json: switch
+    --xlsx: takes a value
+    --year: takes a value
+  money move:
+    --amount: takes a value
+    --config: takes a value
+    --currency: takes a value
+    --help: switch
+    --id: takes a value
+    --json: switch
+    --reason: takes a value
+    FROM: argument
+  money payments:
+    --config: takes a value
+    --csv: switch
+    --help: switch
+    --json: switch
+    --open: switch
+    --payout: takes a value
+    --xlsx: takes a value
+    --year: takes a value
+  money reconcile:
+    --config: takes a value
+    --dry-run: switch
+    --help: switch
+    --json: switch
+    FILE: argument
+  money reopen:
+    --all: switch
+    --config: takes a value
+    --help: switch
+    --json: switch
+    --reason: takes a value
+    PAYMENT: argument
+  money return:
+    --config: takes a value
+    --help: switch
+    --json: switch
+    --reason: takes a value
+    PAYMENT: argument
   notify:
     --config: takes a value
     --help: switch
+    --retire: switch
     --test: takes a value
     --trouble-after: takes a value
   owner-access:
@@ -1564,6 +1768,7 @@ options:
     --new-secret: switch
   payout:
     --approve: switch
+    --back-pay: switch
     --config: takes a value
     --csv: switch
     --currency: takes a value
@@ -1594,6 +1799,18 @@ options:
   plan:
     --help: switch
     SUBCOMMAND: argument
+  plan set:
+    --config: takes a value
+    --dry-run: switch
+    --from: takes a value
+    --help: switch
+    --json: switch
+    FILE: argument
+  plan show:
+    --config: takes a value
+    --help: switch
+    --json: switch
+    --period: takes a value
   replace:
     --config: takes a value
     --help: switch
@@ -1602,6 +1819,7 @@ options:
   restore:
     --backup-only: switch
     --config: takes a value
+    --drill: switch
     --help: switch
     --json: switch
     --paid: takes a value
@@ -1617,10 +1835,37 @@ options:
     --since: takes a value
     --until: takes a value
     --xlsx: takes a value
+  settings:
+    --help: switch
+    SUBCOMMAND: argument
+  settings set:
+    --config: takes a value
+    --help: switch
+    --json: switch
+    KEY: argument
+    VALUE: argument
+  settings show:
+    --config: takes a value
+    --help: switch
+    --json: switch
+  setup:
+    --database: takes a value
+    --dir: takes a value
+    --domain: takes a value
+    --email: takes a value
+    --help: switch
+    --host: takes a value
+    --mail: takes a value
+    --networks: takes a value
+    --own-proxy: switch
+    --paid: takes a value
+    --restore: takes a value
+    --site: takes a value
   status:
     --config: takes a value
     --help: switch
     --json: switch
+    --strict: switch
     --watch: takes a value
   super_node.py:
     --config: takes a value
@@ -1628,11 +1873,46 @@ options:
     --id: takes a value
     --version: switch
     COMMAND: argument
+  update-caddy:
+    --help: switch
   verify:
     --help: switch
     --json: switch
     --sha: switch
     DATA_DIR: argument
+problem codes:
+  address_file_unused: code
+  alerts_failing: code
+  backup_failed: code
+  backup_foreign: code
+  backup_old: code
+  certificate_file: code
+  clocks_differ: code
+  database_behind: code
+  database_blocked: code
+  database_unreachable: code
+  disk_full: code
+  disk_low: code
+  heartbeat_failing: code
+  intervals_excused: code
+  link_down: code
+  mail_failing: code
+  messages_failing: code
+  no_alert_address: code
+  no_leader: code
+  no_mail_server: code
+  no_sender: code
+  node_certificate: code
+  node_rejected: code
+  node_removed: code
+  node_unreachable: code
+  renewal_failed: code
+  sender_ignores_settings: code
+  site_certificate: code
+  site_down: code
+  unmeasured: code
+  upgrade_pending: code
+  users_differ: code
 python:
   database.client:
     DatabaseConfigError: class
@@ -1724,6 +2004,7 @@ python:
       (must be given): path
       check_security: by name = True
       environ: argument 2 = None
+      find_files: by name = False
       path: argument 1
   what RaftNode.status() returns:
     applied_index: field
@@ -1758,6 +2039,7 @@ python:
     rules: field
     run_id: field
     silent: field
+    sites: field
     snapshot_index: field
     snapshotting: field
     started_monotonic_s: field
@@ -1767,6 +2049,7 @@ python:
     version: field
     voted_for: field
     voters: field
+    waiting: field
 replies:
   ACL LIST:
   - text
@@ -1893,6 +2176,7 @@ replies:
       serial: number
       user: text
   FLEET CANCEL a: OK
+  FLEET CORRECT c no 2020-01 why WEIGHT 2: error NOFOLLOWER
   FLEET EXCUSE e -1s now why FOLLOWER t:
     done: number
     excused_ms: number
@@ -2004,6 +2288,7 @@ replies:
     reason: text
     seconds: number
     weekly: UTC
+  FLEET WITHDRAW c no why: error NOFOLLOWER
   FLUSHALL: OK
   FLUSHDB: OK
   FOLLOWER AUDIT t:
@@ -2326,12 +2611,30 @@ replies:
     - number
     - number
     - number
+  LOGIN DECIDE 1 REJECT: number
+  LOGIN PROPOSALS:
+    proposals: []
   MGET a no:
   - text
+  MONEY BANK []: number
+  MONEY DOUBTS 0:
+    cursor: null
+    transactions: []
   MSET b 1 c 2: OK
   MSETNX b 1 d 2: number
   MULTI: OK
   MULTI (again): OK
+  NODE INVITE abababababababababababababababababababababababababababababababab 60 0: OK
+  NODE SITE 1 Bern: OK
+  NODE SITES:
+    sites:
+      '1': text
+  NOTICE DOWNTIME 0:
+    cursor: number
+    period: text
+    plan: null
+    services: []
+    turn_ms: number
   NOTICE FAILING 0:
   - number
   - - - text
@@ -2351,9 +2654,13 @@ replies:
   NOTICE MARKS 0:
   - number
   - - - text
+  NOTICE OFFER r 9999 1: number
+  NOTICE WARN 2020-01 t 1000 90: number
   ONCE s 1 INCR a: number
   ONCE s 1 INCR a (again): number
   ONCE s 1 INCR b: error ERR
+  OWNER ERASE left:
+  - text
   OWNER LIST:
     cursor: null
     owners:
@@ -2368,7 +2675,16 @@ replies:
       postcode: text
       street: text
       town: text
+  OWNER SET left: OK
   OWNER SET o NAME O EMAIL o@example.org ACCOUNT DE89370400440532013000: OK
+  OWNER UNSETTLED left:
+    checking: []
+    disputes: []
+    is_erased: bool
+    owed: {}
+    payouts: []
+    periods: []
+    services: []
   PERIOD LIST:
     periods:
     - corrected_at: null
@@ -2394,6 +2710,7 @@ replies:
   - text
   RAFT INFO:
     applied_index: text
+    backup_at: text
     certificate_expires: text
     clock_ahead_s_N: text
     cluster_id: text
@@ -2417,12 +2734,14 @@ replies:
     node_id: text
     pending_requests: text
     priority: text
+    problems: text
     refusal: text
     request_deadline_ms: text
     role: text
     rules: text
     run_id: text
     silent: text
+    sites: text
     snapshot_index: text
     term: text
     threads: text
@@ -2432,6 +2751,7 @@ replies:
     version: text
     voted_for: text
     voters: text
+    waiting: text
   RAFT LEADER:
   - number
   - text
@@ -2505,6 +2825,45 @@ replies:
   SET a 3 IFEQ 9: null
   SETEX e 9 1: OK
   SETNX e 1: number
+  SETTINGS SECRETS:
+    calendar_pending: bool
+    differing: []
+    settings:
+    - at: number
+      key: text
+      source: text
+      user: text
+      value: EUR
+    - at: number
+      key: text
+      source: text
+      user: text
+      value: text
+    - at: number
+      key: text
+      source: text
+      user: text
+      value: bool
+  SETTINGS SET web.public true: OK
+  SETTINGS SHOW:
+    calendar_pending: bool
+    differing: []
+    settings:
+    - at: number
+      key: text
+      source: text
+      user: text
+      value: EUR
+    - at: number
+      key: text
+      source: text
+      user: text
+      value: text
+    - at: number
+      key: text
+      source: text
+      user: text
+      value: bool
   SLOWLOG GET:
   - - number
     - number
@@ -2514,6 +2873,7 @@ replies:
     - text
     - text
   SLOWLOG LEN: number
+  SLOWLOG RESET: OK
   STRLEN a: number
   TIME:
   - text
@@ -2524,7 +2884,143 @@ replies:
   UNLINK g: number
   UNWATCH: OK
   WATCH a: OK
+routes:
+  GET /: served
+  GET /announcements: served
+  GET /announcements/*/edit: served
+  GET /announcements/maintenance: served
+  GET /api/v1/*: served
+  GET /api/v1/audit: served
+  GET /api/v1/audit/*: served
+  GET /api/v1/fleet: served
+  GET /api/v1/followers: served
+  GET /api/v1/followers/*: served
+  GET /api/v1/me: served
+  GET /api/v1/members: served
+  GET /api/v1/openapi.json: served
+  GET /api/v1/overview: served
+  GET /api/v1/owners/*: served
+  GET /api/v1/problems: served
+  GET /api/v1/public: served
+  GET /api/v1/records/*: served
+  GET /api/v1/rewards.*: served
+  GET /api/v1/turns/*: served
+  GET /audit: served
+  GET /cluster: served
+  GET /corrections: served
+  GET /corrections/new: served
+  GET /corrections/withdraw: served
+  GET /excuses/new: served
+  GET /f/*: served
+  GET /f/*/dispute: served
+  GET /f/*/maintenance: served
+  GET /f/*/outages: served
+  GET /f/*/url: served
+  GET /health/*: served
+  GET /jobs/*/*: served
+  GET /join: served
+  GET /login: served
+  GET /login/*/*: served
+  GET /logout: served
+  GET /metrics: served
+  GET /o/*: served
+  GET /o/*/*: served
+  GET /owners/*/account: served
+  GET /owners/*/edit: served
+  GET /owners/*/leave: served
+  GET /owners/*/payments: served
+  GET /owners/*/year: served
+  GET /payouts: served
+  GET /payouts/adjust: served
+  GET /payouts/balances: served
+  GET /payouts/bank: served
+  GET /payouts/entries: served
+  GET /payouts/file: served
+  GET /payouts/journal: served
+  GET /payouts/list.xlsx: served
+  GET /payouts/owed: served
+  GET /payouts/paid: served
+  GET /payouts/payment: served
+  GET /payouts/payments: served
+  GET /payouts/payout: served
+  GET /payouts/periods/*: served
+  GET /payouts/statements.zip: served
+  GET /payouts/undo: served
+  GET /people: served
+  GET /people/*/revoke: served
+  GET /people/proposals: served
+  GET /plan: served
+  GET /public: served
+  GET /public/: served
+  GET /public/badge/*.svg: served
+  GET /public/feed.atom: served
+  GET /public/logo: served
+  GET /push/*: served
+  GET /push/-/test: served
+  GET /requests: served
+  GET /requests/*: served
+  GET /services/*/edit: served
+  GET /services/*/push: served
+  GET /services/new: served
+  GET /settings: served
+  GET /sheet: served
+  GET /sheet/example.csv: served
+  GET /sheet/export: served
+  GET /static/*: served
+  GET /status: served
+  POST /announcements: served
+  POST /announcements/*/edit: served
+  POST /announcements/*/remove: served
+  POST /announcements/maintenance: served
+  POST /announcements/maintenance/cancel: served
+  POST /corrections/new: served
+  POST /corrections/withdraw: served
+  POST /excuses/new: served
+  POST /f/*/dispute: served
+  POST /f/*/maintenance: served
+  POST /f/*/maintenance/end: served
+  POST /f/*/url: served
+  POST /join: served
+  POST /join/dial: served
+  POST /join/offer: served
+  POST /login: served
+  POST /login/*/*: served
+  POST /logout: served
+  POST /owners/*/account: served
+  POST /owners/*/edit: served
+  POST /owners/*/leave: served
+  POST /payouts/adjust: served
+  POST /payouts/bank: served
+  POST /payouts/file: served
+  POST /payouts/owed: served
+  POST /payouts/paid: served
+  POST /payouts/payment: served
+  POST /payouts/payout: served
+  POST /payouts/periods/*: served
+  POST /payouts/undo: served
+  POST /people: served
+  POST /people/*/invite: served
+  POST /people/*/link: served
+  POST /people/*/restore: served
+  POST /people/*/revoke: served
+  POST /people/invite-owners: served
+  POST /people/proposals: served
+  POST /plan: served
+  POST /push/*: served
+  POST /requests/*/decide: served
+  POST /requests/*/withdraw: served
+  POST /services/*/edit: served
+  POST /services/*/enroll: served
+  POST /services/*/push: served
+  POST /services/*/push/revoke: served
+  POST /services/*/retire: served
+  POST /services/new: served
+  POST /settings: served
+  POST /sheet: served
 settings:
+  backup:
+    dir: null
+    keep: 0
   checks:
     at_once: 1000
     ca: null
@@ -2533,6 +3029,7 @@ settings:
     reference: []
   cluster:
     listen: null
+    managed: false
     name: super-node
     nodes:
     - client_port: 7201
@@ -2551,6 +3048,7 @@ settings:
       id: 3
       raft_port: 7103
   database:
+    enabled: true
     intervals_ttl_days: 30
     name: super_node
     outcomes: all
@@ -2563,9 +3061,13 @@ settings:
     format: text
     level: INFO
   notify:
+    alerts: []
     bans: false
     down_after: 2
+    embedded: false
+    heartbeat_url: null
     mail_server: null
+    pending_work: true
   payouts:
     approval: false
     basis: time
@@ -2636,3 +3138,42 @@ settings:
     public: false
     title: null
     url: null
+shared settings:
+  backup.keep: shared
+  database.enabled: shared
+  notify.alerts: shared
+  notify.bans: shared
+  notify.down_after: shared
+  notify.embedded: shared
+  notify.heartbeat_url: shared
+  notify.mail_server: shared
+  notify.pending_work: shared
+  payouts.approval: shared
+  payouts.basis: shared
+  payouts.budgets: shared
+  payouts.cap: shared
+  payouts.currency: shared
+  payouts.decimals: shared
+  payouts.min_measured_percent: shared
+  payouts.minimum: shared
+  payouts.payer_bic: shared
+  payouts.payer_building: shared
+  payouts.payer_country: shared
+  payouts.payer_iban: shared
+  payouts.payer_id: shared
+  payouts.payer_name: shared
+  payouts.payer_postcode: shared
+  payouts.payer_street: shared
+  payouts.payer_town: shared
+  payouts.paypal_decimal_comma: shared
+  payouts.period: shared
+  payouts.pool: shared
+  payouts.rate: shared
+  payouts.steps: shared
+  payouts.timezone: shared
+  payouts.token: shared
+  web.contact: shared
+  web.embed: shared
+  web.public: shared
+  web.title: shared
+  web.url: shared

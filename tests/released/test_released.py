@@ -69,7 +69,7 @@ class Kept:
     def settings(self) -> Settings:
         return load_settings(self.cluster.config, {})
 
-    def check(self) -> None:
+    def check(self, *, is_restored: bool = False) -> None:
         """Starts a node of this release on the data: it gives the answers of then."""
         node = RaftNode(1, settings=self.settings, clock=Then(self.at_ms), rng=random.Random(1))
         node.start()
@@ -82,6 +82,9 @@ class Kept:
             now = answer(words, reply)
             if words == ["FLEET", "AUDIT"]:  # the upgrade records the settings that it takes from config.yaml
                 now["entries"] = [*dropwhile(lambda each: each["action"] == "settings", now["entries"])]
+            if is_restored and words == ["LOGIN", "PROPOSALS"]:  # they may have been rejected since
+                assert now["proposals"] == []
+                continue
             assert (words, same(was, now)) == (words, was)
 
 
@@ -118,7 +121,7 @@ def test_a_backup_is_restored_whole(release: str, tmp_path: Path) -> None:
     backup = found.snapshots[-1].rename(tmp_path / "whole.backup")
     found.data.rename(tmp_path / "old")
     restore(backup, found.settings, lambda _what, _total: None, lambda _more: None)
-    found.check()
+    found.check(is_restored=True)
 
 
 @pytest.mark.parametrize("release", RELEASES[RELEASES.index("0.8.0") :])

@@ -41,6 +41,18 @@ def test_what_is_gone_or_means_something_else_is_named_and_what_is_new_is_not() 
     assert [*lost(before, {name: each for name, each in before.items() if name != "a"})] == ["a: gone"]
 
 
+def test_a_command_may_gain_only_optional_arguments() -> None:
+    assert not [*lost("arity 4 readonly", "arity -4 readonly")]
+    for now in ("arity 5 readonly", "arity -5 readonly", "arity -4 write"):
+        assert [*lost("arity 4 readonly", now)]
+    assert [*lost("arity -4 readonly", "arity 4 readonly")]
+
+
+def test_each_item_of_a_list_keeps_its_fields() -> None:
+    assert not [*lost([{"a": "text"}], [{"a": "text"}, {"a": None}])]
+    assert [*lost([{"a": "text"}], [{"a": "text"}, {"b": "text"}])] == ["a: gone"]
+
+
 def test_a_release_adds_what_is_new_and_changes_nothing() -> None:
     before = {"a": "text", "b": [{"c": None}]}
     now = {"a": "number", "b": [{"c": 1, "d": 2}], "e": 3}

@@ -26,6 +26,7 @@ import hiredis
 from super_node.machine.script_table import KNOWN
 from super_node.runtime.program import VERSION
 from tests.machine.machine_support import SCRIPT_ARGUMENTS
+from tests.released import since_0_11
 from tests.released.kept import CLUSTER, archive_of
 from tests.support.asking import Words, connect, pack, read_replies
 from tests.support.ports import free_ports
@@ -93,15 +94,25 @@ def closed_period(ask: Any) -> str | None:
     return next((each["period"] for each in periods if each["state"] == "closed"), None)
 
 
-def pay_period(ask: Any, checkout: Path, directory: Path) -> list[Words]:
+def pay_period(ask: Any, url: str, checkout: Path, directory: Path) -> list[Words]:
     """Correct the closed period and pay it. Return the questions about owners and money."""
+
+    def payout(*words: str) -> None:
+        command = [sys.executable, "super_node.py", "payout", "--config", str(directory / "config.yaml")]
+        done = subprocess.run([*command, *words], cwd=checkout, check=False, capture_output=True, text=True)
+        assert done.returncode == 0, done.stderr
+
     period = closed_period(ask) or ""
+    if has_shared_settings(checkout):
+        since_0_11.before_payout(ask, period)
     ask([["FLEET", "EXCUSE", "ticket-2", "-10s", "-3s", "our switch", "FOLLOWER", "down"]])
-    payout = ["payout", "money", "--period", period, "--config", str(directory / "config.yaml")]
-    payout += ["--sepa", str(directory / "money.xml")]
-    subprocess.run([sys.executable, "super_node.py", *payout], cwd=checkout, check=True, capture_output=True)
+    payout("money", "--period", period, "--sepa", str(directory / "money.xml"))
+    questions = keep_books(ask, period) if has_books(checkout) else []
+    if has_shared_settings(checkout):
+        since_0_11.after_payout(ask, url, payout)
+        questions += since_0_11.QUESTIONS
     return [
-        *(keep_books(ask, period) if has_books(checkout) else ()),
+        *questions,
         *(["OWNER", "LIST"], ["FLEET", "AUDIT"], ["FLEET", "WINDOWS"], ["REWARD", "UNPAID"]),
         *(["PERIOD", "SHARES", period, 0, "OUTAGES"], ["PERIOD", "PAGE", "money", 0]),
         ["FOLLOWER", "JOIN", CROWD[0], "1.0"],
@@ -221,6 +232,10 @@ def answer(words: Words, reply: Any) -> Any:
         return f"error {str(reply).split()[0]}"
     if words[:2] == ["PLAN", "SHOW"]:
         return json.loads(reply)["change"]  # the rest depends on the node's config.yaml
+    if words == ["NODE", "SITES"]:
+        return json.loads(reply)
+    if words[:1] == ["SETTINGS"]:
+        return [each for each in json.loads(reply)["settings"] if each["source"] != "config.yaml"]
     if isinstance(reply, bytes):
         return json.loads(reply) if words and words[0] in IN_JSON else reply.decode()
     if isinstance(reply, list):
@@ -252,6 +267,11 @@ def has_periods(checkout: Path) -> bool:
 def has_books(checkout: Path) -> bool:
     """From 0.10.0 on."""
     return (checkout / "super_node" / "ledger").is_dir()
+
+
+def has_shared_settings(checkout: Path) -> bool:
+    """From 0.11.0 on."""
+    return (checkout / "super_node" / "ledger" / "settings.py").exists()
 
 
 @contextmanager
@@ -290,6 +310,17 @@ def running(checkout: Path, directory: Path, interval_ms: int) -> Iterator[Any]:
         process.wait(20)
 
 
+@contextmanager
+def keeping_log(directory: Path) -> Iterator[None]:
+    """Put back the segments that OWNER ERASE deletes, so that the whole log can be replayed."""
+    segments = [*directory.glob("node-1/log-*.seg")]
+    for each in segments:
+        (directory / each.name).hardlink_to(each)
+    yield
+    for each in segments:
+        (directory / each.name).replace(each)
+
+
 def let_them_work(ask: Any) -> None:
     """Turns in which some answer and some do not, until the first ones are forgotten."""
     done = 0
@@ -319,9 +350,11 @@ def write(checkout: Path, name: str) -> Path:
                 set_owners(ask, url)
             let_them_work(ask)
             eventually(lambda: not has_periods(checkout) or closed_period(ask), "a closed period", 20)
-        with running(checkout, directory, HOUR_MS) as (ask, _):  # no turn is judged while it is asked
+        # No turn is judged while the node is asked.
+        with keeping_log(directory), running(checkout, directory, HOUR_MS) as (ask, url):
             ask(AFTER)
-            questions = (pay_period(ask, checkout, directory) if has_periods(checkout) else []) + QUESTIONS
+            questions = pay_period(ask, url, checkout, directory) if has_periods(checkout) else []
+            questions += QUESTIONS
             ask([["RAFT", "SNAPSHOT"]])
             ask([["SET", "between", "two snapshots"]])
             ask([["RAFT", "SNAPSHOT"]])

@@ -3,6 +3,7 @@
 A file in scenarios/ has `since`, the first release that can run it, `files` by name, and `steps` by label:
 
     VARIABLE=value ARGUMENT… | FIELD…    a command line; results.py describes the fields
+    get PATH | FIELD…                    requests a page of the node
     until 2027-01-05 SERVICE…            time passes, and these services are down
     edit FILE OLD NEW                    replaces a text
     restart                              restarts the node, which then reads config.yaml again
@@ -21,6 +22,7 @@ import signal
 import subprocess
 import sys
 import tarfile
+import urllib.request
 from contextlib import ExitStack, closing, suppress
 from datetime import UTC, datetime
 from pathlib import Path
@@ -93,6 +95,8 @@ def run(
                     installation.close()
                     installation.pack(archive)
                     installation.start()
+                case ["get", page, "|", *fields]:
+                    results[label] = {"exit": 0} | select_fields(installation.get(page), fields)
                 case _:
                     results[label] = installation.run_command(line)
     return results
@@ -110,6 +114,7 @@ class Installation:
         self._outputs = directory / "stdout", directory / "stderr"
         self._checkout, self._now, self._processes = checkout, _seconds(START), ExitStack()
         ports = dict(zip(("raft_port", "client_port", "http_port"), free_ports(3), strict=True))
+        self._url = f"http://127.0.0.1:{ports['http_port']}"
         self._environment = {
             "PYTHONUTF8": "1",
             "TZ": "UTC",
@@ -143,6 +148,10 @@ class Installation:
 
     def pass_time(self, until: int, down: list[str]) -> None:
         self._now = self._ask(self._node, until=until, down=down)
+
+    def get(self, page: str) -> str:
+        with urllib.request.urlopen(self._url + page, timeout=PATIENCE_S) as response:
+            return str(response.read().decode())
 
     def run_command(self, line: str) -> Result:
         """Return the exit code, the selected output, and the files that were written or deleted."""

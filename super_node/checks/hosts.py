@@ -89,6 +89,10 @@ class Hosts:
         """Return the time between the probes of two services."""
         return self._gaps_s.get(host, GAP_S)
 
+    def free_at(self, host: str) -> float:
+        """Return the time before which admit() refuses another service."""
+        return self._probed.get(host, -math.inf) + self.gap_s(host)
+
     def admit(self, host: str, now: float, most_s: float = GAP_S) -> bool:
         """Return whether a probe may start now, and if so record it. most_s: limits the gap."""
         gap_s = min(self.gap_s(host), most_s)

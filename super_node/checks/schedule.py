@@ -255,10 +255,11 @@ class Schedule:
         """A running probe and a held one need the same ticks, or its result would decide which stalls are
         detected."""
         earliest = now + self._tick_s
-        if self._queued or self._following or self._to_try:
+        if self._lacks_slots or self._following or self._to_try:
             return earliest
         due = self._planned[0][0] if self._planned else math.inf
-        if self._running or self._held or self._report.findings:
+        due = min([due, *map(self._hosts.free_at, self._queued)])
+        if self._queued or self._running or self._held or self._report.findings:
             round_ends = self._order.opened + back_by_s(self._length_s)
             is_awaited = self._trials or (self._unreported and now + self._watch_s >= round_ends)
             due = min(due, now if is_awaited else now + self._watch_s)

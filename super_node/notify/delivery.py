@@ -37,6 +37,7 @@ _FILES = {"keyfile", "pgpprv", "pgppub", "subfile", "template"}
 # With these a URL would follow redirects, hide a failure, or try again on its own.
 _IGNORED = ("redirect", "optional", "retry", "wait")
 _LOGIN = re.compile(r"(?i)^((?:mailto|json|form|xml)s?://)([^/?:]*)(?::([^/?]*))?@(?=[^/?@]*(?:[/?]|\Z))")
+_MAIL_SCHEMES = ("mailto", "mailtos")
 _MAIL_KEYS = "|".join({*NotifyEmail.template_args, "user", "pass", "password", "port"})
 _QUERY_PASSWORD = re.compile(rf"(?i)([?&;]pass(?:word)?=)(.*?)(?=&[\w+-]+=|;(?:{_MAIL_KEYS})=|&?\Z)")
 _ENCODING = "in a password, write / as %2F, ? as %3F, & as %26 and % as %25"
@@ -121,7 +122,7 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
         raise AddressError(
             "this kind of address acts on the machine that runs notify: use email, chat or a webhook"
         )
-    parts = url_to_dict(_with_whole_password(url))  # type: ignore[no-untyped-call]
+    parts = _parsed(_with_whole_password(url))
     if not parts and url.lower().startswith(("http://", "https://")):
         return _Webhook(url)
     if not parts:
@@ -131,7 +132,7 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
     for name in (*_IGNORED, *["targets"] * by_mail):
         parts.pop(name, None)
     parts = {"overflow": "truncate", "cto": ANSWER_S, "rto": ANSWER_S, **parts}
-    service = Apprise.instantiate(parts, asset=_ASSET)
+    service = _instantiated(parts)
     if service is None or (isinstance(service, NotifyEmail) and not service.smtp_host):
         hint = f"; {_ENCODING}" * ("@" in url)
         raise AddressError(
@@ -143,6 +144,24 @@ def service_for(address: str, mail_server: str | None) -> NotifyBase:
         if service.port == mail.IMPLICIT_TLS_PORT and "secure_mode" not in parts:
             service.secure_mode = "ssl"
     return service
+
+
+def _parsed(url: str) -> Any:
+    """Return the parts of an Apprise URL, or None.
+
+    Email bypasses Apprise's registry, which imports the modules of all its services."""
+    if url.partition("://")[0] in _MAIL_SCHEMES:
+        return NotifyEmail.parse_url(url.replace("/#", "/%23"))  # type: ignore[no-untyped-call]
+    return url_to_dict(url)  # type: ignore[no-untyped-call]
+
+
+def _instantiated(parts: dict[str, Any]) -> NotifyBase | None:
+    if parts.get("schema") not in _MAIL_SCHEMES:
+        return Apprise.instantiate(parts, asset=_ASSET)
+    try:
+        return NotifyEmail(**parts | {"asset": _ASSET})  # type: ignore[no-untyped-call]
+    except Exception:  # noqa: BLE001 - Apprise treats any exception as an invalid URL
+        return None
 
 
 def mail_account(address: str, mail_server: str | None) -> mail.Account | None:

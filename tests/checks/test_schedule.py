@@ -196,9 +196,10 @@ def moments_of(tests: Round) -> dict[str, float]:
     return tail | {name: at for at, (name,) in moments.in_body(tests, tail)}
 
 
-def test_a_small_fleet_needs_few_wake_ups(world: World) -> None:
-    world.run(steady(1, named([taking(0)] * 300)))
-    assert world.wake_ups < 450
+@pytest.mark.parametrize("hosts", [300, 30])
+def test_a_small_fleet_needs_few_wake_ups(world: World, hosts: int) -> None:
+    world.run(steady(1, named([taking(0, connect=f"{n % hosts}.test") for n in range(300)])))
+    assert world.wake_ups < 500
 
 
 def test_shared_moments_follow_no_grid_and_no_service_announces_another() -> None:

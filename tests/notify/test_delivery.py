@@ -22,6 +22,7 @@ from super_node.notify import delivery, mail, webhook
 from super_node.notify.delivery import AddressError, Message, send, service_for
 from super_node.runtime.threads import DaemonThreads
 from tests.support.certificates import Authority
+from tests.support.cluster import ROOT
 from tests.support.inboxes import Got, MailServer, Webhook, inbox
 from tests.support.waiting import eventually
 
@@ -281,3 +282,12 @@ def test_a_plain_url_follows_no_redirect() -> None:
     with inbox(Webhook) as hook, pytest.raises(AddressError, match="status 302"):
         hook.statuses["/a"] = 302
         send(f"http://{hook.at}/a", None, HELLO)
+
+
+def test_email_does_not_load_the_other_services() -> None:
+    code = (
+        "import sys; from super_node.notify.delivery import service_for; "
+        "service_for('ann@example.org', 'mailtos://fleet:secret@example.org'); "
+        "sys.exit('apprise.plugins.slack' in sys.modules)"
+    )
+    subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)

@@ -6,6 +6,7 @@ start, and must not undo what people have changed since.
 
 from __future__ import annotations
 
+import hashlib
 import time
 
 from msgspec.structs import replace
@@ -22,6 +23,8 @@ from super_node.operations.settings import change, read_shared
 from super_node.operations.sites import read_sites
 from super_node.remote.cluster import connect
 from super_node.runtime.asking import Asker, OldRulesError
+from super_node.security.pem import first_in_der
+from super_node.security.tls import files_of
 from super_node.settings import Settings
 from super_node.settings.shared import with_values
 
@@ -146,7 +149,11 @@ class FirstStart:
             warn("you get no alerts or login links by mail: repeat this command with --email and --mail")
         lines = ["", "Log in with this link. It works once, within an hour:", f"  {link}"]
         if not settings.web.url:
-            lines.append(f"Without a domain, browsers warn until they trust {installation.certs}/ca.pem.")
+            certificate = first_in_der(files_of(settings.security.tls, installation.progress().node_id).cert)
+            lines.append(
+                "Without a domain, browsers warn. Continue if the certificate has this SHA-256 fingerprint:"
+            )
+            lines.append(f"  {hashlib.sha256(certificate).hexdigest()}")
         elif not installation.is_service:
             lines.append(f"The link needs a proxy, such as `caddy run --watch` in {installation.data}/caddy.")
         elif not self._uses_caddy:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 import shutil
 import socket
+import ssl
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 import requests
@@ -45,6 +48,8 @@ def test_one_command_leaves_a_login_mail_and_a_backup_that_restores(
         with requests.Session() as browser:
             browser.trust_env = False
             assert browser.get(link, verify=str(first.directory / "certs/ca.pem"), timeout=20).ok
+        served = ssl.get_server_certificate((urlsplit(link).hostname, urlsplit(link).port))
+        assert hashlib.sha256(ssl.PEM_cert_to_DER_cert(served)).hexdigest() in printed
         backup = str(eventually(lambda: sorted(first.directory.glob("data/backups/*/*.backup")))[0])
         eventually(lambda: first.run("status", "--strict").returncode == 0, "no problem")
         settings = shared(first)

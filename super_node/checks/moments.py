@@ -73,9 +73,10 @@ def in_body(tests: Round, carried: Container[str]) -> Iterator[tuple[float, list
             batch = [tests.checks[name] for name in names]
             last_s = body_s(batch, length_s)
             moment_s = _draw(seed, f"body {tests.interval} {label}") * last_s
-            moment_s = _shared(tests, batch, moment_s, 0, last_s)
             if moment_s < passed_s and passed_s > slack_s(length_s):
                 moment_s = passed_s + moment_s / passed_s * max(last_s - passed_s, 0)
+            else:
+                moment_s = _shared(tests, batch, moment_s, 0, last_s)
             yield moment_s, left
 
 
@@ -96,7 +97,7 @@ def _shared(tests: Round, batch: list[Check], moment_s: float, first_s: float, l
         return moment_s
     length_s = tests.length_ms / 1000
     services = max(len(tests.checks), len(tests.upcoming))
-    span_s = min(longest_gap_s(length_s), length_s * PER_SPAN / services)
+    span_s = min(2 * longest_gap_s(length_s), length_s * PER_SPAN / services)
     number = int(moment_s / span_s)
     begins_s = max(number * span_s, first_s)
     ends_s = min((number + 1) * span_s, last_s)

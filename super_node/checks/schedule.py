@@ -42,7 +42,8 @@ from super_node.ledger.measurement.findings import PASSED, Saw, pack
 TICK_S = (0.005, 0.05)  # shortest, longest. Probes start at ticks: several together cost less than each alone
 WATCH_S = 0.2  # between ticks that start nothing and only detect stalls, at most
 REPORT_S = (0.1, 2.0)  # between two reports: shortest, longest
-MOST_STARTS = 4  # of different batches in one tick: a backlog that starts at once would stall the process
+MOST_STARTS = 16  # of different batches in one tick
+BACKLOG_STARTS = 4  # in each further tick: a backlog that starts at once would stall the process
 PLANNING_S = 0.02  # in one tick, for the same reason
 LONGEST_STALL_S = 1.0  # during a longer one, a healthy service may give up on the connection
 NOISE_S = 0.05  # a shorter delay does not prevent the measurement of any WITHIN
@@ -108,7 +109,7 @@ class Schedule:
         self._upcoming: list[_Job] = []  # jobs in the tail, for the next round
         self._trials: set[asyncio.Task[Tried]] = set()  # the loop has only weak references to its tasks
         self._with_slot: set[_Probe] = set()
-        self._lacks_slots = False
+        self._lacks_slots = self._has_backlog = False
         # The stages of a job and its probes:
         self._planning: Iterator[None] = iter(())
         self._planned: list[tuple[float, int, _Job]] = []  # a heap, by moment
@@ -244,12 +245,12 @@ class Schedule:
         self._following = self._start_admitted(self._following, now)
         while self._planned and self._planned[0][0] <= now:
             self._enqueue(heappop(self._planned)[2])
-        has_backlog = self._start_queued(now)
+        self._has_backlog = self._start_queued(now)
         self._to_try = self._start_admitted(self._to_try, now)
         pause_s = 0 if self._ends == math.inf else _between(self._length_s / 30, *REPORT_S)
         if self._report.findings and now - self._reported >= pause_s:
             self._flush()
-        self._clock.tick_at(now if is_planning or has_backlog else self._next_tick(now))
+        self._clock.tick_at(now if is_planning or self._has_backlog else self._next_tick(now))
 
     def _next_tick(self, now: float) -> float:
         """A running probe and a held one need the same ticks, or its result would decide which stalls are
@@ -280,13 +281,14 @@ class Schedule:
     def _start_queued(self, now: float) -> bool:
         """Start the jobs that hosts and slots allow, taking the hosts in turns. Return whether more could."""
         batches: set[str] = set()
+        most = BACKLOG_STARTS if self._has_backlog else MOST_STARTS
         self._lacks_slots, refused = False, 0
         while refused < len(self._queued):
             host, queue = next(iter(self._queued.items()))
             job = queue[0][2]
             if job.result is not None or now + wait_s(job.check, job.length_s) > job.ends:
                 self._cancel(heappop(queue)[2], _TOO_LATE)
-            elif len(batches) >= MOST_STARTS and job.batch not in batches:
+            elif len(batches) >= most and job.batch not in batches:
                 return True
             # A job takes all its slots at once, or its silent endpoints could keep the others from starting.
             elif self._with_slot and len(self._with_slot) + len(job.check.endpoints) > self._slots:

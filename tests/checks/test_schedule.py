@@ -207,7 +207,7 @@ def test_shared_moments_follow_no_grid_and_no_service_announces_another() -> Non
     drawn = [moments_of(steady(interval, checks)) for interval in range(3000)]
     tenths = Counter(int(each["0"] % 1 * 10) for each in drawn)
     assert len(tenths) == 10 and all(abs(count - 300) < 4 * 300**0.5 for count in tenths.values())
-    assert 0 < sum(each["0"] == each["1"] for each in drawn) < 0.03 * len(drawn)
+    assert 0 < sum(each["0"] == each["1"] for each in drawn) < 0.05 * len(drawn)
 
 
 @pytest.mark.parametrize(("rules", "within_ms", "count"), [(11, None, 61), (10, None, 600), (11, 100, 600)])
@@ -220,7 +220,7 @@ def test_moments_are_not_shared_beside_older_nodes_or_with_a_strict_limit(
 
 def test_a_late_round_spreads_its_overdue_probes(world: World) -> None:
     world.round([taking(0.01)] * 400, 60, 30)
-    assert world.most < 20
+    assert world.most < 3 * moments.PER_SPAN  # only those of one shared moment run together
 
 
 def test_probes_in_the_tail_survive_the_next_round_s_arrival(world: World) -> None:

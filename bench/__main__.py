@@ -30,6 +30,8 @@ from bench import (
     backups,
     checks,
     comeback,
+    comparison,
+    cost,
     daily_totals,
     dashboards,
     distance,
@@ -50,6 +52,7 @@ RESULTS, PAGE = ROOT / "bench/results.yaml", ROOT / "docs/benchmarks.md"
 IN_MEMORY = ("tmpfs", "ramfs")
 # Each with its share of --minutes. What a case leaves of it goes to the next ones.
 CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
+    "cost": (cost.beside_prometheus, 1200),
     "speed": (loads.speed, 240),
     "etcd": (loads.beside_etcd, 40),
     "sizes": (loads.sizes, 80),
@@ -59,17 +62,17 @@ CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
     "failover": (failover.failover, 55),
     "clients": (comeback.clients, 300),
     "distance": (distance.distance, 900),
-    "followers": (followers.ten_thousand, 90),
+    "followers": (followers.ten_thousand, 270),
     "scoring": (scoring.cost_of_a_turn, 150),
     "idle": (idle.idle_and_status, 100),
     "probes": (probes.beside_exporter, 700),
     "checks": (checks.beside_sets, 390),
-    "periods": (periods.close_and_pay, 400),
+    "periods": (periods.close_and_pay, 1200),
     "backups": (backups.while_probing, 360),
     "memory": (small_machine.memory, 450),
     "dashboards": (dashboards.open_and_watch, 750),
     "days": (daily_totals.memory, 400),
-    "million": (followers.million, 500),
+    "million": (followers.million, 1500),
 }
 
 
@@ -78,7 +81,7 @@ class OutOfTime(BaseException):
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """0; 1 if a case failed; 2 for wrong arguments; 130 after Ctrl-C. A missed goal is no failure."""
+    """0; 1 if a case failed; 2 for wrong arguments; 130 after Ctrl-C."""
     options = parse(arguments)
     if options.render:
         PAGE.write_text(page(yaml.safe_load(RESULTS.read_text())))
@@ -112,6 +115,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         _save(recorded)
         PAGE.write_text(page(recorded))
     print(sections(results))
+    if options.against:
+        print(f"\n{comparison.section(results)}")
     return int(any("failed" in found for found in results["cases"].values()))
 
 
@@ -138,7 +143,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     add(
         "--minutes",
         type=float,
-        default=90.0,
+        default=180.0,
         metavar="N",
         help="for all cases together; default: %(default)s",
     )

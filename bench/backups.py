@@ -6,6 +6,7 @@ import math
 import subprocess
 import time
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 from bench import timed_node
@@ -36,21 +37,23 @@ def while_probing(run: Run) -> dict[str, Any]:
         founded(_restored(run, http.url, settings), timed_node.command(run.program)) as nodes,
         Link((HOST, nodes.server().port), 30) as link,
     ):
-        began, term = time.monotonic(), _highest(nodes, "term")
-        delays_s = []
+        term = _highest(nodes, "term")
+        delays_s, longest_ms = [], []
         for number in range(rounds):
             run.tell(f"{count:,} services: waiting for backups", number, rounds)
             before, changed = _highest(nodes, "applied_index"), time.monotonic()
             link.ask("OWNER", "SET", "owner-0", "ACCOUNT", f"account-{number}@example.org")
             sizes = [_backup_after(run.directory / f"backups/node-{n}", before).size for n in nodes.ids]
             delays_s.append(time.monotonic() - changed)
+            steps = (step for n in nodes.ids for step in timed_node.steps_in(nodes.log_of(n)))
+            times_ms = (step.clock_ms for step in steps if step.at >= changed)
+            longest_ms.append(max(times_ms, default=timed_node.LONG_MS))
         elections = _highest(nodes, "term") - term
-        steps = [step for n in nodes.ids for step in timed_node.steps_in(nodes.log_of(n)) if step.at >= began]
     return {
         "backups": rounds * len(sizes),
         "megabytes": rounded(max(sizes) / 1e6),
         "delay_s": rounded(max(delays_s)),
-        "step_ms": max((each.clock_ms for each in steps), default=timed_node.LONG_MS),
+        "step_ms": median(longest_ms),
         "elections": elections,
     }
 

@@ -1,4 +1,4 @@
-"""The section of the page that compares two builds of super node, from the results of several cases."""
+"""Compares two builds of super node. The result is printed, and is no part of the page."""
 
 from __future__ import annotations
 
@@ -6,68 +6,49 @@ from collections.abc import Iterator, Mapping, Sequence
 from statistics import median
 from typing import Any
 
-from bench.followers import JOINING
 from bench.loads import OTHER, OURS
-from bench.markdown import number, spread, table, verdict
+from bench.markdown import number, spread, table
 
-RATE_GOAL, STEP_GOAL = 1.05, 0.5
-# By case and figure: its label, and the highest ratio that reaches its goal.
-COSTS: dict[str, dict[str, tuple[str, float | None]]] = {
+# The labels of CPU times, by case and figure.
+COSTS = {
     "scoring": {
-        "leader": ("a probed turn, from the log entry to MongoDB, µs", 0.33),
-        "apply": ("the part that every node does, µs", None),
-        "mongod": ("`mongod` for that turn, µs", None),
-        "reported": ("scoring a reported turn, µs", None),
-        "join": ("applying a JOIN, µs", None),
+        "leader": "a probed turn, from the log entry to MongoDB, µs",
+        "apply": "the part that every node does, µs",
+        "mongod": "`mongod` for that turn, µs",
+        "reported": "scoring a reported turn, µs",
+        "join": "applying a JOIN, µs",
     },
     "idle": {
-        "idle_ms": ("three idle nodes, ms per second", 0.5),
-        "status_ms": ("`super-node status`, ms", 0.5),
+        "idle_ms": "three idle nodes, ms per second",
+        "status_ms": "`super-node status`, ms",
     },
 }
 
 
-def section(results: Mapping[str, Any]) -> list[str]:
-    """Return the section's paragraphs, or none if only one build was measured."""
-    rows = list(_rows(results["cases"]))
-    other = results.get("machine", {}).get("against", "")
-    text = (
-        f"Both builds are measured in this run{other and f'; the other is {other}'}. Times are CPU times. A "
-        "longest step is the maximum of one run of each build. It can vary threefold between runs, so its "
-        "ratio is unreliable. The sections below describe the loads."
-    )
-    head = ["", OURS, OTHER, "ratio", "goal", ""]
-    return ["## Compared with the previous release", text, table(head, rows)] if rows else []
+def section(results: Mapping[str, Any]) -> str:
+    """Return a table of the figures that were measured for both builds."""
+    head = ["", OURS, OTHER, "ratio"]
+    return f"## Compared with the other build\n\n{table(head, _rows(results['cases']))}"
 
 
 def _rows(cases: Mapping[str, Any]) -> Iterator[list[str]]:
     both = {case: found for case, found in cases.items() if OTHER in found}
     for case in filter(both.get, COSTS):
-        for key, (label, goal) in COSTS[case].items():
-            yield _row(label, both[case][OURS][key], both[case][OTHER][key], goal)
-    if found := both.get("periods"):
-        builds = found["sizes"][-1], found[OTHER]
-        ours, theirs = ([max(each["closing_cpu_ms"], each["paying_cpu_ms"])] for each in builds)
-        yield _row("longest step while a period is closed and paid, ms", ours, theirs, STEP_GOAL)
+        for key, label in COSTS[case].items():
+            yield _row(label, both[case][OURS][key], both[case][OTHER][key])
+    for found in cases.get("periods", {}).get("sizes", ()):
+        for phase in ("closing", "paying") if OTHER in found else ():
+            key = f"{phase}_cpu_ms"
+            yield _row(f"longest step while {phase} a period, CPU ms", [found[key]], [found[OTHER][key]])
     if found := both.get("million"):
-        ours, theirs = (
-            [max(phase["step_cpu_ms"] for name, phase in each["phases"].items() if name != JOINING)]
-            for each in (found, found[OTHER])
-        )
-        yield _row(f"longest step with {found['followers']:,} followers, ms", ours, theirs, STEP_GOAL)
-    for load, systems in cases.get("speed", {}).items():
-        if isinstance(systems, Mapping) and OTHER in systems:
-            yield _row(f"{load}, per second", systems[OURS]["rate"], systems[OTHER]["rate"], RATE_GOAL)
+        label = f"longest step with {found['followers']:,} followers, CPU ms"
+        yield _row(label, [found["step_cpu_ms"]], [found[OTHER]["step_cpu_ms"]])
+    for found in cases.values():
+        for load, systems in found.get("loads", found).items():
+            if isinstance(systems, Mapping) and OTHER in systems:
+                yield _row(f"{load}, per second", systems[OURS]["rate"], systems[OTHER]["rate"])
 
 
-def _row(label: str, ours: Sequence[float], theirs: Sequence[float], goal: float | None) -> list[str]:
+def _row(label: str, ours: Sequence[float], theirs: Sequence[float]) -> list[str]:
     ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
-    row, ratio = (
-        [label, number(median(ours)), number(median(theirs)), spread(ratios)],
-        round(median(ratios), 2),
-    )
-    if goal is None:
-        return [*row, "", ""]
-    return row + (
-        [f"≥ {goal}", verdict(ratio >= goal)] if goal > 1 else [f"≤ {goal}", verdict(ratio <= goal)]
-    )
+    return [label, number(median(ours)), number(median(theirs)), spread(ratios)]

@@ -13,8 +13,6 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DAYS
 from super_node.runtime.rules import NEWEST, Rules
 
-GOAL_BYTES = 1500  # for each service
-
 
 def memory(run: Run) -> dict[str, dict[str, float]]:
     """Return the figures of both processes."""

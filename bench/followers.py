@@ -11,6 +11,7 @@ import os
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -19,7 +20,7 @@ from pymongo import MongoClient
 from bench import timed_node
 from bench.figures import percentile, rounded
 from bench.fleet import Fleet, name_of
-from bench.loads import OTHER
+from bench.repeats import repeated
 from bench.run import Run
 from bench.servers import HOST, Nodes, Server, cluster, until
 from super_node.demo.mongodb import STAND_IN, EmbeddedServer
@@ -121,6 +122,10 @@ def unpaid(acknowledged: Mapping[str, int], earned: Mapping[str, int]) -> int:
 
 def ten_thousand(run: Run) -> dict[str, Any]:
     """Each has a connection of its own, and a turn in every interval."""
+    return repeated(replace(run, against=()), _ten_thousand)
+
+
+def _ten_thousand(run: Run) -> dict[str, Any]:
     count, interval_s = run.amounts.followers, run.amounts.interval_s
     with (
         EmbeddedServer(run.directory / "mongodb", HOST, free_port()) as mongo,
@@ -154,7 +159,7 @@ def ten_thousand(run: Run) -> dict[str, Any]:
 
 def million(run: Run) -> dict[str, Any]:
     """They share 99 connections. With fewer followers an interval still has up to TURNS turns."""
-    return _million(run) | ({OTHER: _million(run.of_other_build())} if run.against else {})
+    return repeated(run, _million)
 
 
 def _million(run: Run) -> dict[str, Any]:
@@ -200,7 +205,8 @@ def _million(run: Run) -> dict[str, Any]:
                 )
         watch.found["elections"] = nodes.number(nodes.leader(), "term") - term
         watch.audit(watch.finish())
-        return watch.found
+    serving = [phase for name, phase in watch.found["phases"].items() if name != JOINING]
+    return watch.found | {key: max(phase[key] for phase in serving) for key in ("step_ms", "step_cpu_ms")}
 
 
 def _addresses(nodes: Nodes) -> list[tuple[str, int]]:

@@ -1,5 +1,6 @@
 #!/bin/sh
-# The peers of the benchmarks, from apt: redis-server with redis-benchmark, etcd, HAProxy, dnsmasq and blackbox_exporter.
+# The peers of the benchmarks, from apt: redis-server with redis-benchmark, etcd, HAProxy, dnsmasq, nginx, Prometheus
+# and blackbox_exporter.
 # Nothing is done where they are there already. Debian starts them as services; `systemctl disable --now` ends that.
 set -eu
 
@@ -15,6 +16,8 @@ have redis-server || wanted="$wanted redis-server"
 have redis-benchmark || wanted="$wanted redis-tools"
 have haproxy || wanted="$wanted haproxy"
 have prometheus-blackbox-exporter || wanted="$wanted prometheus-blackbox-exporter"
+have prometheus || wanted="$wanted prometheus"
+have nginx || wanted="$wanted nginx-light"
 have dnsmasq || wanted="$wanted dnsmasq-base"
 have etcd || wanted="$wanted etcd-server"
 if [ -n "$wanted" ]; then

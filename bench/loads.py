@@ -43,7 +43,7 @@ class Load:
 
 
 def five_loads(keys: int) -> list[Load]:
-    """Those that have a goal."""
+    """Return the loads that are compared with redis-server."""
     return [
         Load("SET, 1 client", "set", 1, keys),
         Load("SET, 50 clients", "set", 50, keys),

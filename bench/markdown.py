@@ -19,11 +19,6 @@ def number(value: float) -> str:
     return f"{value:,.{0 if value >= 100 else 1 if value >= 1 else 2}f}"
 
 
-def verdict(reached: bool) -> str:
-    """Return the last cell of a row with a goal."""
-    return "reached" if reached else "**missed**"
-
-
 def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Return a table whose figures are aligned to the right."""
     rule = ["---", *["---:"] * (len(head) - 1)]

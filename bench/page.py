@@ -8,32 +8,18 @@ from statistics import median
 from textwrap import fill
 from typing import Any
 
-from bench import comparison, daily_totals, distance, probes, small_machine
+from bench import comparison, cost_page, distance, probes, small_machine
 from bench.checks import A_MINUTE
 from bench.comeback import PATIENCE_S
 from bench.figures import percentile
 from bench.followers import JOINING, LONG_STEP_MS, MONGODB_S, TURNS
-from bench.loads import OTHER, OURS, REDIS, SNAPSHOT_EVERY, Compared, Series
-from bench.markdown import number, spread, table, verdict
+from bench.loads import OTHER, OURS, SNAPSHOT_EVERY, Compared, Series
+from bench.markdown import number, spread, table
 from bench.scored_turns import DOWN_SHARE
 from bench.sites import SITES
 from bench.timed_node import LONG_MS
 
 Found = Mapping[str, Any]
-
-# The goals for the ratio to redis-server's rate, by load.
-RATIOS = {
-    "SET, 1 client": 0.50,
-    "SET, 50 clients": 0.65,
-    "SET, 50 clients, pipeline 16": 0.50,
-    "SET, 200 clients": 0.70,
-    "GET, 50 clients, quorum read": 0.75,
-}
-FAILOVER_MS = 100
-BESIDE_CHECKS = 0.9  # of the rate without them
-BESIDE_DASHBOARDS, FIRST_VIEW_S = 0.95, 1
-PERIOD_S, PERIOD_STEP_MS = 10, 50
-OVER_MINIMUM = 1.05  # of a read's latency between continents
 
 HEAD = """\
 # Benchmarks
@@ -54,33 +40,40 @@ systems they are compared with and the load generator share the same cores.
 The baseline is a single `redis-server` with `appendfsync always`, which has no replication or consensus. In
 each round, `redis-benchmark` loads each system in turn for about {seconds} s. Ratios are computed within a
 round. Tables show the median of the rounds, with the quartiles in parentheses. CPU time is given as that of
-the node under load + the mean of the other nodes."""
+the node under load + the mean of the other nodes.
+
+A *step* is one iteration of a node's worker loop, during which the node answers no request. The longest step
+varies widely, so the cases with followers and pay periods run {runs} times. Their tables show medians, and
+totals for losses and errors."""
 
 AGAIN = """\
 ## Run the benchmarks
 
 ```sh
-make bench                                          # run everything and rewrite this page: up to 90 minutes
+make bench                                          # run everything and rewrite this page: up to 3 hours
 make bench-quick                                    # only the five ratios to redis-server: 2 minutes
 make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # compare two builds
 make bench BENCH="--only million --million 200000"  # selected cases with other sizes; see --help
+sudo make bench BENCH="--only cost"                 # beside Prometheus: 17 minutes
 make bench BENCH="--only clients"                   # client failover: 4 minutes
 sudo make bench BENCH="--only probes --record"      # repeat one case, and rewrite its section
 sudo make bench BENCH="--only distance"             # three continents, beside etcd: 10 minutes
 .venv/bin/python -m bench --render                  # regenerate this page from bench/results.yaml
-```"""
+```
+
+`make bench` also measures the previous release, in alternating order, and prints the ratios."""
 
 
 def page(results: Found) -> str:
     """The whole page."""
     amounts = results["amounts"]
-    head = HEAD.format(**results["machine"], tenth=amounts["keys"] // 10, seconds=amounts["seconds"])
+    head = HEAD.format(**results["machine"], tenth=amounts["keys"] // 10, **amounts)
     return "\n\n".join([head, sections(results), AGAIN]) + "\n"
 
 
 def sections(results: Found) -> str:
     """A section for each case that was run."""
-    parts = comparison.section(results)
+    parts: list[str] = []
     for case, found in results["cases"].items():
         title, section = _SECTIONS[case]
         failed = [f"**Not measured:** `{found[key]}`" for key in ("failed", "skipped") if key in found]
@@ -95,11 +88,7 @@ def sections(results: Found) -> str:
 
 
 def _speed(found: Compared, amounts: Found) -> list[str]:
-    rows = []
-    for load, goal in RATIOS.items():
-        ratios = _ratios(found[load][OURS], found[load][REDIS])
-        rows.append([load, f"{goal:.2f}", spread(ratios), verdict(round(median(ratios), 2) >= goal)])
-    return [table(["× redis-server", "goal", f"{amounts['rounds']} rounds", ""], rows), _compared(found)]
+    return [f"Each load has {amounts['rounds']} rounds.", _compared(found)]
 
 
 def _scoring(found: Found, amounts: Found) -> list[str]:
@@ -118,15 +107,11 @@ def _days(found: Found, amounts: Found) -> list[str]:
         "midnight_us": "a service's first turn of a day, µs",
     }
     rows = [[name, number(found["without"][key]), number(found["with"][key])] for key, name in names.items()]
-    added_mb = found["with"]["memory_mb"] - found["without"]["memory_mb"]
-    goal_mb = daily_totals.GOAL_BYTES * amounts["services"] / 1e6
     return [
         f"One process, run from the sources, applies 90 days of {amounts['services']:,} probed services with "
         f"one turn a day. Every day has unmeasured time, and {DOWN_SHARE:.0%} of the days have downtime. "
-        "Another process does the same under rules version 10, which keeps no daily totals.",
+        "Another process does the same without daily totals.",
         table(["", "without the totals", "with the totals"], rows),
-        f"The totals add {number(added_mb)} MB of memory. The goal is at most {goal_mb:g} MB: "
-        f"{verdict(added_mb <= goal_mb)}.",
     ]
 
 
@@ -139,9 +124,7 @@ def _idle(found: Found, _amounts: Found) -> list[str]:
 
 
 def _costs(case: str, found: Found) -> list[str]:
-    if OTHER in found:
-        return ["The results are [above](#compared-with-the-previous-release)."]
-    rows = [[label, number(median(found[OURS][key]))] for key, (label, _) in comparison.COSTS[case].items()]
+    rows = [[label, number(median(found[OURS][key]))] for key, label in comparison.COSTS[case].items()]
     return [table(["", "CPU time"], rows)]
 
 
@@ -209,11 +192,11 @@ def _steady(found: Found, amounts: Found) -> list[str]:
 def _failover(found: Found, _amounts: Found) -> list[str]:
     gaps = found["gaps_ms"]
     figures = map(number, (min(gaps), median(gaps), percentile(gaps, 90), max(gaps)))
-    row = [str(len(gaps)), *figures, f"median < {FAILOVER_MS} ms", verdict(median(gaps) < FAILOVER_MS)]
+    row = [str(len(gaps)), *figures]
     return [
         "The time from SIGKILL of the leader until one of the other nodes acknowledges a write that was sent "
         "after the kill. The killed node catches up before the next kill. There is no other load.",
-        table(["kills", "best ms", "median ms", "p90 ms", "worst ms", "goal", ""], [row]),
+        table(["kills", "best ms", "median ms", "p90 ms", "worst ms"], [row]),
     ]
 
 
@@ -238,19 +221,14 @@ def _followers(found: Found, amounts: Found) -> list[str]:
     rows = [
         _lost("acknowledged turns lost", found["lost"], found),
         _lost("missing in MongoDB", found["lost_in_mongodb"], found),
-        [
-            "from the last close until MongoDB has every turn, s",
-            lag,
-            "",
-            "",
-        ],
+        ["from the last close until MongoDB has every turn, s", lag],
     ]
     return [
         f"{found['followers']:,} followers each have their own connection and a turn every "
         f"{amounts['interval_s']:g} s. In each interval, a different 2% of them miss their turn. MongoDB is "
-        f"a single `{found['database']}` on the same cores. A step is one iteration of a node's worker loop, "
-        f"timed by bench/timed_node.py. Steps shorter than {LONG_MS:g} ms count as {LONG_MS:g} ms.",
-        table(["", "measured", "goal", ""], rows),
+        f"a single `{found['database']}` on the same cores. "
+        f"Steps shorter than {LONG_MS:g} ms count as {LONG_MS:g} ms.",
+        table(["", "measured"], rows),
         *_phases(found),
     ]
 
@@ -259,25 +237,19 @@ def _checks(found: Found, amounts: Found) -> list[str]:
     ratios, (made, due) = _ratios(found, {"rate": found["without"]}), found["tests"]
     turns = " / ".join(f"{found['turns'][key]:,}" for key in ("answered", "excused", "missed"))
     rows = [
-        ["SETs per second without checks", number(median(found["without"])), "", ""],
-        [
-            f"with checks ÷ without, {len(ratios)} rounds",
-            spread(ratios),
-            f"> {BESIDE_CHECKS}",
-            verdict(median(ratios) > BESIDE_CHECKS and made >= 0.98 * due and not found["turns"]["excused"]),
-        ],
-        ["probes that reached the server", f"{made:,} of about {due:,}", "", ""],
-        ["turns answered / excused / missed", turns, "", ""],
+        ["SETs per second without checks", number(median(found["without"]))],
+        [f"with checks ÷ without, {len(ratios)} rounds", spread(ratios)],
+        ["probes that reached the server", f"{made:,} of about {due:,}"],
+        ["turns answered / excused / missed", turns],
     ]
     return [
         f"50 clients send SETs continuously. For two intervals of {amounts['checks_interval_s']:g} s, each "
         f"node probes {found['checks']:,} HTTP services, a rate of {A_MINUTE:,} per minute. The second "
         "interval is compared with the intervals before and after the two, in which the same followers have "
         "no health check. The probes of all three nodes and the web server share the cores with the load. "
-        "The goal counts as reached only if no turn is excused and 98% of the expected probes are made; "
-        "their number varies by chance, because a probe can run before its interval opens. The turns include "
+        "The probe count varies, because a probe can run before its interval opens. The turns include "
         "those of the cluster's own nodes.",
-        table(["", "measured", "goal", ""], rows),
+        table(["", "measured"], rows),
     ]
 
 
@@ -287,11 +259,8 @@ def _probes(found: Found, _amounts: Found) -> list[str]:
         ours, theirs = each["cpu_us"][probes.OURS], each["cpu_us"][probes.EXPORTER]
         ratios = [one / other for one, other in zip(ours, theirs, strict=True)]
         turns = " / ".join(f"{each['turns'][key]:,}" for key in ("answered", "excused", "missed"))
-        judged = verdict(median(ratios) < 1 and not each["turns"]["excused"] and not each["turns"]["missed"])
         load = f"{each['checks']:,} in {each['interval_s']:g} s"
-        rows.append(
-            [scheme, load, number(median(ours)), number(median(theirs)), spread(ratios), turns, judged]
-        )
+        rows.append([scheme, load, number(median(ours)), number(median(theirs)), spread(ratios), turns])
     head = [
         "",
         "services",
@@ -299,14 +268,13 @@ def _probes(found: Found, _amounts: Found) -> list[str]:
         f"{probes.EXPORTER}, µs",
         "ratio",
         "turns answered / excused / missed",
-        "",
     ]
     return [
         f"A single node probes the services of one type. At the same time, Debian's {probes.EXPORTER} probes "
         "an equal server, one probe after another, at up to the same rate. Every probe opens a new socket, "
         "and with TLS verifies the certificate. CPU time is that of the node's probing process for each "
-        "measured turn, and that of the exporter, including the request that starts the probe. The goal is "
-        "a ratio below 1, with no turn excused or missed. The turns include the node's own, but not the "
+        "measured turn, and that of the exporter, including the request that starts the probe. The turns "
+        "include the node's own, but not the "
         "services' first. icmp is measured only as root, in a network namespace.",
         table(head, rows),
     ]
@@ -331,53 +299,47 @@ def _memory(found: Found, _amounts: Found) -> list[str]:
 
 def _backups(found: Found, amounts: Found) -> list[str]:
     rows = [
-        ["size of a backup, MB", number(found["megabytes"]), "", ""],
-        ["longest time until every node has a backup, s", number(found["delay_s"]), "", ""],
-        ["longest step of a worker, ms elapsed", number(found["step_ms"]), "", ""],
-        ["elections", str(found["elections"]), "0", verdict(not found["elections"])],
+        ["size of a backup, MB", number(found["megabytes"])],
+        ["longest time until every node has a backup, s", number(found["delay_s"])],
+        ["longest step, median of the rounds, ms elapsed", number(found["step_ms"])],
+        ["elections", str(found["elections"])],
     ]
     return [
         f"Three nodes probe {amounts['services']:,} services with 90 days of totals, in intervals of a "
         "minute. An account changes right after each round of "
         f"backups, so the time includes the pause between two backups. The nodes write "
         f"{found['backups']} backups.",
-        table(["", "measured", "goal", ""], rows),
+        table(["", "measured"], rows),
     ]
 
 
 def _periods(found: Found, amounts: Found) -> list[str]:
     small, large = sizes = found["sizes"]
     total_s = [each["close_s"] + each["pay_s"] for each in sizes]
-    longest_ms = max(large["closing_cpu_ms"], large["paying_cpu_ms"])
 
     def row(label: str, key: str) -> list[str]:
-        return [label, *(number(each[key]) for each in sizes), "", ""]
+        return [label, *(number(each[key]) for each in sizes)]
 
-    def steps(label: str, phase: str, *goal: str) -> list[str]:
+    def steps(label: str, phase: str) -> list[str]:
         cells = (f"{each[f'{phase}_cpu_ms']:.0f} / {each[f'{phase}_clock_ms']:.0f}" for each in sizes)
-        return [f"longest step {label}, ms of CPU / elapsed", *cells, *(goal or ("", ""))]
+        return [f"longest step {label}, ms of CPU / elapsed", *cells]
 
     rows = [
-        ["services paid", *(f"{each['paid']:,}" for each in sizes), "", ""],
+        ["services paid", *(f"{each['paid']:,}" for each in sizes)],
         row("closing, s", "close_s"),
         row("`payout --sepa --json`, s", "pay_s"),
-        ["both, s", *map(number, total_s), f"< {PERIOD_S}", verdict(total_s[1] < PERIOD_S)],
+        ["both, s", *map(number, total_s)],
         row("a second run with `--statements`, s", "statements_s"),
         steps("before the period ends", "before"),
         steps("while it closes", "closing"),
-        steps(
-            "while it is paid",
-            "paying",
-            f"both < {PERIOD_STEP_MS} of CPU",
-            verdict(longest_ms < PERIOD_STEP_MS),
-        ),
+        steps("while it is paid", "paying"),
     ]
     return [
         f"Three nodes without MongoDB probe the services of {small['owners']:,} and of {large['owners']:,} "
         "owners, and go on probing throughout. Closing is the time from the close of the interval that has "
-        "the last turn after the boundary until the period is closed. A step is the work of any node's "
-        "worker between two waits. Its elapsed time includes waiting for a core.",
-        table(["services", *(f"{each['services']:,}" for each in sizes), "goal", ""], rows),
+        "the last turn after the boundary until the period is closed. A step's "
+        "elapsed time includes waiting for a core.",
+        table(["services", *(f"{each['services']:,}" for each in sizes)], rows),
         f"Each node probes 10,000 services in {amounts['checks_interval_s']:g} s, and the period has only "
         "a few turns. If the machine cannot keep up, some services are never measured. The payout flags "
         "them, and they do not count as paid.",
@@ -388,20 +350,10 @@ def _dashboards(found: Found, amounts: Found) -> list[str]:
     ratios, views = _ratios(found, {"rate": found["without"]}), found["first_view_s"]
     answered, asked = found["answers"]
     rows = [
-        [
-            f"first view, s, {len(views)} rounds",
-            spread(views),
-            f"< {FIRST_VIEW_S}",
-            verdict(median(views) < FIRST_VIEW_S),
-        ],
-        ["SETs per second without dashboards", number(median(found["without"])), "", ""],
-        [
-            f"with ten dashboards ÷ without, {len(ratios)} rounds",
-            spread(ratios),
-            f"> {BESIDE_DASHBOARDS}",
-            verdict(median(ratios) > BESIDE_DASHBOARDS and answered == asked),
-        ],
-        ["requests of the dashboards answered", f"{answered:,} of {asked:,}", "", ""],
+        [f"first view, s, {len(views)} rounds", spread(views)],
+        ["SETs per second without dashboards", number(median(found["without"]))],
+        [f"with ten dashboards ÷ without, {len(ratios)} rounds", spread(ratios)],
+        ["requests of the dashboards answered", f"{answered:,} of {asked:,}"],
     ]
     return [
         f"Three nodes without MongoDB probe {found['services']:,} services, {A_MINUTE:,} per minute. The "
@@ -410,25 +362,16 @@ def _dashboards(found: Found, amounts: Found) -> list[str]:
         f"{amounts['checks_interval_s']:g} s, a thread sends the leader the requests of ten dashboards, "
         "six of them with a search, a filter or an order of their own. That interval is compared with the "
         "intervals before and after it.",
-        table(["", "measured", "goal", ""], rows),
+        table(["", "measured"], rows),
     ]
 
 
 def _million(found: Found, amounts: Found) -> list[str]:
     phases, count, (empty, full) = found["phases"], found["followers"], found["memory_mib"]
-    serving = [phase for name, phase in phases.items() if name != JOINING]
-    longest = {key: max(phase[key] for phase in serving) for key in ("step_ms", "step_cpu_ms")}
     rows = [
         _lost("acknowledged turns lost", found["lost"], found),
-        *(
-            [
-                f"longest step once all have joined, {name}",
-                number(ms),
-                f"≤ {LONG_STEP_MS}",
-                verdict(ms <= LONG_STEP_MS),
-            ]
-            for name, ms in zip(("wall-clock ms", "CPU ms"), longest.values(), strict=True)
-        ),
+        ["longest step once all have joined, wall-clock ms", number(found["step_ms"])],
+        ["longest step once all have joined, CPU ms", number(found["step_cpu_ms"])],
     ]
     durations = {
         "snapshot": "snapshot",
@@ -454,9 +397,7 @@ def _million(found: Found, amounts: Found) -> list[str]:
         "killed node, which is then due to compute a digest. The steps of that node do not count while it "
         "catches up. MongoDB is the demo's stand-in, with `outcomes: exceptions` and the lowest priority; it "
         "is not expected to keep up.",
-        table(
-            ["", "measured", "goal", ""], [*rows, *([name, value, "", ""] for name, value in others.items())]
-        ),
+        table(["", "measured"], [*rows, *([name, value] for name, value in others.items())]),
         *_phases(found),
     ]
 
@@ -465,23 +406,7 @@ def _distance(found: Found, amounts: Found) -> list[str]:
     ours, theirs = found[OURS], found[distance.ETCD]
     wait_s = 2 * amounts["distance_s"]
     shown = [_distance_figures(each, wait_s) for each in (ours, theirs)]
-    failover, theirs_failover = (each["killed_s"] + each["dark_s"] for each in (ours, theirs))
-    goals = {
-        "bad day: reads refused at site 3": ("0", ours["far_reads"][0] == 0),
-        "bad day: all failovers, median / longest, s": (
-            "ahead of etcd",
-            median(failover) < median(theirs_failover) and max(failover) < max(theirs_failover),
-        ),
-        "leadership leaves the worst site after, s": ("by itself", ours["moved_s"] is not None),
-        "read ÷ minimum at sites 1 / 2 / 3": (
-            f"{OVER_MINIMUM}",
-            round(max(_over_minimum(ours["read_ms"])), 2) <= OVER_MINIMUM,
-        ),
-        "log lines about slow requests": ("0", ours["slow_lines"] == 0),
-        "idle traffic, MB a day": ("less than etcd", ours["idle_mb_a_day"] < theirs["idle_mb_a_day"]),
-    }
-    judged = {name: [goal, verdict(reached)] for name, (goal, reached) in goals.items()}
-    rows = [[name, shown[0][name], shown[1][name], *judged.get(name, ["", ""])] for name in shown[0]]
+    rows = [[name, shown[0][name], shown[1][name]] for name in shown[0]]
     return [
         "Each node runs in its own network namespace, and `bench/sites.py` delays and drops the packets "
         "between them. On a good day, the round trips are 90 ms between sites 1 and 2, 160 ms between 1 and "
@@ -496,7 +421,7 @@ def _distance(found: Found, amounts: Found) -> list[str]:
         "leader's site the worst one, the links are swapped. Latency is the median for a single client while "
         "site 1 leads. Its minimum is the round trip to the leader plus the leader's round trip to a "
         "majority.",
-        table(["", OURS, distance.ETCD, "goal", ""], rows),
+        table(["", OURS, distance.ETCD], rows),
         *_distance_tools(ours, amounts),
     ]
 
@@ -569,13 +494,15 @@ def _phases(found: Found) -> list[str]:
 
 
 def _lost(what: str, lost: int, found: Found) -> list[str]:
-    return [what, f"{lost:,} of {found['acknowledged']:,}", "0", verdict(lost == 0 < found["acknowledged"])]
+    return [what, f"{lost:,} of {found['acknowledged']:,}"]
 
 
 def _compared(found: Compared) -> str:
     rows = []
     for load, systems in found.items():
         for system, series in systems.items():
+            if system == OTHER:
+                continue
             cpu = " + ".join(number(median(series[key])) for key in ("cpu_us", "others_us") if key in series)
             figures = (number(median(series[key])) for key in ("rate", "p50_ms", "p99_ms"))
             ratio = "" if system == OURS else spread(_ratios(systems[OURS], series))
@@ -590,6 +517,7 @@ def _ratios(ours: Series, theirs: Series) -> list[float]:
 
 
 _SECTIONS: dict[str, tuple[str, Callable[[Any, Found], list[str]]]] = {
+    "cost": ("Compared with Prometheus and blackbox_exporter", cost_page.section),
     "speed": ("Compared with redis-server", _speed),
     "etcd": ("Compared with etcd", _etcd),
     "sizes": ("Reads through a Raft follower, large values, five nodes", _sizes),

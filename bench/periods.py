@@ -7,13 +7,15 @@ import math
 import os
 import subprocess
 import time
+from dataclasses import replace
+from functools import partial
 from typing import Any
 from unittest import mock
 
 from bench import timed_node
 from bench.checks import served
 from bench.figures import rounded
-from bench.loads import OTHER
+from bench.repeats import repeated
 from bench.run import Run
 from bench.servers import HOST, Nodes, cluster, until
 from super_node.ledger.measurement.intervals import MOST_TURNS
@@ -28,8 +30,8 @@ _SETUP_S = 15  # to start the nodes and enroll the fleet
 def close_and_pay(run: Run) -> dict[str, Any]:
     """Return the figures of a quarter of the fleet, and of the whole. Another build gets only the whole."""
     count = run.amounts.services
-    found = {"sizes": [_measure(run, count // 4), _measure(run, count)]}
-    return found | ({OTHER: _measure(run.of_other_build(), count)} if run.against else {})
+    small = repeated(replace(run, against=()), partial(_measure, count=count // 4))
+    return {"sizes": [small, repeated(run, partial(_measure, count=count))]}
 
 
 def _measure(run: Run, count: int) -> dict[str, Any]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -15,7 +15,10 @@ SOURCES = (sys.executable, str(ROOT / "super_node.py"))
 class Amounts:
     """How much is measured; each is an option of the command line."""
 
-    rounds: int = 15  # of the five goals, and slices of the steady load; other loads get half as many
+    rounds: int = 15  # of the five loads, and slices of the steady load; other loads get half as many
+    runs: int = 3  # of the cases that report a longest step
+    cost_services: int = 300  # of the case "cost", which also runs with ten times as many
+    cost_interval_s: int = 60
     seconds: float = 0.7  # of one load
     keys: int = 1_000_000  # of the case "keys"; other cases have a tenth
     kills: int = 25  # the case "clients" has a third as many, and as many stops
@@ -41,7 +44,3 @@ class Run:
     tell: Callable[[str, int, int], None]
     program: tuple[str, ...] = SOURCES
     against: tuple[str, ...] = ()
-
-    def of_other_build(self) -> Run:
-        """Return the same run for the build to compare with."""
-        return replace(self, directory=self.directory / "other", program=self.against, against=())

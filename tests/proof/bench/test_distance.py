@@ -37,7 +37,7 @@ def test_packets_are_delayed_counted_and_lost() -> None:
         assert sockets[2].recv(9) == b"next"
 
 
-def test_the_section_judges_each_goal() -> None:
+def test_the_section_shows_both_systems() -> None:
     both = {
         "far_reads": [0, 10], "others": [0, 50], "elections": 0, "killed_s": [2.0], "dark_s": [3.0],
         "worst_won": 1, "moved_s": None, "write_ms": [90, 180, 250], "read_ms": [90, 198, 250],
@@ -46,7 +46,7 @@ def test_the_section_judges_each_goal() -> None:
     tools = {"tools_s": {"status": [1.0, None]}, "backup_s": 3.0, "snapshot_s": 5.0, "tcp_s": 4.0}
     found = {OURS: both | tools | {"moved_s": 50.0}, ETCD: both}
     section = sections({"amounts": asdict(Amounts()), "cases": {"distance": found}})
-    assert "| 50.0 | not in 120 | by itself | reached |" in section
-    assert "| 1.00 / 1.10 / 1.00 | 1.05 | **missed** |" in section
-    assert "| ahead of etcd | **missed** |" in section
+    assert "| 50.0 | not in 120 |" in section
+    assert "| 1.00 / 1.10 / 1.00 |" in section
+    assert "all failovers, median / longest, s | 2.5 / 3.0 | 2.5 / 3.0 |" in section
     assert "| `status` | 1.0 | failed |" in section

@@ -10,11 +10,13 @@ import pytest
 import yaml
 
 from bench import __main__ as driver
+from bench import comparison
 from bench.figures import percentile
 from bench.followers import unpaid
 from bench.loads import OTHER, OURS, REDIS
-from bench.page import RATIOS, page, sections
-from bench.run import Run
+from bench.page import page, sections
+from bench.repeats import repeated
+from bench.run import Amounts, Run
 
 
 def recorded() -> Any:
@@ -64,7 +66,7 @@ def test_a_case_that_fails_or_hangs_does_not_lose_the_others(
     assert "node-1.log: it burns" in capsys.readouterr().err
     written = driver.PAGE.read_text()
     assert "OutOfTime" in written and "RuntimeError: nobody leads" in written
-    assert row(written, "3 |") == "| 3 | 40.0 | 50.0 | 300 | 300 | median < 100 ms | reached |"
+    assert row(written, "3 |") == "| 3 | 40.0 | 50.0 | 300 | 300 |"
     assert sorted(path.name for path in tmp_path.iterdir()) == ["page.md", "results.yaml"]
 
     driver.PAGE.unlink()
@@ -87,16 +89,29 @@ def test_ratios_are_taken_within_a_round() -> None:
     """The ratio of the medians would be 0.5."""
     rest = {"p50_ms": [1.0], "p99_ms": [2.0], "cpu_us": [3.0]}
     systems = {OURS: {"rate": [60, 100, 280], **rest}, REDIS: {"rate": [100, 200, 400], **rest}}
-    text = sections({"amounts": {"rounds": 3}, "cases": {"speed": dict.fromkeys(RATIOS, systems)}})
-    assert row(text, "SET, 1 client").endswith("| 0.50 | **0.60** (0.50–0.70) | reached |")
-    assert row(text, "SET, 50 clients").endswith("| 0.65 | **0.60** (0.50–0.70) | **missed** |")
+    text = sections({"amounts": {"rounds": 3}, "cases": {"speed": {"SET": systems}}})
+    assert row(text, f" | {REDIS}").endswith("| **0.60** (0.50–0.70) |")
 
 
-def test_a_cost_reaches_its_goal_from_above() -> None:
+def test_another_build_is_compared_outside_the_page() -> None:
     idle = {OURS: {"idle_ms": [4], "status_ms": [6]}, OTHER: {"idle_ms": [10], "status_ms": [10]}}
-    text = sections({"amounts": {}, "cases": {"idle": idle, "speed": {"failed": OTHER}}})
-    assert row(text, "three idle nodes").endswith("| **0.40** | ≤ 0.5 | reached |")
-    assert row(text, "`super-node status`").endswith("| **0.60** | ≤ 0.5 | **missed** |")
+    results = {"amounts": {}, "cases": {"idle": idle, "speed": {"failed": OTHER}}}
+    assert row(comparison.section(results), "three idle nodes").endswith("| 4.0 | 10.0 | **0.40** |")
+    assert row(sections(results), "three idle nodes").endswith("second | 4.0 |")
+    assert OTHER not in page(recorded())
+
+
+def test_repeated_runs_alternate_and_hide_no_loss(tmp_path: Path) -> None:
+    order: list[str] = []
+    steps = {"new": [90, 10, 20], "old": [1, 2, 3]}
+
+    def measure(run: Run) -> dict[str, Any]:
+        order.append(run.program[0])
+        return {"phase": {"step_ms": steps[order[-1]].pop(0)}, "lost": int(len(order) == 1)}
+
+    found = repeated(Run(Amounts(), tmp_path, print, ("new",), ("old",)), measure)
+    assert order == ["new", "old", "old", "new", "new", "old"]
+    assert found == {"phase": {"step_ms": 20}, "lost": 1, OTHER: {"phase": {"step_ms": 2}, "lost": 0}}
 
 
 def test_a_lost_turn_is_noticed() -> None:

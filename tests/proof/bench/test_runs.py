@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from bench import distance, etcd_client
+from bench import comparison, distance, etcd_client
 from bench.__main__ import CASES
 from bench.loads import OTHER, OURS, REDIS
 from bench.page import sections
@@ -26,7 +26,8 @@ pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 
 SMALL = Amounts(
     rounds=1, seconds=0.05, keys=1000, kills=1, followers=40, interval_s=1.5, million=500,
-    million_interval_s=1.0, checks_interval_s=2.0, intervals=2, services=100,
+    million_interval_s=1.0, checks_interval_s=2.0, intervals=2, services=100, runs=1, cost_interval_s=5,
+    cost_services=100,
 )  # fmt: skip
 
 
@@ -47,7 +48,8 @@ def test_etcd_has_what_was_put(tmp_path: Path) -> None:
 @pytest.mark.needs_tool("redis-benchmark")
 def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
     found, section = measured("speed", tmp_path)
-    assert len(found) == 5 and section.count(f"|  | {OTHER} |") == section.count("| ≥ 1.05 |") == 5
+    assert len(found) == 5 and section.count(f"|  | {REDIS} |") == 5 and OTHER not in section
+    assert comparison.section({"cases": {"speed": found}}).count("per second") == 5
     for systems in found.values():
         assert all(systems[each]["rate"][0] > 0 < systems[each]["cpu_us"][0] for each in (OURS, OTHER, REDIS))
 
@@ -63,7 +65,7 @@ def test_two_builds_and_redis_in_turns(tmp_path: Path) -> None:
         ("sizes", "| SET, 50 clients, 5 nodes |"),
         ("keys", "| SET, 50 clients, 1,000 keys |"),
         ("steady", "| per second |"),
-        ("checks", "| probes that reached the server |"),
+        pytest.param("checks", "| probes that reached the server |", marks=pytest.mark.alone),
         ("days", "| resident memory, MB |"),
         ("scoring", "| `mongod` for that turn, µs |"),
         ("idle", "| three idle nodes, ms per second |"),
@@ -88,6 +90,15 @@ def test_probes_are_measured_beside_the_exporter(tmp_path: Path) -> None:
     found, section = measured("probes", tmp_path)
     assert all(f"| {scheme} |" in section for scheme in KINDS if scheme != "icmp" or not why_unavailable())
     assert all(min(times) > 0 for each in found["schemes"].values() for times in each["cpu_us"].values())
+
+
+@pytest.mark.alone
+def test_the_whole_job_is_measured_beside_prometheus(tmp_path: Path) -> None:
+    found, section = measured("cost", tmp_path)
+    if "skipped" in found:
+        pytest.skip(found["skipped"])
+    assert section.count("| node ÷ that pair |") == 3
+    assert all(min(systems["node"].values()) > 0 for systems in found.values())
 
 
 def test_followers_are_paid_for_every_acknowledged_turn(tmp_path: Path) -> None:

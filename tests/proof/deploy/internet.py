@@ -60,7 +60,7 @@ _CADDYFILE = f"""\
 
 
 @contextmanager
-def _new_namespace() -> Iterator[None]:
+def new_namespace() -> Iterator[None]:
     """Run the block, and whatever it starts, in a new network namespace."""
     with Path("/proc/thread-self/ns/net").open() as home:
         if _LIBC.unshare(_CLONE_NEWNET):
@@ -94,7 +94,7 @@ class Internet:
         self.mails: list[tuple[str, str]] = []
         self._hosts: list[Host] = []
         self._records: dict[str, str] = {}
-        stack.enter_context(_new_namespace())
+        stack.enter_context(new_namespace())
         run("ip", "link", "add", "switch", "address", "02:00:00:00:00:01", "up", "type", "bridge")
         run("ip", "address", "add", f"{GATEWAY}/24", "dev", "switch")
         self._servers_ca = make_ca(directory, "servers")
@@ -191,7 +191,7 @@ class Internet:
 
     def _connect(self, address: str, cable: str) -> str:
         """Return the path of a new network namespace on the bridge."""
-        with _new_namespace():
+        with new_namespace():
             namespace = self.stack.enter_context(Path("/proc/thread-self/ns/net").open())  # noqa: SIM115
         path = f"/proc/{os.getpid()}/fd/{namespace.fileno()}"
         run("ip", "link", "add", cable, "type", "veth", "peer", "name", "eth0", "netns", path)

@@ -125,6 +125,23 @@ class Machine:
         assert found.stdout, "its systemd does not run"
         return int(found.stdout)
 
+    def install(self, environment: Path) -> None:
+        """Make `super-node` run the program of a virtual environment that has this Python's version."""
+        (packages,) = environment.glob("lib/*/site-packages")
+        shutil.copytree(packages, self.root / "opt/installed")
+        (self.root / "usr-local-bin/super-node").write_text(
+            "#!/bin/sh\nexport LD_LIBRARY_PATH=/opt/python/lib PYTHONPATH=/opt/installed\n"
+            f'exec {_PYTHON} -P -m super_node "$@"\n'
+        )
+
+    def pid_of(self, unit: str) -> int:
+        """Return the id that a unit's main process has outside the container."""
+        inside = self.type(f"systemctl show --value --property MainPID {unit}")
+        for pid in run("pgrep", f"--parent={self._systemd()}").split():
+            if f"NSpid:\t{pid}\t{inside}\n" in Path(f"/proc/{pid}/status").read_text():
+                return int(pid)
+        raise RuntimeError(f"{unit} does not run")
+
     def write(self, path: str, text: str) -> None:
         """Create or replace a file, given by its absolute path on the machine."""
         file = self.root / path.lstrip("/")

@@ -34,9 +34,9 @@ def manual(beginning: str) -> str:
     return found[1].strip()
 
 
-def as_anna(line: str, interval_s: int = 2) -> str:
+def as_anna(line: str, interval_s: int = 2, networks: str = GATEWAY) -> str:
     """Return the line as an ordinary user types it. The variables let `setup` probe the test's services."""
-    variables = f"SUPER_NODE_SETUP_NETWORKS={GATEWAY} SUPER_NODE_REWARDS__INTERVAL_MS={1000 * interval_s}"
+    variables = f"SUPER_NODE_SETUP_NETWORKS={networks} SUPER_NODE_REWARDS__INTERVAL_MS={1000 * interval_s}"
     return f"cd /home/anna; {variables} runuser -u anna -- sh -ec {shlex.quote(line)}"
 
 

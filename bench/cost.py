@@ -43,17 +43,14 @@ class _System:
     pids: tuple[int, ...]
     stored: Callable[[], int] = lambda: 0
 
-    def counters(self) -> tuple[float, int, int]:
-        """Return the CPU seconds, the bytes written to the disk, and the bytes stored."""
-        return sum(map(cpu_s_of, self._family())), self._sum_of("io", "\nwrite_bytes:"), self.stored()
+    def counters(self) -> tuple[float, int]:
+        """Return the CPU seconds and the bytes stored."""
+        return sum(map(cpu_s_of, self._family())), self.stored()
 
     def memory_mib(self) -> float:
         """Return the proportional set size, which divides a shared page among its processes."""
-        return rounded(self._sum_of("smaps_rollup", "\nPss:") / 1024)
-
-    def _sum_of(self, file: str, label: str) -> int:
-        texts = (Path(f"/proc/{pid}/{file}").read_text() for pid in self._family())
-        return sum(int(text.partition(label)[2].split()[0]) for text in texts)
+        texts = (Path(f"/proc/{pid}/smaps_rollup").read_text() for pid in self._family())
+        return rounded(sum(int(text.partition("\nPss:")[2].split()[0]) for text in texts) / 1024)
 
     def _family(self) -> list[int]:
         pids = list(self.pids)
@@ -191,11 +188,10 @@ def _measure(run: Run, directory: Path, count: int, systems: dict[str, _System])
     found = {}
     for name, system in systems.items():
         changes = zip(before[name], system.counters(), strict=True)
-        cpu_s, written, stored = ((new - old) / minutes for old, new in changes)
+        cpu_s, stored = ((new - old) / minutes for old, new in changes)
         found[name] = {
             "cpu_s": rounded(cpu_s),
             "memory_mib": system.memory_mib(),
-            "written_mb": rounded(written * 1440 / 1e6),
             "stored_mb": rounded(stored * 1440 / 1e6),
         }
     for path in ("/ours", "/peer"):

@@ -12,8 +12,7 @@ _COLUMNS = {
     "cpu_s": "CPU, s a minute",
     "memory_mib": "memory, MiB",
     "with_pages_mib": "after a page view",
-    "stored_mb": "new data, MB a day",
-    "written_mb": "disk writes, MB a day",
+    "stored_mb": "disk, MB a day",
 }
 
 

@@ -84,6 +84,7 @@ from super_node.raft.worker.parts import Parts
 from super_node.raft.worker.requests import STOPPING
 from super_node.raft.worker.writes import COMMANDS_PER_TURN
 from super_node.runtime.alarm import Alarm
+from super_node.runtime.heap import release_free_pages
 from super_node.runtime.rules import OtherReleaseError
 from super_node.runtime.sockets import Stream
 from super_node.security.quiet_log import QuietLog
@@ -180,6 +181,7 @@ class RaftNode:
         """Open the data directory and build all parts, without starting a thread. stop() closes them."""
         self._assembly = Assembly(self)
         self.client_port = self._assembly.clients.sockets
+        release_free_pages()  # of the log segments that were read
 
     def _opened(self) -> Assembly:
         assert self._assembly is not None, "the node has not been opened"

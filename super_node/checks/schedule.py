@@ -51,8 +51,8 @@ QUEUED_SHARE = 0.1  # of a probe's timeout: how long its lookups may wait for a 
 MOST_NOTES = 4  # in a report
 _NOTED_BY_SERVICE = (Saw.FORBIDDEN, Saw.UNUSABLE, Saw.PARTLY_PASSED, Saw.WRONG_PIN)
 _TOO_LATE = (
-    "its probe could not start in time: this machine is slow, checks.at_once is too low, "
-    "or many probes of its host were due at once"
+    "its probe could not start in time: this node has just started, this machine is slow, "
+    "checks.at_once is too low, or many probes of its host were due at once"
 )
 _DELAYED = "its probe was delayed: this machine is short of CPU time, or many names resolve slowly"
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import ctypes
 import errno
 import faulthandler
 import gc
@@ -30,6 +29,7 @@ from super_node.cli.process import (
 from super_node.database.client import DatabaseConfigError, check_uri
 from super_node.pay.plan import file_of
 from super_node.raft.storage.errors import DamageError
+from super_node.runtime.heap import share_one_heap
 from super_node.runtime.program import VERSION, how_it_runs
 from super_node.runtime.rules import OtherReleaseError
 from super_node.runtime.sockets import end_with_parent, try_port
@@ -41,7 +41,6 @@ from super_node.settings import ConfigError, Settings, ambiguities, load_setting
 # A full collection pauses all threads, so Python starts one only very rarely. RaftNode.refresh runs one each
 # minute, unless the state is large.
 COLLECTOR = (10_000, 5, 5_000)
-_M_ARENA_MAX = -8  # from malloc.h
 _STDERR_FD = 2
 REFRESH_S = 60.0  # how often a node looks for a renewed certificate
 SIGNAL_POLL_S = 1.0  # for the rare signal that the kernel delivers to another thread
@@ -94,15 +93,6 @@ def run(options: argparse.Namespace) -> int:
         return 0
     replace = command_line(options.config, "replace", "--id", str(node_id))
     return supervise(_new_node(node_id, settings, source), signals, replace)
-
-
-def share_one_heap() -> None:
-    """Make all threads that start from now on use one of glibc's malloc arenas.
-
-    By default there are up to eight for each core, and each keeps the memory of the largest page that its
-    threads have served. The GIL serializes allocations anyway."""
-    with suppress(OSError, AttributeError):  # another C library
-        ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)
 
 
 def check_data_dir(settings: Settings, node_id: int, config: Path) -> None:

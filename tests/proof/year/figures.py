@@ -21,7 +21,7 @@ from tests.support.usage import usage_of
 BOOKS = {"books.journal", "claims", "pay_pages", "payouts", "payout_records", "plans.changes"}
 HISTORY = {
     *("shares", "outages", "evidence", "periods.in_order", "intervals.closed", "audit_trail.entries"),
-    *("notices.kept", "requests.by_id", "corrections", "daily totals"),
+    *("notices.kept", "requests.by_id", "corrections", "amendments.by_follower", "daily totals"),
 }
 PAGES = {
     "fleet": "/api/v1/fleet",

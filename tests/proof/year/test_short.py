@@ -8,10 +8,13 @@ from fractions import Fraction
 from pathlib import Path
 
 import pytest
+import redis
 
 from super_node.pay import compute
+from super_node.settings import StorageSettings
 from tests.proof.year import figures, model, node
 from tests.proof.year.figures import WARM_UP, growth
+from tests.proof.year.node import Node
 from tests.proof.year.run import MailRun, MongoRun, Report, cost_ratios, days_of, live
 from tests.support.mongodb import need_mongod
 
@@ -122,3 +125,19 @@ def test_the_costs_of_two_fleets_are_divided(report: Report) -> None:
     assert {what: ratio for what, ratio in cost_ratios(report, costly).items() if ratio != 1} == {
         "CPU of node": 16
     }
+
+
+def test_a_restart_keeps_no_log_segment_in_memory(tmp_path: Path) -> None:
+    node, segment_bytes = Node(tmp_path, None, hour=596_000), StorageSettings().segment_bytes
+    try:
+        node.start()
+        empty = node.memory
+        with redis.Redis("127.0.0.1", node._ports["client_port"]) as client:
+            for _ in range(105):
+                client.set("key", b"x" * (segment_bytes // 100))
+            client.execute_command("RAFT", "SNAPSHOT")
+        node.stop()
+        node.start()
+        assert node.memory < empty + segment_bytes / 2
+    finally:
+        node.stop()

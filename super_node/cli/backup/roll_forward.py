@@ -26,7 +26,7 @@ from super_node.ledger.enrollment.audit import ERASE
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.measurement import pushes
 from super_node.ledger.money import doubts, journal
-from super_node.ledger.points.claims import Claim, OwnClaim, Payout, PayoutClaim
+from super_node.ledger.points.claims import Claim, OwnClaim, PayoutClaim
 from super_node.ledger.points.payouts import add_from_list
 from super_node.ledger.restore.later_books import complete_books
 from super_node.ledger.restore.listed_payouts import PeriodList, Taken, add_period_from_list
@@ -34,6 +34,7 @@ from super_node.ledger.restore.roll_forward import Later, apply_history, audited
 from super_node.ledger.settings import AUDITED
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
 from super_node.ledger.versioned import rules_needed
+from super_node.pay.money import display
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
 from super_node.runtime.formatting import counted
 from super_node.runtime.rules import Rules
@@ -45,12 +46,15 @@ class RollForwardError(Exception):
 
 
 class RecoveredPayout(msgspec.Struct, frozen=True):
-    """What a payout has claimed since the backup."""
+    """A payout since the backup, and what it has claimed since. amount: "" unless it pays money."""
 
     payout: str
     followers: int
     points: int
     complete: bool
+    amount: str = ""
+    currency: str = ""
+    undone: bool = False
 
 
 class RecoveredChanges(msgspec.Struct, frozen=True):
@@ -91,6 +95,7 @@ def roll_forward(
     Raises RollForwardError, and SupersededError before it has changed anything."""
     machine, ledger = loaded.machine, loaded.machine.ledger
     before, transactions = _totals(ledger), len(ledger.books.journal)
+    in_backup = _completions(ledger)
     later, database, warning = _ask_mongodb(loaded, settings, stage, advance)
     index = max(machine.applied_index, later.last_index if later else 0) + 1
     now_ms = max(machine.at_ms, time.time_ns() // 1_000_000)
@@ -112,7 +117,7 @@ def roll_forward(
         warning=warning,
         predecessor=later.cluster_id if later and database == "continued" else "",
         known_until=to_date(later.closed[-1].closed_at) if later and later.closed else None,
-        payouts=_payouts(ledger, accepted),
+        payouts=_payouts(ledger, accepted, in_backup),
         claims=len(own),
         claimed=sum(own),
         adjustments=len(adjustments),
@@ -268,19 +273,35 @@ def _ask_mongodb(
     return later, database, "MongoDB has nothing from after the backup" if nothing else None
 
 
-def _payouts(ledger: Ledger, claims: Sequence[Claim]) -> tuple[RecoveredPayout, ...]:
-    sums: dict[str, list[int]] = {}
+def _completions(ledger: Ledger) -> set[tuple[str, int | None]]:
+    """Return each payout's name, and when it was completed."""
+    return {(name, each.complete_at) for name, each in ledger.payout_records.items()}
+
+
+def _payouts(
+    ledger: Ledger, claims: Sequence[Claim], in_backup: set[tuple[str, int | None]]
+) -> tuple[RecoveredPayout, ...]:
+    """Return the payouts that have advanced since the backup. A payout of money may have no claims."""
+    sums: dict[str, list[int]] = {name: [] for name, _ in _completions(ledger) - in_backup}
     for each in claims:
         if isinstance(each, PayoutClaim):
             sums.setdefault(each.payout, []).append(each.amount)
-    return tuple(
-        RecoveredPayout(name, sum(n > 0 for n in some), sum(some), _is_complete(ledger.payouts[name]))
-        for name, some in sorted(sums.items())
+    return tuple(_recovered(ledger, name, points) for name, points in sorted(sums.items()))
+
+
+def _recovered(ledger: Ledger, name: str, points: Sequence[int]) -> RecoveredPayout:
+    payout, record = ledger.payouts[name], ledger.payout_records.get(name)
+    of_period = record.of_period if record else None
+    totals = of_period.totals if of_period else None
+    return RecoveredPayout(
+        payout=name,
+        followers=sum(each > 0 for each in points),
+        points=sum(points),
+        complete=totals is not None if of_period else payout.done == payout.total,
+        amount=totals.total if totals else "",
+        currency=totals.currency if totals else "",
+        undone=record is not None and record.undone_at is not None,
     )
-
-
-def _is_complete(payout: Payout) -> bool:
-    return payout.done == payout.total
 
 
 # --- for people
@@ -306,6 +327,18 @@ def doubt_warnings(later: RecoveredChanges) -> list[str]:
         f"{doubts.EXPLANATIONS[kind]}. This concerns: {', '.join(owners)}"
         for kind, owners in later.doubts.items()
     ]
+
+
+def _describe_payout(payout: RecoveredPayout) -> str:
+    figures = []
+    if payout.points or payout.followers or not payout.amount:
+        figures.append(f"{payout.points:,} points of {counted(payout.followers, 'follower')}")
+    if payout.amount:
+        figures.append(display(payout.amount, payout.currency))
+    line = f"payout {payout.payout}: {', '.join(figures)}"
+    if payout.undone:
+        return f"{line}: undone"
+    return line if payout.complete else f"{line}: interrupted, `payout {payout.payout}` resumes it"
 
 
 def describe_changes(later: RecoveredChanges | None) -> list[str]:
@@ -339,11 +372,7 @@ def describe_changes(later: RecoveredChanges | None) -> list[str]:
             "Warning: MongoDB does not store push tokens, and the backup has no current token for these "
             "followers. They are unmeasured until you run `fleet push NAME`: " + ", ".join(later.tokens_lost)
         )
-    for each in later.payouts:
-        state = "" if each.complete else f": interrupted, `payout {each.payout}` resumes it"
-        lines.append(
-            f"payout {each.payout}: {each.points:,} points of {counted(each.followers, 'follower')}{state}"
-        )
+    lines += map(_describe_payout, later.payouts)
     lines += [f"payout {each}: undone, because a listed payout has replaced it" for each in later.undone]
     if later.accounts:
         lines.append(

@@ -8,12 +8,13 @@ import io
 import json
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import msgspec
 import pytest
 
 from super_node.cli.backup.paid_lists import Known, PaidListError, read_paid_list
-from super_node.cli.backup.roll_forward import _add_lists
+from super_node.cli.backup.roll_forward import _add_lists, describe_changes, roll_forward
 from super_node.cli.payouts import payout
 from super_node.commands import Error, RefusedError
 from super_node.ledger.restore.listed_payouts import PeriodList
@@ -165,6 +166,21 @@ def test_a_listed_payout_of_what_is_owed_is_not_paid_again(tmp_path: Path, suffi
     restored.restore(lost.write(tmp_path / f"list.{suffix}", "late", "--owed"))
     lost.payout("late", "--paid")
     assert restored.ledger.books.in_order == lost.ledger.books.in_order
+
+
+@pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])
+def test_a_listed_payout_without_claims_is_named(tmp_path: Path, suffix: str) -> None:
+    lost, restored = Book(6), Book(6)
+    for each in (lost, restored):
+        each.payout("nov", "--period", "2026-11")
+        each.ok("OWNER SET", "0042", "ACCOUNT", "BE68539007547034")
+    listed = lost.write(tmp_path / f"list.{suffix}", "late", "--owed")
+    machine = mock.Mock(
+        ledger=restored.ledger, applied_index=restored.index, applied_term=1, at_ms=0, rules=max(Rules)
+    )
+    with mock.patch("super_node.cli.backup.roll_forward._ask_mongodb", return_value=(None, "disabled", "")):
+        later = roll_forward(mock.Mock(machine=machine), SETTINGS, [listed], mock.Mock(), mock.Mock())
+    assert [it for it in describe_changes(later) if it.startswith("payout")] == ["payout late: 1,000.10 EUR"]
 
 
 @pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])

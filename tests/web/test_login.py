@@ -376,3 +376,13 @@ def test_a_web_url_without_users_causes_a_warning(
         assert "security.users_file" in caplog.text
         assert main(["login-link", "olga", "--config", str(open_net.nodes.cluster.config)]) == 0
         assert "security.users_file" in capsys.readouterr().err
+
+
+def test_an_owner_whose_invitation_was_invalidated_is_not_called_uninvited(net: Network) -> None:
+    net.cluster.ask("OWNER", "SET", "moved", "EMAIL", "old@example.org")
+    net.link(owner="moved")
+    net.cluster.ask("LOGIN", "INVITE", "owner.moved")
+    operator = net.visitor("operator")
+    assert "old@example.org Invited" in operator.get("/people").text
+    net.cluster.ask("OWNER", "SET", "moved", "EMAIL", "new@example.org")  # logs out, as a restore does
+    assert "new@example.org Not logged in yet" in operator.get("/people").text

@@ -460,7 +460,10 @@ def further_steps(restored: Restored, settings: Settings, config: Path, number: 
     lines = []
     if restored.users:
         users = escape(command_line(config, "cli", "ACL", "USERS"))
-        lines.append(f"{number}. {_users_advice(restored)} The names:\n   {users}")
+        lines.append(
+            f"{number}. {_users_advice(restored)} Earlier invitations no longer work: send them again on the "
+            f"People page. The names:\n   {users}"
+        )
     if restored.addresses:
         listing = escape(command_line(config, "cli", "NOTICE", "FOLLOWERS", "0"))
         lines.append(

@@ -1173,7 +1173,8 @@ commands:
       lines: >-
         A JSON array of objects with `action` (`debit`, `reject`, `return` or `unmatched`), `payout`, `payments` (their
         ids; none for `unmatched`), [`booking`](mongodb.md#journal), `reason` and `date` (noon of the booking's day in
-        milliseconds; by default now). Name each payment only once.
+        milliseconds; by default now). Name each payment only once. If the books lack the payout of an `unmatched`
+        booking, `payout` is empty, and `currency` and `booking.amount` are required.
     reply: new
     fields:
       new: (integer) How many lines were not known
@@ -2393,6 +2394,8 @@ collections:
       booking.amount: (string) The reported amount; may be empty
       booking.number: (int32) Which of the payment's debits, or returns, of that day it is, from 1
       booking.is_duplicate: (boolean) Whether the transfer has come back as a duplicate
+      booking.owner: (string) For `unmatched` without a payout, the owner that the id or the account identifies; otherwise empty
+      booking.is_return: (boolean) For `unmatched` without a payout, whether it is a return instead of a debit
       entries: (array) The entries; may be empty
       entries[].kind: >-
         (`earned`, `back pay`, `reversed`, `adjustment`, `moved`, `carried`, `prepared`, `overpaid`, `refunded`, `noted`, `redated`, `reopened`,

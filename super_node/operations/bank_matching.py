@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from datetime import datetime, tzinfo
 from decimal import Decimal
 from functools import cached_property
@@ -11,26 +13,30 @@ from typing import NamedTuple
 
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_commands import MAX_EXPORTS
-from super_node.ledger.money.journal import CANCELLED, DEBIT, REJECT, RETURNED, exact, hash_in
+from super_node.ledger.money.journal import CANCELLED, DEBIT, REJECT, RETURNED, Booking, exact, hash_in
 from super_node.operations.books import zone_of_books
 from super_node.operations.payouts.review import total
 from super_node.pay import books, sepa
 from super_node.pay.bank_replies import Report
 from super_node.pay.books import PaymentState
-from super_node.pay.reading import list_payouts
-from super_node.runtime.asking import Asker
+from super_node.pay.reading import list_payouts, read_owners
+from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.wording import worded
 
 _NOT_OURS = "it names no payment or file of the books"
+_OWN_ID = re.compile(r"[A-Za-z0-9-]{1,18}-[0-9A-Fa-f]{16}")  # see journal.identifier
 
 
 class Match(NamedTuple):
-    """subject: the id of the payment or file that a report names. why: the report does not count."""
+    """subject: the id of the payment or file that a report names. why: the report does not count.
+
+    A subject without a payout has the form of our ids, but the books lack it. owner: its owner, if known."""
 
     payout: str = ""
     subject: str = ""
     payments: Sequence[PaymentState] = ()
     why: str = ""
+    owner: str = ""
 
 
 class Matcher:
@@ -40,6 +46,7 @@ class Matcher:
         self._cluster = cluster
         self._payments: dict[str, PaymentState] = {}  # by the hash in the id
         self._deductions: dict[str, Counter[tuple[str, str, int]]] = {}  # by payout
+        self._recipients: dict[str, dict[str, str]] = {}  # by the start and the hash of an id
         self._load(each for report in reports for each in (report.payment_id, report.mentioned) if each)
 
     def payment(self, payment_id: str) -> PaymentState:
@@ -66,6 +73,8 @@ class Matcher:
             return Match(payment.payout, payment.id, [payment], why)
         if report.outcome == "other" and not (name or report.whole_file):
             return None
+        if not name and (lost := self._match_lost(report)):
+            return lost
         unnamed = f"it names the file of payout {name}, but no payment" if name else _NOT_OURS
         return of_file._replace(why=why or unnamed + self._hint(report))
 
@@ -99,6 +108,41 @@ class Matcher:
         names = (each.name for each in list_payouts(self._cluster) if each.totals)
         files = ((name, issue) for name in names for issue in range(1, MAX_EXPORTS + 2))
         return {hash_in(sepa.file_id(*each)): each for each in files}
+
+    def _match_lost(self, report: Report) -> Match | None:
+        """Recognize a booking of a payout that the books lack, as they may after a restore."""
+        subject = report.payment_id or report.file_id
+        is_booked = report.outcome in ("debited", "returned") and report.date and report.amount
+        if not (is_booked and _OWN_ID.fullmatch(subject) and re.fullmatch("[A-Z]{3}", report.currency)):
+            return None
+        owner = self._owner_by_id(subject)
+        if not owner and hash_in(subject).isdigit():  # far more likely the number of an invoice
+            return None
+        holders = self._holders.get(report.account, []) if report.account else []
+        if not owner and len(holders) == 1 and report.payment_id:
+            owner = holders[0]
+        return Match(subject=subject, owner=owner)
+
+    def _owner_by_id(self, payment_id: str) -> str:
+        """Return a payment's owner if the id begins with the whole name of its payout; otherwise ""."""
+        start = payment_id.rpartition("-")[0]
+        if start not in self._recipients:
+            self._recipients[start] = {
+                hash_in(journal.identifier(journal.ID_LENGTH, name, owner)): owner
+                for name in {start, start.lower(), start.capitalize()}  # banks change the case
+                for owners in self._holders.values()
+                for owner in owners
+            }
+        return self._recipients[start].get(hash_in(payment_id), "")
+
+    @cached_property
+    def _holders(self) -> dict[str, list[str]]:
+        """The owners by their account."""
+        found: dict[str, list[str]] = defaultdict(list)
+        with suppress(NoPermissionError):
+            for each in read_owners(self._cluster):
+                found[each.account or ""].append(each.id)
+        return found
 
     def _match_file(self, report: Report, match: Match, issue: int) -> Match:
         name = match.payout
@@ -193,6 +237,19 @@ def _misfit(report: Report, payment: PaymentState) -> str:
     if report.outcome == "rejected" and payment.exports > 1 and payment.state != RETURNED:
         return f"payment {payment.id} is in {payment.exports} files: if none was accepted, {return_it()}"
     return ""
+
+
+def lost_advice(booking: Booking) -> str:
+    """Return how to settle a booking of a payout that the books lack."""
+    problem = f"the books lack the payout of {booking.subject}"
+    if booking.is_return:
+        bonus = worded("credit it with `money adjust`", page="add a bonus")
+        return f"{problem}: read the statement that has its debit. If the debit was deducted, {bonus}"
+    deduct = worded("deduct the amount with `money adjust`", page="add a deduction of the amount")
+    return (
+        f"{problem}: {deduct}, unless the balance already reflects it. If that payout has been made again "
+        "under the same name, read the statement again instead"
+    )
 
 
 def return_it() -> str:

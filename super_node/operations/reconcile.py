@@ -21,7 +21,7 @@ from super_node.ledger.money import journal
 from super_node.ledger.money.bank_commands import MAX_HISTORY, BankLine, counts_without_booking
 from super_node.ledger.money.journal import DEBIT, ENTRIES_A_PAGE, PAID, REJECT, RETURN, RETURNED, Booking
 from super_node.ledger.money.transfer_count import Cause, Event, TransferCount
-from super_node.operations.bank_matching import Match, Matcher, return_it
+from super_node.operations.bank_matching import Match, Matcher, lost_advice, return_it
 from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_archives
 from super_node.pay.bank_replies import BankReply, Report
@@ -183,6 +183,10 @@ class _Preview:
         if match.why:
             self._list(report, booking, match)
             return
+        if not match.payout:
+            number = self._number(report, file, match.subject)
+            self._list_lost(report, replace(booking, number=number, owner=match.owner))
+            return
         action = _ACTIONS[report.outcome]
         reason = (
             report.reason or f"{report.outcome} by the bank {report.date and f'on {report.date}'}".strip()
@@ -190,7 +194,7 @@ class _Preview:
         by_number: dict[Booking, list[str]] = defaultdict(list)
         date = self._matcher.noon(report.date)
         for payment in match.payments:
-            numbered = replace(booking, number=self._number(report, file, payment))
+            numbered = replace(booking, number=self._number(report, file, payment.id))
             seen = file, report.statement, payment.id, action, numbered
             if action == DEBIT and seen in self._seen:
                 further = replace(numbered, number=numbered.number + 1)
@@ -201,11 +205,11 @@ class _Preview:
         for numbered, ids in by_number.items():
             self._found.lines.append(BankLine(action, match.payout, ids, numbered, reason, date))
 
-    def _number(self, report: Report, file: int, payment: PaymentState) -> int:
+    def _number(self, report: Report, file: int, subject: str) -> int:
         """Return which of the payment's debits, or returns, of that day in that statement the report is."""
         if not report.date:
             return 1
-        entries = self._entries[file, report.statement, payment.id, report.outcome, report.date]
+        entries = self._entries[file, report.statement, subject, report.outcome, report.date]
         entry = report.reference or report.entry
         if entry not in entries:
             entries.append(entry)
@@ -265,6 +269,16 @@ class _Preview:
             self._keep(match.payout, booking, match.why)
         self._found.unmatched.append(Unmatched(report, match.why, difference))
 
+    def _list_lost(self, report: Report, booking: Booking) -> None:
+        """List and keep a booking of a payout that the books lack."""
+        booking = replace(booking, is_return=report.outcome == "returned")
+        difference = f"-{report.amount}" if booking.is_return else report.amount
+        why = lost_advice(booking)
+        if booking.owner:
+            why = f"it is for {owner_label(booking.owner)}, but {why}"
+        self._found.unmatched.append(Unmatched(report, why, difference))
+        self._keep("", booking, "the books lack its payout", report.currency)
+
     def _list_payment(
         self, report: Report, booking: Booking, payment: PaymentState, why: str, transfers: int
     ) -> None:
@@ -272,10 +286,10 @@ class _Preview:
         self._found.unmatched.append(Unmatched(report, why, difference))
         self._keep(payment.payout, replace(booking, subject=payment.id, amount=payment.amount), why)
 
-    def _keep(self, payout: str, booking: Booking, why: str) -> None:
+    def _keep(self, payout: str, booking: Booking, why: str, currency: str = "") -> None:
         reason = why.encode()[:MAX_REASON_BYTES].decode(errors="ignore")
         date = self._matcher.noon(booking.day)
-        self._found.lines.append(BankLine("unmatched", payout, [], booking, reason, date))
+        self._found.lines.append(BankLine("unmatched", payout, [], booking, reason, date, currency))
 
 
 def _lowers_owed(payment: PaymentState, kind: str) -> bool:

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import pytest
+from msgspec.json import encode
 
 from super_node.database.client import new_client
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
+from super_node.ledger.money.bank_commands import BankLine
+from super_node.ledger.money.journal import Booking
 from super_node.operations.books import read_totals
+from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.pay.books import read_doubts
 from super_node.pay.reading import list_periods
@@ -66,3 +70,28 @@ def test_the_owners_whose_entries_may_be_missing_are_named(
     assert (changes.money_adjustments, changes.open_payouts) == (fault not in lost, ("first",))
     cluster.ok("REWARD", "PAID", "first")
     assert "maybe sent" not in dict(read_doubts(cluster))
+
+
+def test_payouts_without_claims_are_named(server: EmbeddedServer) -> None:
+    with new_client(server.uri) as client:
+        cluster = FragileCluster(NEWEST, server.uri, client)
+        cluster.ok("OWNER", "SET", "ann", "ACCOUNT", "other:cash")
+        cluster.ok("MONEY", "ADJUST", "ann", "5.00", "EUR", "bonus", "id")
+        settings = PayoutSettings(period="day", currency="EUR", pool="300.00")
+        pay_owed(cluster, settings, "early")
+        cluster.ok("REWARD", "UNDO", "early", 0)
+        pay_owed(cluster, settings, "late")
+        cluster.project()
+        named = [(it.payout, it.amount, it.complete, it.undone) for it in cluster.restore().payouts]
+    assert named == [("early", "5.00", True, True), ("late", "5.00", True, False)]
+
+
+def test_a_booking_without_a_payout_is_recovered(server: EmbeddedServer) -> None:
+    booking = Booking(subject="lost-1", message="camt.053", amount="5", owner="ann", is_return=True)
+    line = BankLine("unmatched", "", [], booking, "why", currency="EUR")
+    with new_client(server.uri) as client:
+        cluster = FragileCluster(NEWEST, server.uri, client)
+        cluster.ok("MONEY", "BANK", encode([line]).decode())
+        cluster.project()
+        cluster.restore()
+    assert [each.booking for each in cluster.do.machine.ledger.books.journal] == [booking]

@@ -32,7 +32,9 @@ _bank = partial(command, kind=WRITE, on=Ledger, group="rewards", admin=True, bul
 
 
 class BankLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One report about payments of one payout. date: noon of the booking's day; 0 if it has no day."""
+    """One report about payments of one payout. date: noon of the booking's day; 0 if it has no day.
+
+    An unmatched booking of a payout that the books lack has a currency instead of a payout."""
 
     action: Literal["debit", "reject", "return", "unmatched"]
     payout: str
@@ -40,6 +42,7 @@ class BankLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     booking: Booking
     reason: str
     date: Annotated[int, msgspec.Meta(ge=0, le=LATEST_DATE)] = 0
+    currency: Annotated[str, msgspec.Meta(pattern=r"^([A-Z]{3})?\Z")] = ""
 
 
 @_bank(
@@ -64,7 +67,10 @@ def record_bookings(ledger: Ledger, context: Context, words: Words) -> Reply:
 
 def _steps(ledger: Ledger, context: Context, line: BankLine) -> list[tuple[BookedPayment, Step]]:
     """Return what a line changes for each payment that does not have it yet. Raises RefusedError."""
-    book_of(ledger, line.payout.encode())
+    if line.payout or not (line.action == journal.UNMATCHED and line.currency and line.booking.amount):
+        book_of(ledger, line.payout.encode())
+    if line.booking.owner:
+        arguments.owner_id(line.booking.owner.encode())
     arguments.reason(line.reason.encode())
     event, steps = Event(line.action, line.date or context.at_ms, line.booking), []
     for payment in (known_payment(ledger, each.encode()) for each in line.payments):
@@ -98,7 +104,9 @@ def _record(
         "reason": line.reason,
         "booking": line.booking,
     }
-    if line.action == journal.UNMATCHED and line.booking not in ledger.books.payouts[line.payout].unmatched:
+    if not line.payout:
+        fields |= {"currency": line.currency, "decimals": journal.decimals_of(line.booking.amount)}
+    if line.action == journal.UNMATCHED and (line.payout, line.booking) not in ledger.books.unmatched:
         booking.post(ledger, context, line.action, payout=line.payout, **fields)
         return True
     if steps:

@@ -108,7 +108,6 @@ class PayoutBook:
         self.reopened: list[Transaction] = []
         self.prepared: dict[str, dict[int, PreparedPage]] = {}
         self.exports: list[tuple[Transaction, list[int]]] = []
-        self.unmatched: set[journal.Booking | None] = set()
 
     @property
     def is_imported(self) -> bool:
@@ -198,6 +197,7 @@ class Books:
         self.returned: dict[str, BookedPayment] = {}  # by owner: the payment that was last returned
         self.by_key: dict[str, Transaction] = {}  # ADJUST and MOVE
         self.doubts: list[Transaction] = []
+        self.unmatched: set[tuple[str, journal.Booking | None]] = set()  # each with its payout, or ""
         self._listed_at: dict[tuple[str, str], int] = {}  # by owner and currency: a doubt about the balance
         # By owner: each entry's transaction and its place there, as pairs of numbers.
         self._places: defaultdict[str, array[int]] = defaultdict(partial(array, "I"))
@@ -227,6 +227,9 @@ class Books:
     def apply(self, transaction: Transaction, entries: Sequence[Entry]) -> None:
         """Bring the derived state up to date with the journal's next transaction."""
         action = transaction.action
+        if action == journal.UNMATCHED:  # it must not add its currency to the books
+            self.unmatched.add((transaction.payout, transaction.booking))
+            return
         self.decimals.setdefault(transaction.currency, transaction.decimals)
         if action in (journal.OPEN, journal.IMPORT):
             self.payouts[transaction.payout] = PayoutBook(transaction)
@@ -318,7 +321,5 @@ def _note(book: PayoutBook, transaction: Transaction, entries: Sequence[Entry]) 
             book.prepared.setdefault(transaction.key, {})[transaction.page] = PreparedPage(
                 transaction.serial, accounts
             )
-        case journal.UNMATCHED:
-            book.unmatched.add(transaction.booking)
         case journal.EXPORT:
             book.complete_export(transaction)

@@ -91,7 +91,8 @@ class Booking(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True,
     """A booking or a status, as one message of the bank reports it. What the bank omits is empty.
 
     subject: the id of the payment or the file. number: among the payment's debits, or its returns, of that
-    day in one statement. is_duplicate: the transfer has come back because it was made twice."""
+    day in one statement. is_duplicate: the transfer has come back because it was made twice.
+    owner, is_return: only for a payment or file that the books lack. Its transaction has no payout."""
 
     subject: Annotated[str, Meta(pattern=r"^[A-Za-z0-9-]{1,35}\Z")]
     message: Annotated[str, Meta(pattern=r"^[a-z0-9.]{1,16}\Z")]
@@ -100,6 +101,8 @@ class Booking(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True,
     amount: Annotated[str, Meta(pattern=r"^([0-9]{1,50}(\.[0-9]{1,36})?)?\Z")] = ""
     number: Annotated[int, Meta(ge=1, le=1000)] = 1
     is_duplicate: bool = False
+    owner: str = ""
+    is_return: bool = False
 
 
 class PaymentFile(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):

@@ -264,3 +264,81 @@ def test_another_file_is_refused_by_name(office: Office, content: str | None) ->
         Path("reply.xml").write_text(content)
     refused = office.run("money", "reconcile", "reply.xml")
     assert refused.code == 1 and "reply.xml" in refused.err
+
+
+# --- A payout that a restore has lost
+
+LOST = on("2020-01-02", replace(DEBIT_BOB, payment_id=identifier(ID_LENGTH, "lost", "bob")))
+LOST_RETURN = on("2020-01-06", replace(LOST, outcome="returned"))
+RENAMED = replace(LOST, payment_id=identifier(ID_LENGTH, "lost_1", "bob"))  # the id lacks the exact name
+
+
+def adjust(office: Office, owner: str, amount: str) -> None:
+    serial = str(len(office.cluster.do.machine.ledger.books.journal))
+    shown(office, "money", "adjust", owner, amount, "--reason", "why", "--id", serial)
+
+
+def in_review(office: Office) -> list[list[str]]:
+    """Return the owners of each booking that the review of the next payout shows."""
+    adjust(office, "ann", "1000")
+    concerns = office.pay("next", "--owed", "--dry-run")["concerns"]
+    return [each["owners"] for each in concerns if each["code"] == "unmatched_booking"]
+
+
+@pytest.mark.parametrize(
+    ("debit", "owners"),
+    [
+        (LOST, ["bob"]),
+        (replace(LOST, payment_id=LOST.payment_id.upper(), amount="200"), ["bob"]),
+        (replace(RENAMED, account=OTHER_IBAN), ["bob"]),
+        (RENAMED, []),
+        (replace(LOST, payment_id="", file_id=identifier(ID_LENGTH, "lost", 1), whole_file=True), []),
+    ],
+)
+def test_a_lost_debit_is_in_the_review_until_it_is_deducted(
+    office: Office, debit: Report, owners: list[str]
+) -> None:
+    assert differences(read(office, debit)) == [debit.amount]
+    office.cluster.do.machine = Machine.load("test", office.cluster.do.machine.dump())
+    journal = len(office.cluster.do.machine.ledger.books.journal)
+    read(office, debit)
+    assert len(office.cluster.do.machine.ledger.books.journal) == journal
+    adjust(office, "bob", "-150")
+    assert in_review(office) == [owners]
+    adjust(office, "bob", "-50")
+    read(office, debit, kind="camt.054")
+    assert in_review(office) == []
+
+
+@pytest.mark.parametrize("reports", [*permutations((LOST, LOST_RETURN))])
+def test_a_return_settles_a_lost_debit(office: Office, reports: tuple[Report, Report]) -> None:
+    read(office, reports[0])
+    adjust(office, "ann", "-200")
+    assert in_review(office) == [["bob"]]
+    read(office, reports[1])
+    assert in_review(office) == []
+
+
+def test_a_lost_debit_that_returns_after_its_deduction_needs_a_bonus(office: Office) -> None:
+    read(office, LOST)
+    adjust(office, "bob", "-200")
+    read(office, LOST_RETURN)
+    assert in_review(office) == [["bob"]]
+    adjust(office, "bob", "200")
+    assert in_review(office) == []
+
+
+def test_a_lost_payout_that_is_made_again_takes_its_debit(office: Office) -> None:
+    read(office, LOST)
+    adjust(office, "bob", "200")
+    office.pay("lost", "--owed")
+    assert in_review(office) == [["bob"]]
+    assert read(office, LOST)["changes"] and in_review(office) == []
+
+
+def test_only_our_own_ids_are_kept_and_each_debit_counts(office: Office) -> None:
+    read(office, *(replace(LOST, payment_id=each) for each in ("rent", "INV-2020010200000001")))
+    read(office, replace(RENAMED, currency="USD"))
+    assert in_review(office) == [] and [*office.cluster.do.machine.ledger.books.decimals] == ["EUR"]
+    read(office, LOST, replace(LOST, entry=1))
+    assert in_review(office) == [["bob"], ["bob"]]

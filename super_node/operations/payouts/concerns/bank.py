@@ -9,6 +9,7 @@ from super_node.ledger.money import journal
 from super_node.ledger.money.journal import Booking, Entry, hash_in
 from super_node.ledger.money.transfer_count import TransferCount
 from super_node.operations.payouts.concern import Code, Concern
+from super_node.operations.payouts.concerns import lost_payments
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.pay.books import PaymentState, Transaction, find_payments, read_journal
 from super_node.pay.money import display
@@ -19,6 +20,7 @@ _ACTIONS = (
     journal.DEBIT,
     journal.RETURN,
     journal.UNMATCHED,
+    journal.ADJUST,
     journal.CONFIRM,
     journal.TAKE_BACK,
     journal.REVIVE,
@@ -43,6 +45,7 @@ def in_books(scope: Scope) -> Iterator[Concern]:
         day = booking.day or "an unknown day"
         text = f"the bank's booking of {amount} on {day} is in no balance: {each.reason}"
         yield Concern(Code.UNMATCHED_BOOKING, text, [owner] if owner else [])
+    yield from lost_payments.in_journal(read, currency)
 
 
 def overpayments(transactions: Iterable[Transaction]) -> list[tuple[Transaction, Entry]]:
@@ -62,7 +65,7 @@ def unsettled(cluster: Asker, transactions: Iterable[Transaction]) -> list[tuple
     or with "" for a file. The transaction's reason says why it was listed. Raises ClusterError."""
     listed: dict[str, dict[str, tuple[Transaction, Booking]]] = defaultdict(dict)  # by subject and day
     for transaction in transactions:
-        booking = transaction.booking
+        booking = transaction.booking if transaction.payout else None  # lost_payments.py has the others
         if booking and transaction.action == journal.UNMATCHED:
             listed[booking.subject][booking.day] = transaction, booking
         elif booking and booking.subject in listed:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from super_node.status.problems import Code, Problem
 
 _UNMEASURED, _EXCUSED = "Services cannot be measured", "Too many followers miss their turns"
+MAIL_FAILING = "Messages wait for the mail server"
 # Alert.name for each code, with {} for the subject. Any other problem is named by its headline.
 _NAMES: dict[str, str] = {
     Code.NO_LEADER: "No leader with a quorum",
@@ -26,7 +27,7 @@ _NAMES: dict[str, str] = {
     Code.DATABASE_BEHIND: "MongoDB is behind",
     Code.UNMEASURED: _UNMEASURED + " ({})",
     Code.INTERVALS_EXCUSED: _EXCUSED,
-    Code.MAIL_FAILING: "Messages wait for the mail server",
+    Code.MAIL_FAILING: MAIL_FAILING,
     Code.SITE_DOWN: "web.url does not answer",
     Code.SITE_CERTIFICATE: "The certificate of web.url expires soon",
     Code.BACKUP_FAILED: "The backup of node {} failed",

@@ -210,8 +210,9 @@ def _headline(events: Sequence[Event], network: Network) -> tuple[str, int]:
     alike = sum(each.kind == worst.kind for each in events)
     if alike > 1 and worst.kind in _OF_MANY:
         return f"{alike:,} services {_OF_MANY[worst.kind]}", alike
-    if alike > 1 and worst.kind in _OF_ENROLLMENT:
-        return f"{alike:,} services were {_OF_ENROLLMENT[worst.kind][0]}", alike
+    services = len({each.about for each in events if each.kind == worst.kind})
+    if services > 1 and worst.kind in _OF_ENROLLMENT:
+        return f"{services:,} services were {_OF_ENROLLMENT[worst.kind][0]}", alike
     return _told(worst, network)[0], 1
 
 
@@ -410,21 +411,34 @@ def _told_about_payment(event: Event, payment: Payment, network: Network) -> tup
     return subject, lines
 
 
+def _told_about_transfer(event: Event, name: str) -> tuple[str, list[str]]:
+    amount, currency, payout = event.text.split(" ", 2)
+    money, payout = f"{amount} {as_text(currency)}", as_text(payout)
+    if event.kind == notices.SENT:
+        more = _SENT
+        if event.number == notices.DEDUCTED:
+            more = (
+                "The money was sent although this payment was canceled or already paid. It is deducted from "
+                "your balance, and later payouts withhold a negative balance."
+            )
+        return f"payout {payout} has paid {money} to {name}", [more]
+    if event.kind == notices.REOPENED:
+        more = f"It was marked as paid by mistake, and remains part of payout {payout}."
+        return f"the payment of {money} to {name} is still pending", [more]
+    effect = "You are owed the amount again, and a later payout pays it."
+    if event.number in (notices.SET_OFF, notices.IN_DEBT):
+        effect = "The amount first repays your negative balance. If any is left, a later payout pays it."
+    more = f"It was part of payout {payout}. {effect}"
+    if event.number == notices.SET_OFF:
+        return f"the payment of {money} to {name} was set off, and will not be sent", [more]
+    advice = "If your account has changed, propose the new account on your page, or tell the operator."
+    return f"the payment of {money} to {name} did not arrive", [more, advice]
+
+
 def _told_about_owner(event: Event) -> tuple[str, list[str]]:
     name, change = as_text(event.about), " ".join(map(as_text, event.text.split()))
     if event.kind in (notices.SENT, notices.RETURNED, notices.REOPENED):
-        amount, currency, payout = event.text.split(" ", 2)
-        money = f"{amount} {as_text(currency)}"
-        if event.kind == notices.SENT:
-            return f"payout {as_text(payout)} has paid {money} to {name}", [_SENT]
-        if event.kind == notices.REOPENED:
-            more = f"It was marked as paid by mistake, and remains part of payout {as_text(payout)}."
-            return f"the payment of {money} to {name} is still pending", [more]
-        return f"the payment of {money} to {name} did not arrive", [
-            f"It was part of payout {as_text(payout)}. You are owed the amount again, and a later payout "
-            "pays it.",
-            "If your account has changed, propose the new account on your page, or tell the operator.",
-        ]
+        return _told_about_transfer(event, name)
     advice = "If you did not ask for this change, contact the fleet's operator now, before the next payout."
     if event.kind == notices.ACCOUNT:
         return f"the payment account of {name} was changed", [f"It was changed {change}.", advice]

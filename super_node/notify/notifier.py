@@ -36,7 +36,7 @@ from super_node.ledger.notification.notices import (
 from super_node.ledger.notification.watch import DOWN_AFTER, STILL_DOWN
 from super_node.notify import logins, messages, payments, shared_outages
 from super_node.notify.addresses import Addresses, Row
-from super_node.notify.alerts import Alert, AlertTracker
+from super_node.notify.alerts import MAIL_FAILING, Alert, AlertTracker
 from super_node.notify.delivery import AddressError, MailServerDown, Message, mail_account
 from super_node.notify.health import Health
 from super_node.notify.mail import Account
@@ -192,7 +192,7 @@ class Notifier:
         server = self._shared_server()
         if server.is_down:
             why = f"{server.problem}. Check the server and notify.mail_server. Delivery is retried for a day"
-            yield Alert("Messages wait for the mail server", why, "Email cannot be delivered")
+            yield Alert(MAIL_FAILING, why, "Email cannot be delivered")
         operators = self.addresses.operators
         for number, address in enumerate(operators, 1):
             failure = self._failures.get(address)
@@ -501,8 +501,12 @@ class Notifier:
             server.in_flight += 1
 
     def _send_alerts(self, *, only_endings: bool) -> None:
+        server = self._shared_server()
+        may_be_fixed = not server.is_down or server.tried_at is None
         for address in filter(self._is_free, self.addresses.operators):
-            if news := self._sent_alerts.news(address, self._now_ms(), only_endings=only_endings):
+            # The alert outlasts its cause for a while, but the arrival of this mail would disprove it.
+            stale = MAIL_FAILING if may_be_fixed and self._server_of(address) is server else ""
+            if news := self._sent_alerts.news(address, self._now_ms(), stale, only_endings=only_endings):
                 done = partial(self._sent_alerts.record, address, news.after)
                 self._begin(address, "the operator", messages.of_alerts(self.title, news), done)
 
@@ -537,7 +541,7 @@ class Notifier:
     def _send_work(self, now: float) -> None:
         if not self.settings.pending_work:
             return
-        self._work.read(now, self.addresses.operators, len(self._alerts.active))
+        self._work.read(now, self.addresses.operators, len(self._alerts.active.keys() - {MAIL_FAILING}))
         for address, letter in self._work.due.items():
             has_route = self.addresses.mail_server or not _is_mail(address)
             if has_route and self._marks.may_send and self._is_free(address):

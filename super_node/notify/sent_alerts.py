@@ -39,25 +39,24 @@ class SentAlerts:
         self._marks, self._alerts = marks, alerts
         self.unsaved: dict[str, Received] = {}  # by address
 
-    def news(self, address: str, now_ms: int, *, only_endings: bool) -> AlertNews | None:
-        """Return the message that is due for an address, if any."""
+    def news(self, address: str, now_ms: int, stale: str, *, only_endings: bool) -> AlertNews | None:
+        """Return the message that is due for an address, if any. stale: the name of an alert to leave out."""
         alerts, received = self._alerts, self._received(address, now_ms)
         if self._marks.may_send:
             received = self._with_announced(received)
             self.record(address, received)
         over = [name for name in received.names if alerts.is_resolved(name) and not is_announced(name)]
         left = [name for name in received.names if name not in over]
+        active = {name: alert for name, alert in alerts.active.items() if name != stale}
         begun, repeated = [], []
         if not only_endings:
-            begun = [
-                alert for name, alert in alerts.active.items() if not (name in left or is_announced(name))
-            ]
+            begun = [alert for name, alert in active.items() if not (name in left or is_announced(name))]
             if now_ms >= received.reminded_at + DAY_MS:
-                repeated = [alert for name, alert in alerts.active.items() if name in left]
+                repeated = [alert for name, alert in active.items() if name in left]
         if not (begun or over or repeated):
             return None
         shown = {each.name for each in (*begun, *repeated)}
-        others = [alerts.title(name) for name in dict.fromkeys([*left, *alerts.active]) if name not in shown]
+        others = [alerts.title(name) for name in dict.fromkeys([*left, *active]) if name not in shown]
         reminded_at = received.reminded_at if left and not repeated else now_ms
         after = Received([*left, *(each.name for each in begun)], reminded_at)
         return AlertNews(begun, [*map(alerts.title, over)], repeated, others, after)

@@ -15,6 +15,7 @@ import msgspec
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.money.amendment_queries import MAX_PREVIEWED
 from super_node.ledger.money.amendments import Amendment, Values
+from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import Share
 from super_node.operations.effects import Basis, Preview, Pricing, compared
 from super_node.operations.fleet.forecast import NewTerms, forecast
@@ -181,13 +182,16 @@ def withdraw(cluster: BatchAsker, listed: Listed, reason: str, progress: Progres
     send(cluster, listed.withdrawals(reason), progress)
 
 
-def withdrawal_warnings(cluster: Asker, listed: Listed) -> list[str]:
+def withdrawal_warnings(cluster: Asker, listed: Listed, previews: Sequence[Preview] = ()) -> list[str]:
     """Return what a withdrawal does besides its preview, and what it leaves."""
+    warnings = _erased_gainers(cluster, previews)
     if _has_window(cluster, listed):
-        return [
+        warnings.append(
             "the maintenance that was planned with this excuse ends too. Its time so far stays maintenance"
-        ]
-    return listed.remains(read_roster(cluster)) if listed.first.values else []
+        )
+    elif listed.first.values:
+        warnings += listed.remains(read_roster(cluster))
+    return warnings
 
 
 def _has_window(cluster: Asker, listed: Listed) -> bool:
@@ -218,7 +222,20 @@ def preview_correction(
     groups = {service: each.group for service, each in values.items()}
     warnings = [*_replaced_changes(entries, values, span), *mismatched_excuses(entries, groups, span)]
     free_in_steps(entries)
-    return previews, warnings
+    return previews, warnings + _erased_gainers(cluster, previews)
+
+
+def _erased_gainers(cluster: Asker, previews: Sequence[Preview]) -> list[str]:
+    """Return a warning if a change gives money to erased owners."""
+    gainers = {it.owner for each in previews for it in each.owners if exact(it.change) > 0}
+    owners = read_owners(cluster) if gainers else []
+    names = [each.name for each in owners if each.erased and each.id in gainers]
+    fix = "The money stays owed until you enter their details again"
+    return (
+        [f"this gives money to owners who have left and cannot be paid: {some(names)}. {fix}"]
+        if names
+        else []
+    )
 
 
 def preview_onward(

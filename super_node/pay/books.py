@@ -104,6 +104,8 @@ class PaymentState(msgspec.Struct, frozen=True, gc=False):
     exports: int
     recipient: Recipient | None
     overpaid: tuple[int, ...] = ()  # the dates of further debits
+    was_paid: bool = False  # before its latest return
+    is_set_off: bool = False  # that return has held it back to repay a debt
     takes_bookings: bool = False  # only MONEY FIND has these three, since rules 11
     may_be_repaid: bool = False
     history: list[Event] | None = None
@@ -178,6 +180,12 @@ class PayoutState(msgspec.Struct, frozen=True):
         if self.approval:
             return self.approval.is_complete
         return self.approved is not None and self.approved.key == self.fingerprint
+
+    @property
+    def is_paid_as_approved(self) -> bool:
+        """Whether all payments are paid to the approved accounts. A new file may still require approval."""
+        is_paid = self.states[journal.PAID] == sum(self.states.values())
+        return is_paid and self.approved is not None and self.approved.key == self.fingerprint
 
     @property
     def was_approved(self) -> bool:

@@ -113,6 +113,7 @@ class Owner(msgspec.Struct, frozen=True, gc=False):
     account: str
     account_changed_at: int | None
     holder: str = ""
+    erased: bool = False
 
 
 class _Periods(msgspec.Struct):

@@ -113,6 +113,7 @@ class Rules(IntEnum):
     OPTIONAL_DATABASE = 11  # nothing is queued for MongoDB while database.enabled is false
 
     BANK_BOOKINGS = 11  # the journal has the bank's bookings, and a payment can be paid more than once
+    SET_OFFS = 11  # an owner is notified of a payment that lowers the balance, and of a set-off
 
     DRAFT_PERIODS = 11  # an unpaid period can be corrected, and an excuse can be withdrawn
     SERVICE_WINDOWS = 11  # an admin's maintenance window can be for one follower

@@ -331,3 +331,15 @@ def test_a_notifier_of_0_10_gets_no_kind_that_it_does_not_know(post: Post) -> No
     before = post.machine.ledger.notices.newest
     transfer(post)
     assert post.machine.ledger.notices.newest == before
+
+
+def test_a_corrected_password_is_not_followed_by_a_mail_that_mail_fails(post: Post) -> None:
+    post.down, post.failing, post.error = {SERVER}, {ANN}, MailServerDown("535")
+    run = post.run()
+    run.use(Addresses(()).with_settings([HOOK, ANN], SERVER))
+    post.wait(200)
+    assert post.take() == {HOOK: ["Email cannot be delivered"]}
+    post.failing = set()
+    run.use(Addresses(()).with_settings([HOOK, ANN], SERVER.replace("//", "//fleet:right@")))
+    post.wait(200)
+    assert post.take() == {HOOK: ["Resolved: Email cannot be delivered"]}

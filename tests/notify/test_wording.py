@@ -10,7 +10,10 @@ import pytest
 
 from super_node.fleet.calendar import due_plan
 from super_node.ledger.enrollment.logins import Login
+from super_node.ledger.notification.notices import CORRECTED
 from super_node.notify.addresses import OPERATOR
+from super_node.notify.messages import Event, of_events
+from super_node.notify.network import Network
 from super_node.pay.plan import file_of
 from super_node.settings import PayoutSettings
 from tests.ledger.findings_support import check, judge
@@ -61,3 +64,9 @@ def test_points_and_bans_appear_only_if_they_affect_money(basis: str) -> None:
     assert "daily summary" in text
     assert "web-1" not in text
     assert ("points" in text, "is banned" in text) == (basis == "points",) * 2
+
+
+@pytest.mark.parametrize(("services", "title"), [("aa", "a was corrected"), ("aab", "2 services were")])
+def test_a_title_counts_services_and_not_their_events(services: str, title: str) -> None:
+    events = [Event(serial, 0, CORRECTED, each) for serial, each in enumerate(services)]
+    assert title in of_events("club", "", events, Network()).title

@@ -14,8 +14,10 @@ from hypothesis import strategies as st
 
 from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
+from super_node.ledger.enrollment.erasure import erase
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.amendments import Values
+from super_node.ledger.state import Context
 from super_node.operations import corrections, requests
 from super_node.operations.corrections import Correction
 from super_node.operations.effects import Preview
@@ -480,3 +482,15 @@ def test_the_commands_preview_correct_and_withdraw(tmp_path: Path) -> None:
         (listed,) = json.loads(fleet.fleet("withdraw", "--json").out)["corrections"]
         assert fleet.fleet("withdraw", listed["id"], "--reason", "no").code == 0
         assert fleet.earned(1) == before
+
+
+def test_giving_money_to_an_erased_owner_causes_a_warning() -> None:
+    fleet = Fleet()
+    wrong = Correction("wrong", fleet.period(0).name, "typo")
+    fleet.ask(*wrong.command("a", Values(weight=0)))
+    machine = fleet.do.machine
+    erase(machine.ledger, Context(machine.applied_index, 1, fleet.do.now_ms, NEWEST), "ann")
+    listed = corrections.find_correction(fleet, "wrong")
+    withdrawn = corrections.withdrawal_warnings(fleet, listed, corrections.preview_withdrawal(fleet, listed))
+    _, corrected = corrections.preview_correction(fleet, wrong._replace(id="right"), {"a": Values(weight=1)})
+    assert "Erased owner 1" in withdrawn[0] and "Erased owner 1" in corrected[-1]

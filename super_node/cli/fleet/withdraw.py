@@ -40,7 +40,7 @@ def run(options: argparse.Namespace) -> int:
         with step_bar() as bar:
             listed = corrections.find_correction(cluster, options.correction)
             previews = corrections.preview_withdrawal(cluster, listed, bar)
-            warnings = corrections.withdrawal_warnings(cluster, listed)
+            warnings = corrections.withdrawal_warnings(cluster, listed, previews)
             if not options.dry_run:
                 corrections.withdraw(cluster, listed, options.reason, bar)
     print_outcome(options, previews, f"{options.correction} is withdrawn.", warnings)

@@ -101,6 +101,6 @@ def run_as_json(name: str, run: Run, **more: object) -> dict[str, Any]:
 def payment_as_json(payment: PaymentState) -> dict[str, Any]:
     """Return a payment as --json prints it."""
     shown = msgspec.structs.asdict(payment)
-    del shown["recipient"], shown["action"], shown["exports"]
+    del shown["recipient"], shown["action"], shown["exports"], shown["was_paid"], shown["is_set_off"]
     del shown["takes_bookings"], shown["may_be_repaid"], shown["history"]
     return shown | {"at": to_date(payment.at), "overpaid": [*map(to_date, payment.overpaid)]}

@@ -12,7 +12,7 @@ from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts.common import RETRY_S, payment_as_json, warn_if_empty, with_advice
 from super_node.database.documents import to_date
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
-from super_node.operations.payouts.overview import WaitingClaim, mark_claim_paid, read_overview
+from super_node.operations.payouts.overview import WaitingClaim, mark_claim_paid, open_steps, read_overview
 from super_node.pay.books import Balance, PaymentState
 from super_node.pay.money import display
 from super_node.pay.reading import Payout, Period, totals_of
@@ -45,6 +45,7 @@ def run(options: argparse.Namespace) -> int:
         with connect(settings, RETRY_S) as cluster, step_bar() as progress:
             paid_at = mark_claim_paid(cluster, *options.paid) if options.paid else None
             found, unpaid, waiting, left_due, owed = read_overview(cluster, progress)
+            steps = {} if options.json else open_steps(cluster, found)
     except ClusterError as error:
         return failed("payouts", with_advice(error))
     if options.json:
@@ -61,6 +62,15 @@ def run(options: argparse.Namespace) -> int:
     if options.paid:
         follower, claim_id = options.paid
         print(f"claim '{claim_id}' of {follower}: marked as paid on {utc_minute(paid_at)}")
+    command = command_line(options.config, "payout", "NAME")
+    _print_payouts(found, steps, command)
+    _print_periods(found, unpaid, command)
+    _print_open_money(left_due, owed, options.config)
+    _print_waiting(waiting, options.config)
+    return 0
+
+
+def _print_payouts(found: Sequence[Payout], steps: dict[str, str], command: str) -> None:
     rows = [
         (
             each.name,
@@ -68,29 +78,30 @@ def run(options: argparse.Namespace) -> int:
             each.followers or 0,
             each.points or 0,
             each.least,
-            _state(each),
+            _state(each, steps.get(each.name)),
         )
         for each in found
     ]
-    command = command_line(options.config, "payout", "NAME")
     next_steps = {
         "to pay": f"to pay: `{command}` prints the list; once the money is sent, `{command} --paid`",
+        "to approve": f"to approve: before any money is sent, a second user must run `{command} --approve`",
+        "returned": "returned: all payments went back to the owners' balances, so there is nothing to send",
         "broken off": f"broken off: the payout was interrupted or is still running; `{command}` resumes it",
         "half undone": f"half undone: `{command} --undo` finishes undoing it",
     }
-    states = {each.state for each in found}
+    states = {row[-1] for row in rows}
     head = ("payout", "begun", "followers", "points", "min", "state")
     print_table(head, rows, right=head[2:5], title="payouts" if rows else "no payouts yet")
     for state, next_step in next_steps.items():
         if state in states:
             print(next_step)
-    _print_periods(found, unpaid, command)
-    _print_open_money(left_due, owed, options.config)
-    _print_waiting(waiting, options.config)
-    return 0
 
 
-def _state(payout: Payout) -> str:
+def _state(payout: Payout, step: str | None) -> str:
+    if step == "approve":
+        return "to approve"
+    if step == "":
+        return "returned"
     since = payout.undone_at or payout.paid_at
     return f"{payout.state} {utc_minute(since)}" if since else payout.state
 

@@ -278,14 +278,30 @@ def post_changes(
     book, record = ledger.books.payouts[name], ledger.payout_records[name]
     for entry in entries:
         payment = book.payments[entry.owner]
+        is_unexpected = entry.kind == journal.OVERPAID or (entry.kind == PAID and book.undone)
         if entry.kind == RETURNED and payment.state != RETURNED:
-            booking.notify(ledger, context, payment, notices.RETURNED)
+            booking.notify(
+                ledger,
+                context,
+                payment,
+                notices.RETURNED,
+                _effect_of_return(ledger, context, action, payment),
+            )
+        elif is_unexpected and context.rules >= Rules.SET_OFFS:
+            booking.notify(ledger, context, payment, notices.SENT, notices.DEDUCTED)
         elif entry.kind == PAID and payment.state != PAID and record.paid_at is not None:
             booking.notify(ledger, context, payment, notices.SENT)
     booking.post(ledger, context, action, entries, payout=name, **fields)
     is_open = book.states[DUE] or book.states[EXPORTED]
     if book.states[PAID] and not is_open and record.paid_at is None and record.undone is None:
         payouts.mark_paid(ledger, context, record)
+
+
+def _effect_of_return(ledger: Ledger, context: Context, action: str, payment: BookedPayment) -> int:
+    owed = ledger.books.owed(payment.owner, payment.changed.currency)
+    if owed >= 0 or context.rules < Rules.SET_OFFS:
+        return 0
+    return notices.SET_OFF if payment.would_be_set_off(action, owed) else notices.IN_DEBT
 
 
 def known_payment(ledger: Ledger, raw: bytes) -> BookedPayment:

@@ -123,6 +123,8 @@ def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[st
                 "exports": each.exports,
                 "recipient": recipient_of(ledger, book, each),
                 **({"overpaid": each.overpaid} if each.overpaid else {}),
+                **({"was_paid": True} if each.was_paid else {}),
+                **({"is_set_off": True} if each.is_set_off else {}),
             }
         )
     return shown

@@ -240,12 +240,12 @@ def _settle_page(ledger: Ledger, context: Context, book: PayoutBook, record: Pay
         notify(ledger, context, each, notices.SENT)
 
 
-def notify(ledger: Ledger, context: Context, payment: BookedPayment, kind: str) -> None:
+def notify(ledger: Ledger, context: Context, payment: BookedPayment, kind: str, effect: int = 0) -> None:
     """Add a notice about one payment for its owner."""
     owner = ledger.owners.get(payment.owner)
     if owner and owner.email:
         text = f"{payment.amount} {payment.changed.currency} {payment.payout}"
-        ledger.notices.add(context, kind, owner.name or owner.id, text=text, to=owner.email)
+        ledger.notices.add(context, kind, owner.name or owner.id, effect, text=text, to=owner.email)
 
 
 def change(ledger: Ledger, payment: BookedPayment, state: str) -> Entry:

@@ -54,7 +54,8 @@ class Balance(msgspec.Struct, gc=False):
 class BookedPayment(msgspec.Struct, gc=False):
     """One transfer to an owner. changed: the transaction that has set its state. name: the owner's when
     it was booked. export: the latest of the `exports` that have it. history: the transactions that have
-    paid or returned it, or report on it. overpaid: the date of each further debit that has not come back."""
+    paid or returned it, or report on it. overpaid: the date of each further debit that has not come back.
+    was_paid, is_set_off: of its latest return."""
 
     id: str
     payout: str
@@ -68,6 +69,12 @@ class BookedPayment(msgspec.Struct, gc=False):
     exports: int = 0
     history: tuple[Transaction, ...] = ()
     overpaid: tuple[int, ...] = ()
+    was_paid: bool = False
+    is_set_off: bool = False
+
+    def would_be_set_off(self, action: str, owed: int) -> bool:
+        """Whether a return at this balance holds the payment back to repay a debt, and so is no failure."""
+        return action == journal.TAKE_BACK and self.state in OPEN_STATES and owed < 0
 
     def events(self) -> list[Event]:
         """Return the history, as TransferCount takes it."""
@@ -256,9 +263,9 @@ class Books:
             if balance is None:
                 balance = balances[entry.owner] = Balance(entry.owner, currency)
                 self.in_order.append(balance)
-            balance.apply(entry)
             if entry.payment:
                 self._change_payment(transaction, entry, balance.owner)
+            balance.apply(entry)
             if entry.owner.startswith(UNOWNED):
                 unowned[entry.owner] = balance
                 if not balance.owed:
@@ -267,9 +274,12 @@ class Books:
     def _change_payment(self, transaction: Transaction, entry: Entry, owner: str) -> None:
         book = self.payouts[transaction.payout]
         if entry.kind != DUE:
-            book.take(entry, transaction)
             if entry.kind == journal.RETURNED:
-                self.returned[owner] = book.payments[owner]
+                payment = self.returned[owner] = book.payments[owner]
+                owed = self.owed(owner, transaction.currency)
+                payment.is_set_off = payment.would_be_set_off(transaction.action, owed)
+                payment.was_paid = payment.state == journal.PAID
+            book.take(entry, transaction)
             return
         payment = BookedPayment(
             entry.payment, transaction.payout, owner, entry.amount, entry.account, entry.name, transaction

@@ -31,7 +31,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     login      a user                                             the person's name; also `invited`
     account    an owner's name                                    from and to which account, abbreviated
     email      an owner's name                                    to which address, abbreviated
-    sent       an owner's name                                    amount, currency, payout; also `returned`
+    sent       an owner's name  its effect on the balance         amount, currency, payout; also `returned`
     reopened   an owner's name                                    likewise
     erased     -                                                  what OWNER ERASE leaves of a notice
     staff      the acting user                                    a StaffNews, a space, and its subject
@@ -82,6 +82,8 @@ PAYOUT, PAID, UNDONE = "payout", "paid", "undone"
 EXCUSED, COUNTED, OUTBOX = "excused", "counted", "outbox"
 NO_PERIOD = "none"  # of a payout that only pays what is owed
 SENT, RETURNED, REOPENED = "sent", "returned", "reopened"
+DEDUCTED = 1  # in `number` of SENT: the payment was cancelled, or paid before
+SET_OFF, IN_DEBT = 1, 2  # in `number` of RETURNED: held back, or came back, at a negative balance
 ERASED = "erased"
 EXPIRING, EXPIRED = "expiring", "expired"
 LOGIN, INVITED = OF_LOGIN = "login", "invited"

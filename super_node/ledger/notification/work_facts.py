@@ -59,6 +59,7 @@ class Totals(msgspec.Struct, frozen=True):
     owed: str
     pending: str
     paid: str
+    debts: str = ""  # empty if no balance is negative
 
 
 class Colleague(msgspec.Struct, frozen=True):
@@ -245,9 +246,11 @@ def _totals(ledger: Ledger) -> Iterator[Totals]:
         owed = sum(each.owed for each in balances.values() if each.owed > 0)
         pending = sum(map(attrgetter("pending"), balances.values()))
         paid = sum(map(attrgetter("paid"), balances.values()))
-        if owed or pending or paid:
+        debts = -sum(each.owed for each in balances.values() if each.owed < 0)
+        if owed or pending or paid or debts:
             decimals = ledger.books.decimals[currency]
-            yield Totals(currency, *(journal.as_decimal(each, decimals) for each in (owed, pending, paid)))
+            sums = (owed, pending, paid, debts) if debts else (owed, pending, paid)
+            yield Totals(currency, *(journal.as_decimal(each, decimals) for each in sums))
 
 
 def _uninvited(ledger: Ledger) -> list[str]:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import NamedTuple
 
+from super_node.operations.payouts.review import next_step
 from super_node.operations.payouts.runs import all_claims, decode_reply
-from super_node.pay.books import Balance, PaymentState, read_balances, read_payments
+from super_node.pay.books import Balance, PaymentState, read_balances, read_payments, read_payout_state
 from super_node.pay.reading import Payout, Period, list_payouts, list_periods
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
@@ -42,6 +44,17 @@ def read_overview(cluster: Asker, progress: Progress = quiet) -> Overview:
     return Overview(
         payouts, _unpaid_periods(cluster), _waiting_claims(cluster, progress), *_open_money(cluster, payouts)
     )
+
+
+def open_steps(cluster: Asker, payouts: list[Payout]) -> dict[str, str]:
+    """Return the next_step of each unpaid payout that has payments, if the user may read the books."""
+    steps = {}
+    with suppress(NoPermissionError):
+        for each in payouts:
+            books = read_payout_state(cluster, each.name) if each.state == "to pay" and each.totals else None
+            if books and any(books.states.values()):
+                steps[each.name] = next_step(each, books)
+    return steps
 
 
 def mark_claim_paid(cluster: Asker, follower: str, claim_id: str) -> int:

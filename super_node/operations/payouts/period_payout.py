@@ -61,7 +61,7 @@ class PeriodPayout(NamedTuple):
     @property
     def needs_approval(self) -> bool:
         """Whether a second user must approve the payout before its export."""
-        return self.books is not None and self.books.lacks_approval
+        return self.books is not None and self.books.lacks_approval and not self.books.is_paid_as_approved
 
     @property
     def states(self) -> dict[str, str]:

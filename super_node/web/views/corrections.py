@@ -146,7 +146,7 @@ def withdraw() -> Response:
         if is_valid:
             corrections.withdraw(visit.cluster, listed, form.data["reason"], visit.progress)
             return done(message, url_for("corrections.index"))
-    warnings = corrections.withdrawal_warnings(visit.cluster, listed)
+    warnings = corrections.withdrawal_warnings(visit.cluster, listed, found or [])
     return show(
         "corrections/withdraw.html", form=form, it=listed, found=found, warnings=warnings, services=_services
     )

@@ -11,7 +11,7 @@ from super_node.ledger.money.transfer_count import TransferCount
 from super_node.operations.payouts.concern import Code, Concern
 from super_node.operations.payouts.concerns import lost_payments
 from super_node.operations.payouts.concerns.scope import Scope
-from super_node.pay.books import PaymentState, Transaction, find_payments, read_journal
+from super_node.pay.books import PaymentState, Transaction, find_payments, read_journal, read_payments
 from super_node.pay.money import display
 from super_node.runtime.asking import Asker
 from super_node.runtime.wording import owner_label
@@ -34,7 +34,7 @@ def in_books(scope: Scope) -> Iterator[Concern]:
     read = [
         it for it in read_journal(scope.cluster, after) if it.action in _ACTIONS and it.currency == currency
     ]
-    for each, entry in overpayments(read):
+    for each, entry in _not_withheld(scope, overpayments(read)):
         text = (
             f"{owner_label(entry.owner)} is owed {display(entry.amount, currency)} less: the bank has "
             f"executed a payment of payout {each.payout} that was already paid, returned or cancelled"
@@ -46,6 +46,20 @@ def in_books(scope: Scope) -> Iterator[Concern]:
         text = f"the bank's booking of {amount} on {day} is in no balance: {each.reason}"
         yield Concern(Code.UNMATCHED_BOOKING, text, [owner] if owner else [])
     yield from lost_payments.in_journal(read, currency)
+
+
+def _not_withheld(scope: Scope, found: list[tuple[Transaction, Entry]]) -> list[tuple[Transaction, Entry]]:
+    """Return the overpayments that concern this payout, unless a sent payout has paid their owner since."""
+    paid_up_to: dict[str, int] = {}  # a serial number for each owner
+    for payout, books in reversed(scope.sent) if found else ():
+        for payment in read_payments(scope.cluster, "PAYOUT", payout.name):
+            paid_up_to[payment.owner] = books.opened.serial
+    return [
+        (each, entry)
+        for each, entry in found
+        if paid_up_to.get(entry.owner, 0) < each.serial
+        if scope.payout.period.name or entry.owner in scope.owners
+    ]
 
 
 def overpayments(transactions: Iterable[Transaction]) -> list[tuple[Transaction, Entry]]:

@@ -96,8 +96,8 @@ def unapproved_credits(scope: Scope) -> Iterator[Concern]:
         if sums and sums.remainder == sums.budget and journal.is_zero(sums.total):  # it has credited nothing
             continue
         books = read_payout_state(scope.cluster, each.name)
-        # A payout that carries everything requires no approval.
-        if books and (books.lacks_approval or not any(books.states.values())):
+        # A payout that carries everything requires no approval. A lapsed approval still covers the amounts.
+        if books and not books.approved and (books.lacks_approval or not any(books.states.values())):
             text = f"the balances may come from payout {each.name}, which was made {_by(books.opened)}"
             yield Concern(Code.EARLIER_PERIODS, f"{text} and is not approved: review that payout too")
 

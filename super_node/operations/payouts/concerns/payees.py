@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from super_node.ledger.enrollment import requests
 from super_node.ledger.enrollment.owner_commands import OTHER
 from super_node.ledger.money.doubts import EXPLANATIONS
-from super_node.ledger.money.journal import DUE, EXPORTED, PAID, REOPEN, RETURNED, exact, is_zero
+from super_node.ledger.money.journal import DUE, EXPORTED, PAID, REOPEN, RETURNED, TAKE_BACK, exact, is_zero
 from super_node.ledger.money.payments import UNOWNED
 from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.concerns.scope import Scope
@@ -143,8 +143,10 @@ def _latest_transfers(scope: Scope) -> dict[str, PaymentState]:
     if not scope.unsent:
         return {}
     found: dict[str, PaymentState] = {}
-    for payout, _ in reversed(scope.sent):
-        found |= transfers(read_payments(scope.cluster, "PAYOUT", payout.name))
+    for payout in scope.earlier if scope.sent else ():  # `sent` may lack a payout that has come back whole
+        found = transfers(read_payments(scope.cluster, "PAYOUT", payout.name)) | found
+        if payout is scope.previous:
+            break
     missing = scope.unsent.keys() - found.keys()
     if len(missing) > _MOST_ASKED or not scope.sent:
         return transfers(read_payments(scope.cluster))
@@ -154,9 +156,11 @@ def _latest_transfers(scope: Scope) -> dict[str, PaymentState]:
 
 
 def _was_sent(payment: PaymentState) -> bool:
-    """A payment that was returned before it got into its file was only held back."""
+    """A payment that was set off, or returned by hand before it got into its file, was only held back."""
     if payment.state == RETURNED:
-        return payment.file is not None or payment.account.startswith(OTHER)
+        if payment.was_paid or payment.action != TAKE_BACK:
+            return True
+        return not payment.is_set_off and (payment.file is not None or payment.account.startswith(OTHER))
     return payment.state in (EXPORTED, PAID)
 
 

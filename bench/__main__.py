@@ -110,7 +110,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         PAGE.write_text(page(results))
     elif options.record:
         recorded = yaml.safe_load(RESULTS.read_text())
-        recorded["cases"] |= results["cases"]
+        cases = recorded["cases"] | results["cases"]
+        recorded["cases"] = {name: cases[name] for name in CASES if name in cases}
         recorded.setdefault("repeated", {}).update({name: dict(results["machine"]) for name in names})
         _save(recorded)
         PAGE.write_text(page(recorded))

@@ -43,7 +43,7 @@ round. Tables show the median of the rounds, with the quartiles in parentheses. 
 the node under load + the mean of the other nodes.
 
 A *step* is one iteration of a node's worker loop, during which the node answers no request. The longest step
-varies widely, so the cases with followers and pay periods run {runs} times. Their tables show medians, and
+varies widely, so the cases with followers and pay periods show medians over their runs (`--runs {runs}`), and
 totals for losses and errors."""
 
 AGAIN = """\

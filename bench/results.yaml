@@ -1,7 +1,7 @@
 machine: {started: '2026-12-30 23:36 UTC', commit: 4dd19e31, cpu: Intel(R) Xeon(R) Processor, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.10.0, compiled', redis: Redis
     server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.55, against: 'super-node 0.9.0, compiled', minutes: 59.7}
 amounts: {rounds: 15, seconds: 0.7, keys: 1000000, kills: 25, followers: 10000, interval_s: 10.0, million: 999997, million_interval_s: 6.0, checks_interval_s: 15.0, services: 20000, intervals: 4, distance_s: 60.0,
-  distance_failures: 10, distance_mb: 50.0}
+  distance_failures: 10, distance_mb: 50.0, runs: 1, cost_services: 300, cost_interval_s: 60}
 cases:
   speed:
     SET, 1 client:
@@ -569,6 +569,10 @@ cases:
       acknowledged: 178899
       lost: 0
       errors: {NOTURN: 1025, LOST: 57}
+      step_ms: 57.6
+      step_cpu_ms: 20.4
+    step_ms: 96.9
+    step_cpu_ms: 56.8
   days:
     without: {memory_mb: 108.1344, snapshot_mb: 25.726466, midnight_us: 97.62747664999836}
     with: {memory_mb: 133.881856, snapshot_mb: 46.54888, midnight_us: 186.3494825000032}

@@ -30,7 +30,7 @@ def row(text: str, beginning: str) -> str:
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        (("--only", "sped"), "there is no case 'sped'; there are speed,"),
+        (("--only", "sped"), "there is no case 'sped'; there are cost,"),
         (("--rounds", "0"), "--rounds wants more than 0"),
         (("--kills", "many"), "--kills"),
         (("--against", "nothing-here"), "is no program"),

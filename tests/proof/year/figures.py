@@ -42,6 +42,7 @@ class Month:
     run: the node's process. surplus_objects, surplus_memory: what it has more than a copy that has just been
     started. parts: the packed state. collections: the documents and bytes in MongoDB; empty without it.
     is_queuing: MongoDB is down, so the state has its queue.
+    reads_days: after a restore, the public page reads its days from MongoDB instead of the ledger.
     log_cache: the part of the memory that holds recent log entries. It shrinks when a log segment is deleted.
     reference_s: the time of a fixed workload between the pages. On a shared machine it varies twofold.
     """
@@ -63,6 +64,7 @@ class Month:
     parts: dict[str, int]
     collections: dict[str, tuple[int, int]]
     is_queuing: bool
+    reads_days: bool = False
 
     @property
     def mongodb(self) -> int:
@@ -131,7 +133,10 @@ def growth(months: Sequence[Month]) -> Iterator[str]:
         same_run = [each for each in months[:at] if each.run == month.run]
         limits = [*_limits(month, months[0])]
         for page, took_s in month.pages_s.items():  # the public page shows 90 days
-            early_s = month.reference_s * max(it.pages_s[page] / it.reference_s for it in months[:WARM_UP])
+            early = months[:WARM_UP]
+            if page == "public" and month.reads_days:
+                early = [next(each for each in months if each.reads_days)]
+            early_s = month.reference_s * max(it.pages_s[page] / it.reference_s for it in early)
             limits.append((f"the time of the page {page}", took_s, 2 * early_s + 0.05))
         if len(same_run) >= WARM_UP:
             limits += _limits_of_process(month, same_run[WARM_UP - 1])

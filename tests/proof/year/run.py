@@ -19,6 +19,7 @@ from pymongo import MongoClient
 from pymongo.database import Database
 
 from super_node.demo.mongodb import MONGOD, EmbeddedServer
+from super_node.ledger.measurement.daily import DAYS
 from super_node.server.backups import EXTRAS
 from super_node.settings import DatabaseSettings
 from tests.proof.year.figures import Month, growth, measure
@@ -91,6 +92,7 @@ class Run(ABC):
         # Hours by which the node may be ahead of MongoDB. A run that measures costs waits for each interval.
         self._lead = 24 if incidents else 1
         self._months: list[Month] = []
+        self._days_complete_hour = 0  # until then, the ledger lacks some daily totals
         self._steps, self._took_s, self._cpu_s = self._story(), 0.0, defaultdict(float)
 
     @abstractmethod
@@ -211,6 +213,7 @@ class Run(ABC):
         self._node.run("restore", self._surviving_backup())
         self._node.start()
         self._office.done["restores"] += 1
+        self._days_complete_hour = self._node.hour + 24 * DAYS
 
     def _begin_storm(self) -> None:
         self._world.storm = range(self._node.hour + 1, self._node.hour + 13)
@@ -262,6 +265,7 @@ class MongoRun(Run):
             if database is not None:
                 _expire_documents(database, self._node.hour)
             self._months.append(measure(month, self._node, self._backups[-1], database))
+        self._months[-1].reads_days = self._node.hour < self._days_complete_hour
 
     def _back_up(self) -> None:
         self._backups.append(self._directory / f"{local(self._node.hour):%Y-%m-%d}.backup")

@@ -1062,7 +1062,8 @@ commands:
         (string) JSON with `cursor` and `payments`. Each payment has the fields of
         [`money payments`](cli.md#money-payments), the `action` that has set its state, the number of its `exports`, and
         `recipient`. That is the array
-        for `MONEY PREPARE`, or null if no new file may have the payment
+        for `MONEY PREPARE`, or null if no new file may have the payment. After a return, `was_paid` is present if the
+        payment had been paid, and `is_set_off` if it was held back to repay a debt
     errors: *invalid
   MONEY DOUBTS:
     arguments:

@@ -3361,6 +3361,8 @@ state in a snapshot 13:
     amount: str
     number: int
     is_duplicate: bool
+    owner: str
+    is_return: bool
   Check:
   - url str
   - status int | None
@@ -4048,6 +4050,7 @@ JSON in logged commands:
     booking: Booking
     reason: str
     date: int = 0
+    currency: str = ''
   Booking:
     subject: str
     message: str
@@ -4056,6 +4059,8 @@ JSON in logged commands:
     amount: str = ''
     number: int = 1
     is_duplicate: bool = False
+    owner: str = ''
+    is_return: bool = False
   Failure:
     since: int
     why: str

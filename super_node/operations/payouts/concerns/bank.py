@@ -9,7 +9,7 @@ from super_node.ledger.money import journal
 from super_node.ledger.money.journal import Booking, Entry, hash_in
 from super_node.ledger.money.transfer_count import TransferCount
 from super_node.operations.payouts.concern import Code, Concern
-from super_node.operations.payouts.concerns import lost_payments
+from super_node.operations.payouts.concerns.lost_payments import in_journal
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.pay.books import PaymentState, Transaction, find_payments, read_journal, read_payments
 from super_node.pay.money import display
@@ -45,7 +45,7 @@ def in_books(scope: Scope) -> Iterator[Concern]:
         day = booking.day or "an unknown day"
         text = f"the bank's booking of {amount} on {day} is in no balance: {each.reason}"
         yield Concern(Code.UNMATCHED_BOOKING, text, [owner] if owner else [])
-    yield from lost_payments.in_journal(read, currency)
+    yield from in_journal(read, currency)
 
 
 def _not_withheld(scope: Scope, found: list[tuple[Transaction, Entry]]) -> list[tuple[Transaction, Entry]]:

@@ -81,7 +81,9 @@ def _migrate(ledger: Ledger, context: Context) -> None:
     running = ledger.plans.at(context.at_ms)
     if running and running.approval and APPROVAL not in ledger.settings.values:
         ledger.change_settings(context.by(running.user), {APPROVAL: "true"}, running.source)
-    ledger.plans.by_name_since = context.at_ms
+    # After a restore from before the upgrade, settings from MongoDB show that these rules applied earlier.
+    changed_at = [each.at for each in ledger.settings.values.values()]
+    ledger.plans.by_name_since = min([context.at_ms, *changed_at])
     ledger.plans.files.clear()
 
 

@@ -163,6 +163,18 @@ def test_a_plan_stays_with_its_period_in_another_time_zone(members: Members, zon
     assert (period.zone, pools) == (zone, ["1000.00", "3000.00"])
 
 
+def test_a_plan_keeps_its_moved_period_after_a_restore_from_before_the_upgrade(members: Members) -> None:
+    members.plan(members.following, pool=3000)
+    members.set("payouts.timezone", "Asia/Tokyo")
+    period = members.ledger.periods.named(members.following)
+    # MongoDB adds the later settings, plans and periods to such a backup, but not these two.
+    members.ledger.plans.by_name_since = 0
+    members.ledger.settings.files = {}
+    members.is_restored, members.at_ms = True, period.until + 1
+    members.start("123")
+    assert find_plan(members, period.name).plan.pool == "3000.00"
+
+
 @pytest.mark.parametrize("lag", range(6))
 @pytest.mark.parametrize("payouts", [{}, PLAN], ids=["unused", "with a plan"])
 def test_the_next_change_sees_the_periods_of_a_new_calendar(lag: int, payouts: dict[str, Any]) -> None:

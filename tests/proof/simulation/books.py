@@ -14,6 +14,7 @@ from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.points.claims import Adjustment, Claim, PayoutClaim
 from super_node.ledger.points.policy import Policy
 from super_node.machine.machine import Machine
+from super_node.raft.core.configuration import Configuration
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.money import Money
 from tests.proof.simulation.office import Office
@@ -89,16 +90,16 @@ class Books:
         self.settings = SharedValues(self.verdicts.cases)
 
     def take(
-        self, machine: Machine, commands: list[list[bytes]], at_ms: int, voters: tuple[int, ...]
+        self, machine: Machine, commands: list[list[bytes]], at_ms: int, configuration: Configuration
     ) -> None:
-        """An entry has carried out these commands. voters: of the configuration before it."""
+        """An entry has carried out these commands, under this configuration."""
         last = len(self.opened)
         self.roster.begin_entry(unclear=not self.exact and any(each[0] == b"~ONCE" for each in commands))
         for words in filter(None, (self.office.take(each, at_ms) for each in commands)):
             self.pieces += words[0] == b"~PIECE"
             if words[0] == b"~CLOSE":
                 self._close(machine, int(words[1]), no_quorum=words[3] == b"1")
-                self.verdicts.close(words, voters)
+                self.verdicts.close(words, configuration.voters)
             elif words[:2] == [b"FOLLOWER", b"REPORT"]:
                 self.reported.add((int(words[3]), words[2].decode()))
             if words[0] in (b"~CLOSE", b"~PIECE") and last in machine.ledger.intervals.closed:
@@ -109,7 +110,7 @@ class Books:
             self.periods.take(words, at_ms)
             self.money.take(words)
             self.revisions.take(words)
-        self.settings.take(machine.ledger, commands, machine.rules, machine.applied_index, at_ms)
+        self.settings.take(machine, commands, at_ms, len(configuration.servers))
         if any(words[0] in (b"FOLLOWER", b"~BY") for words in commands):
             self.terms.compare(machine)
         self.office.compare(machine.ledger, machine.applied_index)

@@ -57,9 +57,10 @@ class ColdStarts:
             violated(f"log time has followed a wrong clock; {self._simulation.describe()}")
 
     def correct_clocks(self) -> None:
-        """The operator corrects the faulty clocks."""
+        """The operator corrects all clocks. Their small jumps can also add up to a disagreement."""
         for host in self._simulation.hosts.values():
             host.wrong_ms = 0
+            host.wall_offset = self._simulation.now * (1 - host.rate)
 
     def has_caught_up(self) -> bool:
         """Whether log time includes the time without power."""

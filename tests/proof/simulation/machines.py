@@ -111,14 +111,14 @@ class Machines:
     def _first(self, node: SimulatedNode, machine: Machine, events: Happenings) -> None:
         index, entry = machine.applied_index, node.applied[-1]
         self.rules = machine.rules
+        data = node.applied_configuration
+        configuration = decode_configuration(data) if data else node.founding
         if entry.kind != EntryKind.COMMANDS:
-            self.books.take(machine, [], self.model.at_ms, ())
+            self.books.take(machine, [], self.model.at_ms, configuration)
         else:
             batch = decode_batch(entry.data)
             self.model.apply(index, batch.at_ms, batch.commands)
-            data = node.applied_configuration
-            voters = (decode_configuration(data) if data else node.founding).voters
-            self.books.take(machine, self.model.carried_out, self.model.at_ms, voters)
+            self.books.take(machine, self.model.carried_out, self.model.at_ms, configuration)
             for number, (key, between) in enumerate(self.model.changes):
                 self._became(key, (index, number), between)
                 self._became(key, (index, LAST), machine.kv.values.get(key))

@@ -16,9 +16,10 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 from super_node.commands import Words
-from super_node.fleet.shared_settings import due_update
+from super_node.fleet.shared_settings import due_update, values_of
 from super_node.ledger.settings import SettingsFile
 from super_node.ledger.state import Ledger
+from super_node.machine.machine import Machine
 from super_node.runtime.rules import Rules
 from super_node.settings.shared import shared_values, with_values
 from tests.proof.simulation.checker import violated
@@ -43,8 +44,9 @@ class SharedValues:
     rules: int = 0
     index: int = 0  # of the latest change
 
-    def take(self, ledger: Ledger, commands: list[Words], rules: int, index: int, at_ms: int) -> None:
-        """An entry has carried out these commands."""
+    def take(self, machine: Machine, commands: list[Words], at_ms: int, members: int) -> None:
+        """An entry has carried out these commands. members: by the log, which the ledger's list follows."""
+        ledger, rules, index = machine.ledger, machine.rules, machine.applied_index
         self.cases["upgrades from rules 10"] += self.rules == Rules.BOOKS < rules
         self.rules = rules
         asked = [(it[2].decode(), it[3].decode()) for it in commands if it[:2] == [b"SETTINGS", b"SET"]]
@@ -55,7 +57,7 @@ class SharedValues:
             if found.get(key) != expected.get(key):
                 if not has_files:
                     violated(f"a setting changed by itself: after {index} they are {found}, not {expected}")
-                self._check_edit(key, found[key], len(ledger.followers.members))
+                self._check_edit(key, found[key], members)
         if found != self.values:
             self.values, self.index = found, index
         self.cases["settings set"] += len(asked)
@@ -81,7 +83,8 @@ class SharedValues:
         edit = {"web.title": '"restored"'}
         files = {"node-1": SettingsFile("new", edit)}
         update = due_update(ledger, files, {"node-1": "new"}, at_ms, is_restored=True)
-        if update is None or update.values != edit or update.plan:
+        before = values_of(ledger)  # the first update also records the calendar that is in force
+        if update is None or before | update.values != before | edit or update.plan:
             violated(f"after a restore, a file with {edit} causes {update}")
         self.cases["settings restored"] += 1
 

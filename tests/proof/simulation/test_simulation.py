@@ -14,6 +14,9 @@ RARE = {
     "two equal sites ping each other long after their last turns": 1913,
     "one entry switches the approval off, exports a payout, and switches it on": 3838,
     "the best site is passed over until its longer route is the usual one": 233,
+    "the last remaining member's file is a majority at once": 1125,
+    "small jumps add up, so that the clocks of the only two running nodes disagree": 2996,
+    "a restored cluster records the calendar that is in force": 3342,
 }
 
 

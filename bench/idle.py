@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 
 from bench.figures import rounded
-from bench.loads import OTHER, OURS, Series
+from bench.loads import Series, builds
 from bench.run import Run
 from bench.servers import cluster
 from tests.support.usage import checkers_of, cpu_s_of
@@ -22,7 +22,7 @@ def idle_and_status(run: Run) -> dict[str, Series]:
 
     idle_ms: the CPU time per second of three nodes and their children. The builds idle side by side, so both
     see the same machine. status_ms: that of one `status` into a pipe. The builds take turns to go first."""
-    programs = {OURS: run.program} | ({OTHER: run.against} if run.against else {})
+    programs = builds(run)
     found: dict[str, Series] = {name: {"idle_ms": [], "status_ms": []} for name in programs}
     rounds, round_s = run.amounts.rounds, ROUND_LOADS * run.amounts.seconds
     with ExitStack() as stack:

@@ -53,6 +53,11 @@ def five_loads(keys: int) -> list[Load]:
     ]
 
 
+def builds(run: Run) -> dict[str, tuple[str, ...]]:
+    """Return the command of each build to measure, by name."""
+    return {OURS: run.program} | ({OTHER: run.against} if run.against else {})
+
+
 def speed(run: Run) -> Compared:
     """The five loads beside redis-server, and beside another build if there is one."""
     keys = run.amounts.keys // 10

@@ -9,7 +9,7 @@ from dataclasses import replace
 from statistics import median_high
 from typing import Any
 
-from bench.loads import OTHER, OURS
+from bench.loads import OTHER, OURS, builds
 from bench.run import Run
 
 TOTALS = ("acknowledged", "lost", "lost_in_mongodb")  # a median would hide a loss in one run
@@ -19,7 +19,7 @@ def repeated(run: Run, measure: Callable[[Run], dict[str, Any]]) -> dict[str, An
     """Return the medians of several runs, and under OTHER those of the other build.
 
     The builds take turns to go first."""
-    programs = {OURS: run.program} | ({OTHER: run.against} if run.against else {})
+    programs = builds(run)
     results: dict[str, list[dict[str, Any]]] = {name: [] for name in programs}
     directory = run.directory / "repeat"
     for number in range(run.amounts.runs):

@@ -7,7 +7,7 @@ import subprocess
 from contextlib import ExitStack
 
 from bench import scored_turns, timed_node
-from bench.loads import OTHER, OURS, Series, append_round
+from bench.loads import Series, append_round, builds
 from bench.run import Run
 from bench.servers import HOST
 from super_node.demo.mongodb import MONGOD, EmbeddedServer
@@ -18,7 +18,7 @@ from tests.support.usage import cpu_s_of
 def cost_of_a_turn(run: Run) -> dict[str, Series]:
     """Return each round's µs, by build."""
     count, rounds = run.amounts.followers // 10, run.amounts.rounds
-    programs = {OURS: run.program} | ({OTHER: run.against} if run.against else {})
+    programs = builds(run)
     found: dict[str, Series] = {name: {} for name in programs}
     with ExitStack() as stack:
         mongo = stack.enter_context(

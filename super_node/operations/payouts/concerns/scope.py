@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import cached_property
 from itertools import dropwhile
 
@@ -55,13 +56,17 @@ class Scope:
 
         A payout that was only made does not count, or its maker could use it to hide a bonus."""
         found = []
-        for each in self.earlier:
+        for each, books in self._sent_among(self.earlier):
+            found.append((each, books))
+            if each.period:
+                break
+        return found
+
+    def _sent_among(self, payouts: list[Payout]) -> Iterator[tuple[Payout, PayoutState]]:
+        for each in payouts:
             books = read_payout_state(self.cluster, each.name)
             if books and self._was_sent(books):
-                found.append((each, books))
-                if each.period:
-                    break
-        return found
+                yield each, books
 
     def _was_sent(self, books: PayoutState) -> bool:
         """A debit requires no approval, and one user could invent it. So it alone does not count."""
@@ -79,12 +84,13 @@ class Scope:
     def preceding(self) -> Payout | None:
         """The sent payout of the nearest earlier period. Periods may be paid in any order."""
         starts = {each.name: each.begins_at for each in list_periods(self.cluster)}
-        for each in sorted(self.earlier, key=lambda each: -starts.get(each.period, 0)):
-            if each.period and starts.get(each.period, 0) < self.payout.period.begins_at:
-                books = read_payout_state(self.cluster, each.name)
-                if books and self._was_sent(books):
-                    return each
-        return None
+        before = [
+            each
+            for each in self.earlier
+            if each.period and starts.get(each.period, 0) < self.payout.period.begins_at
+        ]
+        before.sort(key=lambda each: -starts.get(each.period, 0))
+        return next((each for each, _ in self._sent_among(before)), None)
 
     @property
     def previous_serial(self) -> int:

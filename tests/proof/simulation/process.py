@@ -9,6 +9,7 @@ carries them out; what a turn still wants to do after its process has died, it i
 
 from __future__ import annotations
 
+import math
 import random
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -234,7 +235,7 @@ class SimulatedNode:
         process.parts.snapshot_receiver = SimulatedReceiver(self, process)
         process.parts.snapshot_sender.repeat_ms = REPEAT_MS
         # A child process cannot write to the simulated disk, so an erasure only seals the log.
-        process.parts.snapshots._is_purge_due = lambda: False
+        process.parts.snapshots._retry_at = math.inf
         if self.scenario.snapshots is not None:
             process.parts.snapshot_sender.chunk_bytes = self.scenario.snapshots.chunk_bytes
         self._watch(process)

@@ -203,7 +203,8 @@ def the_mail_password_changes(scene: Scene) -> None:
     assert notifiers(scene.cluster) == children
     assert not json.loads(scene.ask("LOGIN", "LIST", 0))["mailing"]
     scene.assert_no_heartbeat()
-    with scene.notifies({OWNER, *OPERATORS}, "account|Resolved: Email cannot", SOON_S):
+    # Only the chat was alerted, so only the chat is told of the end.
+    with scene.notifies({OWNER, CHAT}, "account|Resolved: Email cannot", SOON_S):
         scene.run("settings", "set", "notify.mail_server", scene.mails.url("second-password"))
 
 

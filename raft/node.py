@@ -216,12 +216,16 @@ class RaftNode:
     def refresh(self) -> None:
         """Load a renewed certificate, check this node's address, and free the reference cycles of old web
         requests and cached pages. The main thread calls it each minute."""
-        if self._running and self.machine.rows <= MAX_COLLECTED_ROWS:
+        if self._running and self._is_collection_short():
             gc.collect()
         if self._running and self.parts.board.current.silent:
             self._opened().check_address()
         if self._assembly is not None:
             self._assembly.certificate_watch.refresh()
+
+    def _is_collection_short(self) -> bool:
+        """A slow request holds several objects for each service, all of which the collector would visit."""
+        return self.machine.rows <= MAX_COLLECTED_ROWS and not self._opened().web.site.lanes.has_slow_request
 
     def reload(self) -> None:
         """Read the certificates and the users file again. The main thread calls it on SIGHUP."""

@@ -72,7 +72,7 @@ def run(route: Route, arguments: Mapping[str, Any]) -> Any:
         response = route.view(**arguments)
         _turn_visitor_away()  # a starting node may have applied the logins while the view waited for the log
         return response
-    lane = visit.site.lanes.slow if route.slow else visit.site.lanes.pages
+    lane = visit.site.lanes.slow() if route.slow else visit.site.lanes.pages
     visit.job.user = visit.user.name if visit.is_person else ""
     if request.method != "POST":
         visit.job.again = visit.url

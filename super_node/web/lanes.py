@@ -17,8 +17,24 @@ class Lanes:
     """
 
     def __init__(self) -> None:
-        self.pages, self.slow = threading.Semaphore(MOST_PAGES), threading.Semaphore(MOST_SLOW)
+        self.pages, self._slow = threading.Semaphore(MOST_PAGES), threading.Semaphore(MOST_SLOW)
         self._shared = threading.Lock()
+        self._slow_threads: list[int] = []
+
+    @property
+    def has_slow_request(self) -> bool:
+        """Whether a request that works on the whole fleet is running."""
+        return bool(self._slow_threads)
+
+    @contextmanager
+    def slow(self) -> Iterator[None]:
+        """Run in the slow lane."""
+        with self._slow:
+            self._slow_threads.append(threading.get_ident())
+            try:
+                yield
+            finally:
+                self._slow_threads.remove(threading.get_ident())
 
     @contextmanager
     def shared(self) -> Iterator[None]:

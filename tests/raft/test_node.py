@@ -51,7 +51,7 @@ def test_no_two_nodes_draw_the_same_timeouts(tmp_path: Path) -> None:
     assert len({node.rng.random() for node in made}) == 4
 
 
-def test_refresh_frees_old_cycles_unless_the_state_is_large(
+def test_refresh_frees_old_cycles_unless_that_takes_long(
     nodes: Nodes, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class Page:
@@ -65,6 +65,8 @@ def test_refresh_frees_old_cycles_unless_the_state_is_large(
     del page
     with monkeypatch.context() as patch:
         patch.setattr("super_node.raft.node.MAX_COLLECTED_ROWS", 0)
+        node.refresh()
+    with node._opened().web.site.lanes.slow():
         node.refresh()
     assert found() is not None
     node.refresh()

@@ -101,6 +101,6 @@ def _effects(shown: Sequence[Request]) -> dict[str, Any]:
         each.id: account_effect(visit.cluster, each.owner) for each in waiting if each.kind == ACCOUNT
     }
     if disputes := [each for each in waiting if each.kind == DISPUTE]:
-        with visit.site.lanes.slow:
+        with visit.site.lanes.slow():
             effects |= dispute_costs(visit.cluster, disputes, visit.progress)
     return effects

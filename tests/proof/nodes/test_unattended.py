@@ -203,7 +203,7 @@ def the_mail_password_changes(scene: Scene) -> None:
     assert notifiers(scene.cluster) == children
     assert not json.loads(scene.ask("LOGIN", "LIST", 0))["mailing"]
     scene.assert_no_heartbeat()
-    # Only the chat was alerted, so only the chat is told of the end.
+    # Only the chat webhook received the alert, so only it receives the "Resolved" notification.
     with scene.notifies({OWNER, CHAT}, "account|Resolved: Email cannot", SOON_S):
         scene.run("settings", "set", "notify.mail_server", scene.mails.url("second-password"))
 

@@ -223,7 +223,7 @@ class Aftermath(Turns):
         (thesis 4.2.3), once all clocks are right."""
         self.network.heal()
         for host in self.hosts.values():
-            host.wall_offset = self.now * (1 - host.rate)
+            host.synchronize_clock(self.now)
             if host.node.process is not None:
                 # Without sites the nodes rarely ping, so one slow pong makes another node look nearer.
                 host.node.process.parts.placement.hold(inf)

@@ -60,7 +60,7 @@ class ColdStarts:
         """The operator corrects all clocks. Their small jumps can also add up to a disagreement."""
         for host in self._simulation.hosts.values():
             host.wrong_ms = 0
-            host.wall_offset = self._simulation.now * (1 - host.rate)
+            host.synchronize_clock(self._simulation.now)
 
     def has_caught_up(self) -> bool:
         """Whether log time includes the time without power."""

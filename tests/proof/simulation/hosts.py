@@ -48,6 +48,10 @@ class Host:
     def wall_ms(self, now: float) -> int:
         return int(self.epoch_ms + self.wrong_ms + self.wall_offset + now * self.rate)
 
+    def synchronize_clock(self, now: float) -> None:
+        """Remove the wall clock's drift and jumps. `wrong_ms` is unchanged."""
+        self.wall_offset = now * (1 - self.rate)
+
 
 class Refused(Exception):
     """A node's storage does not open: it is damaged."""

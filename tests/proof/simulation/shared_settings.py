@@ -45,7 +45,7 @@ class SharedValues:
     index: int = 0  # of the latest change
 
     def take(self, machine: Machine, commands: list[Words], at_ms: int, members: int) -> None:
-        """An entry has carried out these commands. members: by the log, which the ledger's list follows."""
+        """An entry has carried out these commands. members: the size of the Raft configuration."""
         ledger, rules, index = machine.ledger, machine.rules, machine.applied_index
         self.cases["upgrades from rules 10"] += self.rules == Rules.BOOKS < rules
         self.rules = rules

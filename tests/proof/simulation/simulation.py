@@ -245,7 +245,7 @@ class Simulation(FaultEvents, Aftermath):
     def _ping(self, host: Host, rng: random.Random) -> None:
         self.at(self.now + sites.PING_MS / host.rate, lambda: self._ping(host, rng))
         if self.calm:  # a node whose clock is wrong does not lead
-            host.wall_offset = self.now * (1 - host.rate)
+            host.synchronize_clock(self.now)
         if host.up and self.now >= host.paused_until:
             host.node.ping()
         measured = {each.running.state.options.round_trip_ms for each in self.nodes.values() if each.process}

@@ -13,6 +13,7 @@ from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plans import CONFIG_USER, FROM_COMMAND, FROM_CONFIG, MAX_PLAN_BYTES, PlanFile
 from super_node.ledger.settings import (
     APPROVAL,
+    AUDITED,
     FROM_SET,
     PERIOD,
     PLAN_KEYS,
@@ -82,7 +83,9 @@ def _migrate(ledger: Ledger, context: Context) -> None:
     if running and running.approval and APPROVAL not in ledger.settings.values:
         ledger.change_settings(context.by(running.user), {APPROVAL: "true"}, running.source)
     # After a restore from before the upgrade, settings from MongoDB show that these rules applied earlier.
+    # A value only has its latest change, and the audit trail drops its oldest entries, so both are read.
     changed_at = [each.at for each in ledger.settings.values.values()]
+    changed_at += [each.at for each in ledger.audit_trail.entries if each.action == AUDITED]
     ledger.plans.by_name_since = min([context.at_ms, *changed_at])
     ledger.plans.files.clear()
 

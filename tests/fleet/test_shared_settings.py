@@ -163,10 +163,18 @@ def test_a_plan_stays_with_its_period_in_another_time_zone(members: Members, zon
     assert (period.zone, pools) == (zone, ["1000.00", "3000.00"])
 
 
-def test_a_plan_keeps_its_moved_period_after_a_restore_from_before_the_upgrade(members: Members) -> None:
+@pytest.mark.parametrize("lost", ["audit entries", "earlier values"])
+def test_a_plan_keeps_its_moved_period_after_a_restore_from_before_the_upgrade(
+    members: Members, lost: str
+) -> None:
     members.plan(members.following, pool=3000)
     members.set("payouts.timezone", "Asia/Tokyo")
     period = members.ledger.periods.named(members.following)
+    if lost == "audit entries":
+        members.ledger.audit_trail.entries.clear()
+    else:
+        values = members.ledger.settings.values
+        values.update({key: msgspec.structs.replace(each, at=period.until) for key, each in values.items()})
     # MongoDB adds the later settings, plans and periods to such a backup, but not these two.
     members.ledger.plans.by_name_since = 0
     members.ledger.settings.files = {}

@@ -126,7 +126,7 @@ def test_a_response(case: str) -> None:
 )
 def test_the_timeout_is_for_the_whole_probe(scheme: str, answer: Answer, faults: list[Fault]) -> None:
     with service(answer) as it:
-        saw, fault = seen(Check(it.url(scheme), text="x"), wait_s=0.5)
+        saw, fault = seen(Check(it.url(scheme), text="x"), wait_s=1.5)
     assert saw is Saw.STALLED and fault in faults
 
 

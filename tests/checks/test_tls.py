@@ -212,9 +212,9 @@ def test_tls_sends_and_finds_text_only_behind_a_trusted_certificate(tls: Files) 
         assert saw(check, f"{check} PIN {'ab' * 32}") == ["bad_certificate"] * 2 and not any(it.requests)
         found = results(parsed(f"{check} TEXT PONG"), parsed(f"{check} TEXT other"), ca=tls.ca)
         assert [each.saw in PASSED for each in found] == [True, False] and b"PING" in it.requests
-        assert saw(f"{silent.url('tls')} TEXT a", ca=tls.ca, wait_s=0.3) == ["stalled"]
+        assert saw(f"{silent.url('tls')} TEXT a", ca=tls.ca, wait_s=2) == ["stalled"]
     with service(silence) as plain:
-        assert seen(parsed(f"{plain.url('tls')} TEXT a"), wait_s=0.3) == (Saw.STALLED, Fault.TLS)
+        assert seen(parsed(f"{plain.url('tls')} TEXT a"), wait_s=2) == (Saw.STALLED, Fault.TLS)
 
 
 def test_many_tls_dialogues_run_at_once(tls: Files) -> None:

@@ -4,6 +4,7 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
+DEMO_STAMP := $(VENV)/.demo-requirements-installed
 
 .DEFAULT_GOAL := help
 .PHONY: help setup installed release lock run test test-stand-in test-released smoke test-python released proof proof-readme proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps year fuzz mutants model
@@ -11,17 +12,26 @@ STAMP := $(VENV)/.requirements-installed
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
 
-setup: $(STAMP)  ## create .venv, and install the packages of requirements.lock
+setup: $(STAMP)  ## create .venv, and install all packages of requirements.lock
 
-# Runs only when the requirements change. Without python3-venv, Debian leaves a .venv that lacks pip, so that is recreated.
-$(STAMP): requirements.lock
+# Without python3-venv, Debian leaves a .venv that lacks pip, so that is recreated.
+$(BIN)/pip:
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' || { \
 	  echo "super node needs Python 3.11 or newer, but $(PYTHON) is older or missing; try: make PYTHON=python3.11 …" >&2; exit 1; }
 	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { \
 	  echo "Python cannot create virtual environments here. On Debian: sudo apt-get install -y python3-venv" >&2; exit 1; }
+	$(PYTHON) -m venv --clear $(VENV)
+
+# Each installation runs only when the lock changes. The full one includes the demo's.
+$(STAMP): requirements.lock | $(BIN)/pip
 	@echo "Installing the packages of requirements.lock into $(VENV). The first run takes a minute or two."
-	@test -x $(BIN)/pip || $(PYTHON) -m venv --clear $(VENV)
 	$(BIN)/pip install --disable-pip-version-check -r requirements.lock
+	@touch $@ $(DEMO_STAMP)
+
+# Python byte-compiles the few modules that the demo imports, which is quicker than pip compiling all of them.
+$(DEMO_STAMP): requirements.lock | $(BIN)/pip
+	@echo "Installing the demo's packages into $(VENV). This takes up to a minute, once."
+	$(BIN)/pip install --disable-pip-version-check --no-compile -c requirements.lock -r super_node/demo/requirements.txt
 	@touch $@
 
 lock:  ## update requirements.lock to the newest allowed versions, for Python 3.11 and later
@@ -30,7 +40,7 @@ lock:  ## update requirements.lock to the newest allowed versions, for Python 3.
 	"$$directory/bin/uv" pip compile --quiet --upgrade --universal --python-version 3.11 --no-annotate \
 	  --custom-compile-command "make lock" --output-file requirements.lock tests/requirements.txt
 
-run: setup  ## run the demo: a database, three nodes and a small fleet; Ctrl-C stops it
+run: $(DEMO_STAMP)  ## run the demo: a database, three nodes and a small fleet; Ctrl-C stops it
 	$(BIN)/python super_node.py demo
 
 # $(call pytest,WORKERS,MARKERS,PATHS[,PREFIX]) runs the tests that measure real time one by one, and then the others in parallel.

@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import tomllib
+from importlib.metadata import requires
+
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
 
 from setup import COMPILED
 from tests.raft.core.test_tidy import PACKAGE, ROOT, SOURCES
@@ -33,3 +37,27 @@ def test_every_folder_with_modules_is_a_package() -> None:
 def test_the_build_uses_the_locked_versions() -> None:
     locked = (ROOT / "requirements.lock").read_text().splitlines()
     assert set(PROJECT["build-system"]["requires"]) <= set(locked)
+
+
+def applicable(lines: list[str]) -> set[str]:
+    """Return the names of the requirements that apply to this Python, without those of extras."""
+    names = set()
+    for line in lines:
+        text = line.partition("#")[0].strip()
+        if not text or text.startswith("-r "):
+            continue
+        requirement = Requirement(text)
+        if requirement.marker is None or requirement.marker.evaluate({"extra": ""}):
+            names.add(canonicalize_name(requirement.name))
+    return names
+
+
+def test_every_package_that_make_installs_is_locked() -> None:
+    """pip would install the newest version of a package that the lock lacks."""
+    locked = applicable((ROOT / "requirements.lock").read_text().splitlines())
+    needed = set()
+    for folder in (ROOT, PACKAGE / "demo", ROOT / "tests"):
+        needed |= applicable((folder / "requirements.txt").read_text().splitlines())
+    for name in locked:
+        needed |= applicable(requires(name) or [])
+    assert needed - locked == set()

@@ -56,6 +56,7 @@ from super_node.settings import DEMO_CLUSTER, Member, Settings, load_settings, s
 STOP_S = 25.0  # for all nodes; then they are killed
 FIRST_LEADER_S = 30.0
 MOST_IN_VIEW = 5  # nodes whose addresses stay at the foot of the terminal
+FIRST_OUTCOMES_S = 5.0  # the login links wait for them, so that the links come last
 LINK_RETRY_S = 5.0
 MOST_SECURE = 200  # followers with a login, and so a thread, of their own
 
@@ -213,6 +214,7 @@ class Demo:
             self._nodes.append(self._start_node(member))
         self._start_followers(followers)  # they have a turn in the leader's first interval
         self._wait_for_leader()
+        self._wait_for_first_outcomes(self._services)
         if not self._signals.requested:
             self._show_where_to_look(settings)
             self._show_logins(settings)
@@ -329,6 +331,14 @@ class Demo:
                 )
                 return
             self._signals.wait(0.2)
+
+    def _wait_for_first_outcomes(self, services: Services) -> None:
+        deadline = time.monotonic() + FIRST_OUTCOMES_S
+        while not self._signals.requested and time.monotonic() < deadline:
+            services.go_on(self._leader)
+            if services.has_printed_all:
+                return
+            self._signals.wait(0.1)
 
     def _tell_ended_nodes(self) -> None:
         for node in self._nodes:
@@ -455,7 +465,8 @@ class Demo:
         with connect(settings, LINK_RETRY_S) as cluster:
             lines = login_lines(cluster, site_url(settings, self._members[0]), command)
         if self._secure:
-            lines.append("The browser warns about the certificate, because the demo's own CA has signed it.")
+            warning = "The browser warns about the certificate, because the demo's own CA has signed it."
+            lines.insert(0, warning)
         self._console.print(Text("\n".join(["", *lines, ""])))
 
 

@@ -16,19 +16,20 @@ _TASKS = {
 
 
 def login_lines(cluster: Asker, site: str, command: str) -> list[str]:
-    """Create the users that are missing, and return the text with their links.
+    """Create the users that are missing, and return a text that ends with their links.
 
     command: `login-link` as the user would type it. A link has its own line, which makes it easy to copy."""
-    lines = [f"Log in. Each link works once, within {LONGEST_LINK_S // 3600} hours.", ""]
-    for role, task in _TASKS.items():
-        lines += [f"  As the {role}: {task}", f"    {_link(cluster, site, role)}"]
-    return [
-        *lines,
-        "",
+    lines = [
         "A browser holds one login at a time: open a second role in a private window.",
         f"For a new link (also with {TREASURER}, or --owner {DISPUTED.owner.id}):",
         f"    {command} {OPERATOR}",
+        "",
+        f"Log in. Each link works once, within {LONGEST_LINK_S // 3600} hours.",
+        "",
     ]
+    for role, task in _TASKS.items():
+        lines += [f"  As the {role}: {task}", f"    {_link(cluster, site, role)}"]
+    return lines
 
 
 def _link(cluster: Asker, site: str, role: str) -> str:

@@ -85,6 +85,11 @@ class Services:
         self._server.shutdown()
         self._server.server_close()
 
+    @property
+    def has_printed_all(self) -> bool:
+        """Whether go_on has printed an outcome of each notable service."""
+        return len(self._outcomes) == len(_SHOWN)
+
     def go_on(self, leader: int | None) -> None:
         """Print the first outcome of the notable services, and each change. Call it about once a second."""
         member = next((each for each in self._settings.cluster.nodes if each.id == leader), None)

@@ -70,6 +70,11 @@ class RunningDemo:
     def output(self) -> str:
         return self.output_file.read_text(encoding="utf-8")
 
+    def start_up_output(self) -> str:
+        """Return the output up to the last login link, or "" while that is missing."""
+        found = re.match(r"(?s).*As the owner: [^\n]*\n[^\n]*\n", self.output())
+        return found[0] if found else ""
+
     def line(self, title: str) -> list[str]:
         """The words of a line to copy, which begins with title."""
         found = re.search(rf"^[│ ]*{re.escape(title)} +(.*?)[│ ]*$", self.output(), re.MULTILINE)
@@ -129,7 +134,7 @@ def started(directory: Path, *options: str) -> Iterator[RunningDemo]:
     running = RunningDemo(directory, *options)
     try:
         eventually(
-            lambda: "login-link" in running.output() or running.process.poll() is not None,
+            lambda: running.start_up_output() or running.process.poll() is not None,
             "the lines that say where to look",
             100,
         )
@@ -169,6 +174,13 @@ def test_web_services_are_judged_by_the_majority(demo: RunningDemo) -> None:
         eventually(lambda told=told: re.search(told, demo.output()), told, 40)
     why = "node 2: connection closed without an HTTP response; 1 and 3: 200 in"
     eventually(lambda: demo.info("water-tower-gateway")["why"].startswith(why), "one node outvoted", 30)
+
+
+def test_the_login_links_come_last(demo: RunningDemo) -> None:
+    lines = demo.start_up_output().splitlines()
+    assert [line.strip() for line in lines[-5::2]] == demo.links()
+    for earlier in ("Water Tower gateway:", "Boathouse hotspot:", "Photo archive:", "login-link", "Ctrl-C"):
+        assert earlier in demo.start_up_output()
 
 
 def test_each_link_logs_its_role_in(demo: RunningDemo) -> None:

@@ -150,8 +150,10 @@ class Staff(Office):
         if payout in self.paid_months:
             owner = self._come_back(self._transfers[payout])
             self._upload(page, bank_reply("returned", dict([payments[owner]])))
-        else:  # the clock stands still, so a new account may have the very time of the month's payout
-            self._keep_statements(self.previous_month)
+        # Keep them after the month's payout, because a run may end before the returned transfer is repeated.
+        # Keep them again after the repetition: the clock stands still, so the owner's new account may have
+        # the very time of the month's payout.
+        self._keep_statements(self.previous_month)
 
     def _upload(self, page: Document, reply: bytes) -> None:
         link = page.links["Upload the bank's reply"]

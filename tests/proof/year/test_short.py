@@ -53,6 +53,12 @@ def test_people_who_act_only_on_mail_pay_every_month_without_mongodb(tmp_path: P
     assert (report.done["restores"], report.done["approvals"], report.done["reminders"]) == (1, 4, 1)
 
 
+def test_a_run_may_end_before_a_returned_transfer_is_repeated(tmp_path: Path) -> None:
+    (report,) = live(MailRun(tmp_path, 12, days_of(1, first_day=30), seed=1, incidents=False))
+    assert not report.violations
+    assert (report.done["returns"], report.done["approvals"]) == (1, 1)
+
+
 def test_nobody_pays_without_a_mail(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SUPER_NODE_NOTIFY__PENDING_WORK", "false")
     with pytest.raises(node.RunError, match="nobody was asked to pay 2038-01"):

@@ -21,6 +21,13 @@ from tests.proof.year.world import PATCHED, STORMY, ZONE, World, hour_of, local,
 
 Payments = dict[str, tuple[str, Decimal]]  # each owner's payment id and amount
 
+_TWO_PARTS = (
+    r'(?P<beginning><tr><td>(?P<service>[^<]+)</td>\n<td data-name="From">[^<]+</td>\n)'
+    r'<td data-name="Until">{ended}</td>\n.*\n<td data-name="Length">(?P<hours>\d+):00:00</td></tr>\n'
+    r'<tr><td>(?P=service)</td>\n<td data-name="From">{resumed}</td>\n'
+    r'(?P<end>.*\n.*\n<td data-name="Length">)(?P<more_hours>\d+)'
+)
+
 
 class Dispute(NamedTuple):
     id: str
@@ -29,13 +36,15 @@ class Dispute(NamedTuple):
 
 
 class Office:
-    """differences: where the product and the model disagree. done: how often each thing has happened."""
+    """differences: where the product and the model disagree. done: how often each thing has happened.
+    stops: the hours in which the node did not run."""
 
     def __init__(self, node: Node, world: World, model: Model, directory: Path) -> None:
         self._node, self._world, self._model, self._directory = node, world, model, directory
         self.differences: list[str] = []
         self.done: Counter[str] = Counter()
         self.paid_months: dict[str, range] = {}
+        self.stops: list[range] = []
         self._plans: dict[str, Plan] = {}  # by their first month
         self._ids = (f"ticket-{n}" for n in count(1))
         self._began = node.hour
@@ -219,13 +228,27 @@ class Office:
         """Without MongoDB, a statement no longer itemizes the outages that were dropped or excused since."""
         files = {each.name: each.read_bytes() for each in directory.iterdir()}
         if self._node.uses_mongodb:
-            return files
+            return {name: self._join_outages(text) for name, text in files.items()}
         return {name: re.sub(rb"(?s)<h2>Outages</h2>.*?<h2>", b"", text) for name, text in files.items()}
+
+    def _join_outages(self, statement: bytes) -> bytes:
+        """Join the two rows of an outage that a stop has interrupted. Only the ledger can do that itself, so
+        a statement lists the parts once it reads the outage from MongoDB."""
+        for stop in self.stops:
+            ended, resumed = (f"{local(hour):%Y-%m-%d %H:%M:%S %Z}" for hour in (stop.start, stop.stop))
+            pattern = _TWO_PARTS.format(ended=ended, resumed=resumed).encode()
+            statement = re.sub(pattern, _as_one_row, statement)
+        return statement
 
     def _compare_uptime(self, what: str, hours: range, *options: str) -> None:
         rows = self._node.run("rewards", *options, "--no-members", "--json")["followers"]
         times = {row["follower"]: tuple(row[f"{state}_s"] for state in STATES) for row in rows}
         self._compare(what, times, self._model.seconds(hours))
+
+
+def _as_one_row(parts: re.Match[bytes]) -> bytes:
+    hours = int(parts["hours"]) + int(parts["more_hours"])
+    return b"%s%s%d" % (parts["beginning"], parts["end"], hours)
 
 
 def _euros(cents: int) -> str:

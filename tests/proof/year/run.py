@@ -198,6 +198,7 @@ class Run(ABC):
         if measured:
             self._node.order(down=failing, mongodb=self._has_mongodb())
         else:
+            self._office.stops.append(range(self._node.hour, until))
             self._node.hour = until
 
     def _restart(self, hours: int, *, kill: bool) -> None:
@@ -290,6 +291,7 @@ class MailRun(Run):
     """Without MongoDB. The node makes the backups and sends the mail, and payouts require approval."""
 
     _office: Staff
+    _old_backups: frozenset[Path] = frozenset()  # a restored cluster keeps these beside its own
 
     def _set_up(self) -> tuple[Node, Office]:
         self._directory.mkdir(parents=True, exist_ok=True)
@@ -313,12 +315,16 @@ class MailRun(Run):
         month, backups = self._office.previous_month, self._backups()
         if month not in self._office.paid_months:
             raise RunError(f"nobody was asked to pay {month}")
-        if len(backups) > KEPT_BACKUPS + EXTRAS:
-            self._office.differences.append(f"{month}: the node keeps {len(backups)} backups")
+        own = set(backups) - self._old_backups
+        if len(own) > KEPT_BACKUPS + EXTRAS:
+            self._office.differences.append(f"{month}: the node keeps {len(own)} backups")
+        if not self._old_backups.issubset(backups):
+            self._office.differences.append(f"{month}: a backup from before the restore is gone")
         self._months.append(measure(month, self._node, backups[-1], None))
 
     def _surviving_backup(self) -> Path:
         """Only the measurements after the newest automatic backup are lost."""
+        self._old_backups = frozenset(self._backups())
         newest = self._backups()[-1]
         made_at = datetime.strptime(re.sub(r"\D", "", newest.name)[:10] + "Z", "%Y%m%d%H%z")
         self._model.lose(range(int(made_at.timestamp()) // 3600, self._node.hour))

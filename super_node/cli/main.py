@@ -188,7 +188,11 @@ def build_parser(arguments: Sequence[str]) -> argparse.ArgumentParser:
     add_config(parser)
     parser.set_defaults(config=config_file())
     commands = parser.add_subparsers(dest="command", title="commands", metavar="COMMAND")
+    # Only --help and the error about an unknown command list the commands.
+    may_list_commands = not arguments or arguments[0] not in COMMANDS
     for name, (module, text) in COMMANDS.items():
+        if not may_list_commands and name not in arguments:
+            continue
         command = commands.add_parser(name, help=text)
         if name in arguments:
             import_module(f"super_node.{module}").add_options(command)

@@ -7,6 +7,7 @@ bug, and so are a failed `check` in the function, more memory than `peak_bytes` 
 from __future__ import annotations
 
 import random
+import sys
 import time
 import tracemalloc
 from collections.abc import Callable, Iterable
@@ -72,12 +73,15 @@ class Target:
 
     def execute_measured(self, data: bytes) -> bool:
         """The same, with the memory that it takes meanwhile measured as well (several times slower)."""
+        modules = len(sys.modules)
         tracemalloc.start()
         try:
             taken = self.execute(data)
             peak = tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
+        if len(sys.modules) > modules:  # an import takes memory only once, and not for this input
+            return self.execute_measured(data)
         limit = self.few_bytes + self.bytes_per_byte * len(data)
         check(peak <= limit, f"{self.name}: {peak} bytes of memory for {len(data)} bytes, at most {limit}")
         return taken

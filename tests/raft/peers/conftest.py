@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Iterator
+from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from super_node.raft.peers.handshake import PeerAddress
+from super_node.raft.peers.acceptor import Acceptor
+from super_node.raft.peers.handshake import PeerAddress, introduce
 from super_node.raft.peers.network import PeerNetwork
 from tests.raft.peers.transport_helpers import CLUSTER, HOST, drive
 from tests.support.ports import free_port
@@ -42,6 +44,13 @@ def net() -> Iterator[SimpleNamespace]:
     for network in networks:
         network.close()
     assert not fatal, f"faults in background threads: {fatal}"
+
+
+@pytest.fixture
+def endless_handshakes(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Take the deadline from the handshakes of new networks, so that it cannot end what a test waits for."""
+    monkeypatch.setattr("super_node.raft.peers.network.Acceptor", partial(Acceptor, deadline_s=3600))
+    monkeypatch.setattr("super_node.raft.peers.members.introduce", partial(introduce, deadline_s=3600))
 
 
 @pytest.fixture

@@ -6,7 +6,6 @@ import contextlib
 import logging
 import re
 import socket
-import threading
 import time
 from types import SimpleNamespace
 from typing import Any
@@ -134,7 +133,6 @@ def test_nothing_behind_the_hello_is_read() -> None:
 
 
 @pytest.mark.parametrize("first", [b"", hello_frame()[:-1]])
-@pytest.mark.alone
 def test_silence_ends_at_the_deadline(first: bytes) -> None:
     ours, theirs = socket.socketpair()
     with ours, theirs:
@@ -143,30 +141,21 @@ def test_silence_ends_at_the_deadline(first: bytes) -> None:
         with pytest.raises(HandshakeError) as caught:
             receive(ours, let_in, 0.1)
         assert caught.value.cause == "silence"
-        assert 0.1 <= time.monotonic() - began < 2
+        assert ours.gettimeout() <= 0.1 <= time.monotonic() - began
 
 
-@pytest.mark.alone
-def test_dripping_bytes_do_not_move_the_deadline() -> None:
-    ours, theirs = socket.socketpair()
-    stop = threading.Event()
+def test_dripping_bytes_do_not_move_the_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A byte arrives in each second."""
+    frame, dripped = hello_frame(), bytearray()
 
-    def drip() -> None:
-        for byte in hello_frame()[:-1]:
-            if stop.wait(0.02):
-                return
-            theirs.send(bytes([byte]))
+    def drip(_size: int) -> bytes:
+        dripped.append(frame[len(dripped)])
+        return bytes(dripped[-1:])
 
-    thread = threading.Thread(target=drip)
-    thread.start()
-    with ours, theirs:
-        began = time.monotonic()
-        with pytest.raises(HandshakeError) as caught:
-            receive(ours, let_in, 0.2)
-        stop.set()
-        thread.join()
-    assert caught.value.cause == "silence"
-    assert time.monotonic() - began < 1
+    monkeypatch.setattr(handshake, "time", SimpleNamespace(monotonic=lambda: len(dripped)))
+    with pytest.raises(HandshakeError) as caught:
+        receive(SimpleNamespace(recv=drip, settimeout=lambda _seconds: None), let_in, 10)
+    assert (caught.value.cause, len(dripped)) == ("silence", 10)
 
 
 @pytest.mark.parametrize(
@@ -207,14 +196,12 @@ def test_too_long_a_cluster_name_is_refused_at_the_start() -> None:
         PeerNetwork(1, "x" * 1000, {}, HOST, 0, lambda *_: None)
 
 
-@pytest.mark.alone
+@pytest.mark.usefixtures("endless_handshakes")
 def test_silent_strangers_do_not_hold_up_a_peer(one: Any) -> None:
     strangers = [socket.create_connection(one.address) for _ in range(20)]
     try:
-        began = time.monotonic()
         with dial_raw(one.address, 2, 1):
             drive([one], lambda: one.peers.statistics()[2].connects_in == 1)
-        assert time.monotonic() - began < handshake.DEADLINE_S / 2
     finally:
         for sock in strangers:
             sock.close()

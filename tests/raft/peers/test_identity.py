@@ -25,6 +25,8 @@ from super_node.runtime.rules import NEWEST
 from tests.raft.peers.transport_helpers import (
     CLUSTER,
     HOST,
+    PATIENT_DIALS,
+    SHORTEST_PAUSES_S,
     accept_raw,
     closed_by_peer,
     dial_raw,
@@ -379,12 +381,11 @@ def test_every_refusal_names_both_nodes_and_fits_its_frame() -> None:
 
 def test_dialing_a_wiped_node_is_not_hot(net: Any, listener: socket.socket) -> None:
     ports = {1: 0, 2: listener.getsockname()[1]}
+    began = time.monotonic()
     net.make(1, ports, members=members(ports, n2="old"))
-    dials, end = 0, time.monotonic() + 0.6
-    while time.monotonic() < end:
+    for _ in range(PATIENT_DIALS):
         accept_raw(listener, 2, identity="new").close()
-        dials += 1
-    assert 2 <= dials <= 8
+    assert time.monotonic() - began >= SHORTEST_PAUSES_S
 
 
 @pytest.mark.parametrize(

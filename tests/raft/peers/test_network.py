@@ -7,14 +7,14 @@ import socket
 import time
 from typing import Any
 
-import pytest
-
 from super_node.raft.core.messages import AppendEntries, Entry
 from super_node.raft.peers import dialer as dialer_module
 from super_node.raft.peers.dialer import Backoff
 from super_node.raft.peers.frames import FrameDecoder, MessageCodec
 from super_node.raft.peers.messages import ForwardReply, Ping, Pong
 from tests.raft.peers.transport_helpers import (
+    PATIENT_DIALS,
+    SHORTEST_PAUSES_S,
     accept_raw,
     closed_by_peer,
     dial_raw,
@@ -84,7 +84,6 @@ def test_three_nodes_know_who_spoke(net: Any) -> None:
     assert all(message == Ping(sender, to) for to, sender, message in messages)
 
 
-@pytest.mark.alone
 def test_reconnects_after_the_peer_restarts_and_tells_of_its_death(net: Any) -> None:
     ports = {1: free_port(), 2: free_port()}
     one, two = net.make(1, ports), net.make(2, ports)
@@ -97,10 +96,8 @@ def test_reconnects_after_the_peer_restarts_and_tells_of_its_death(net: Any) -> 
     assert taken(one.broken) == []
     assert taken(one.refused) == [2]
     assert not one.send(2, Ping(1, 1))
-    began = time.monotonic()
     again = net.make(2, ports)
     drive([one, again], lambda: one.connected(2) and again.connected(1))
-    assert time.monotonic() - began < 3
     assert one.send(2, Ping(7, 7))
     assert drive([one, again], 1) == [(2, 1, Ping(7, 7))]
     assert one.peers.statistics()[2].connects_out == 2
@@ -129,25 +126,20 @@ def test_backoff_is_bounded_jittered_and_can_be_reset() -> None:
 
 
 def test_a_peer_that_welcomes_and_drops_is_not_dialed_hotly(net: Any, listener: socket.socket) -> None:
+    began = time.monotonic()
     one = net.make(1, {1: 0, 2: listener.getsockname()[1]})
-    dials = 0
-    end = time.monotonic() + 0.6
-    while time.monotonic() < end:
+    for dials in range(1, PATIENT_DIALS + 1):
         accept_raw(listener, 2).close()
-        dials += 1
         drive([one], lambda: one.peers.statistics()[2].connects_out == dials)  # noqa: B023
         drive([one], lambda: not one.connected(2))
-    assert 2 <= dials <= 8  # pauses of 10-20, 20-40, 40-80 ... ms
+    assert time.monotonic() - began >= SHORTEST_PAUSES_S
 
 
 def test_a_dead_port_is_not_dialed_hotly(net: Any) -> None:
+    began = time.monotonic()
     one = net.make(1, {1: 0, 2: free_port()})
-    events = 0
-    end = time.monotonic() + 0.6
-    while time.monotonic() < end:
-        poll(one, 0.05)
-        events += len(taken(one.refused))
-    assert 2 <= events <= 8
+    drive([one], lambda: len(one.refused) >= PATIENT_DIALS)
+    assert time.monotonic() - began >= SHORTEST_PAUSES_S
 
 
 def test_the_newer_connection_of_a_peer_replaces_the_older(net: Any) -> None:

@@ -23,6 +23,8 @@ from super_node.raft.peers.messages import PeerMessage
 from super_node.raft.peers.network import PeerNetwork
 
 HOST = "127.0.0.1"
+# The pauses between so many dials last at least 10, 20, 40, 80 and 160 ms.
+PATIENT_DIALS, SHORTEST_PAUSES_S = 6, 0.31
 CLUSTER = "test"
 
 

@@ -7,7 +7,7 @@ STAMP := $(VENV)/.requirements-installed
 DEMO_STAMP := $(VENV)/.demo-requirements-installed
 
 .DEFAULT_GOAL := help
-.PHONY: help setup installed release lock run test test-stand-in test-released smoke test-python released proof proof-readme proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps year fuzz mutants model
+.PHONY: help setup installed release lock run test test-processes test-stand-in test-released smoke test-python released proof proof-readme proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps year fuzz mutants model
 
 help:  ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -23,9 +23,12 @@ $(BIN)/pip:
 	$(PYTHON) -m venv --clear $(VENV)
 
 # Each installation runs only when the lock changes. The full one includes the demo's.
+# It collects the tests, or else every worker would compile the same modules at once. The tests report any error.
 $(STAMP): requirements.lock | $(BIN)/pip
 	@echo "Installing the packages of requirements.lock into $(VENV). The first run takes a minute or two."
 	$(BIN)/pip install --disable-pip-version-check -r requirements.lock
+	@echo "Byte-compiling the program and its tests."
+	@$(BIN)/python -m pytest --collect-only $(SUITE) >/dev/null || true
 	@touch $@ $(DEMO_STAMP)
 
 # Python byte-compiles the few modules that the demo imports, which is quicker than pip compiling all of them.
@@ -43,21 +46,25 @@ lock:  ## update requirements.lock to the newest allowed versions, for Python 3.
 run: $(DEMO_STAMP)  ## run the demo: a database, three nodes and a small fleet; Ctrl-C stops it
 	$(BIN)/python super_node.py demo
 
-# $(call pytest,WORKERS,MARKERS,PATHS[,PREFIX]) runs the tests that measure real time one by one, and then the others in parallel.
+# $(call pytest,WORKERS,MARKERS,PATHS) runs the tests that measure real time one by one, and then the others in parallel.
 define pytest
-$(4) $(BIN)/python -m pytest -m "$(2) and alone" $(3)
-$(4) $(BIN)/python -m pytest -m "$(2) and not alone" $(3) -n $(1) --dist loadfile --no-loadscope-reorder
+$(BIN)/python -m pytest -m "$(2) and alone" $(3)
+$(BIN)/python -m pytest -m "$(2) and not alone" $(3) -n $(1) --dist loadfile --no-loadscope-reorder
 endef
 
-EXAMPLES ?= quick
-# Many tests wait for real nodes, so there are more workers than cores.
-test: setup  ## run the test suite; EXAMPLES=same tries four times as many generated inputs
-	$(call pytest,6,not proof,--ignore tests/proof --ignore tests/released --hypothesis-profile $(EXAMPLES))
+EXAMPLES ?= few
+SUITE := --ignore tests/proof --ignore tests/released --hypothesis-profile $(EXAMPLES)
+# Some tests wait for sockets and threads, so there are more workers than cores.
+test: setup  ## run the tests that a change is likely to break; for more generated inputs: EXAMPLES=quick or same
+	$(BIN)/python -m pytest -m "not proof and not process" $(SUITE) -n 4 --dist loadfile --no-loadscope-reorder
+
+test-processes: setup  ## run the tests that need several real processes: nodes, browsers and servers
+	$(call pytest,6,process and not proof,$(SUITE))
 
 WITHOUT_TOOLS := env -u SUPER_NODE_REQUIRE_TOOLS PATH="$(abspath $(BIN))"
 test-stand-in: setup  ## run the tests that can use MongoDB's stand-in, with the optional programs hidden
 	@test -x $(BIN)/secantusd-py || { echo "MongoDB's stand-in is not installed: it requires Python 3.13 or older" >&2; exit 1; }
-	$(call pytest,4,stand_in,--ignore tests/proof --hypothesis-profile $(EXAMPLES),$(WITHOUT_TOOLS))
+	$(WITHOUT_TOOLS) $(BIN)/python -m pytest -m stand_in --ignore tests/proof --hypothesis-profile $(EXAMPLES) -n 4 --dist loadfile --no-loadscope-reorder
 
 test-released: setup  ## test that the data, interfaces and cron jobs of every release still work
 	$(BIN)/python -m pytest -n 2 tests/released
@@ -89,7 +96,7 @@ proof-clusters: setup installed  ## test real clusters under faults, rolling upg
 	$(call pytest,3,proof,--ignore tests/proof/release --ignore tests/proof/libraries --ignore tests/proof/test_readme.py)
 
 proof-search: setup  ## run all generated inputs, 1,000 simulated schedules and the exhaustive search
-	$(MAKE) test EXAMPLES=same
+	$(MAKE) test test-processes EXAMPLES=same
 	$(BIN)/python -m tests.proof.model --jobs 2 --seconds 60
 	$(BIN)/python -m tests.proof.simulation --seeds 1000
 

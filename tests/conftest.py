@@ -1,4 +1,4 @@
-"""What every test may use: tools that pip does not bring, a real redis-server and a MongoDB."""
+"""What every test may use: a local network, tools that pip does not bring, a redis-server and a MongoDB."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -18,15 +17,24 @@ from typing import TYPE_CHECKING
 import hypothesis
 import pytest
 
-from tests.support.examples import QUICK
+from tests.support.examples import FEW, QUICK
 from tests.support.ports import free_port
 
 if TYPE_CHECKING:
     from super_node.demo.mongodb import EmbeddedServer
     from tests.machine.machine_support import RealRedis
+    from tests.support.local_network import LocalNetwork
 
 ROOT = Path(__file__).resolve().parent.parent
 MOST_CPU_S = 60  # twice what any needs on a busy machine with a slow processor
+STARTING_PROCESSES = {"browser", "any_mongodb"}  # fixtures
+MAIN_JOB = ROOT / "tests/test_main_job.py"
+# A worker that began one of these last would keep the whole run waiting.
+LONGEST_FILES = {
+    *("test_main_job.py", "test_decoders.py", "test_two_people.py", "test_demo.py"),
+    *("test_month.py", "test_second_month.py", "test_setup.py", "test_join.py", "test_reference.py"),
+}
+NOT_INSTALLED = " is not installed"
 if str(ROOT) not in sys.path:
     sys.path.insert(0, str(ROOT))
 # Container images often set this. Each of the hundreds of nodes that tests start would compile the program.
@@ -39,6 +47,7 @@ hypothesis.settings.register_profile(
 )
 hypothesis.settings.register_profile("same", hypothesis.settings.get_profile("random"), derandomize=True)
 hypothesis.settings.register_profile("quick", hypothesis.settings.get_profile("same"), max_examples=QUICK)
+hypothesis.settings.register_profile("few", hypothesis.settings.get_profile("same"), max_examples=FEW)
 hypothesis.settings.load_profile("same")
 # A script's `make test &` ignores SIGINT, and so would all that a test starts and interrupts: children
 # inherit that a signal is ignored, but not a handler.
@@ -54,7 +63,7 @@ def require_tool(name: str) -> str:
     path = shutil.which(name)
     if path is not None:
         return path
-    reason = f"{name} is not installed"
+    reason = f"{name}{NOT_INSTALLED}"
     if os.environ.get("SUPER_NODE_REQUIRE_TOOLS"):
         pytest.fail(reason)
     pytest.skip(reason)
@@ -89,17 +98,16 @@ def pytest_collection() -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Add markers. Start with the files that wait for processes, so that short tests come last."""
+    """Add the markers that follow from a test's folder and fixtures, and put the longest files first."""
     proofs = {path for path in {item.path for item in items} if path.is_relative_to(ROOT / "tests/proof")}
-    # Whole files, because the tests of a file may share a cluster and follow one another.
-    falling_back = {item.path for item in items if "any_mongodb" in item.fixturenames}
     for item in items:
         if item.path in proofs:
             item.add_marker("proof")
-        if item.path in falling_back:
+        if "any_mongodb" in item.fixturenames:
             item.add_marker("stand_in")
-    waiting = {item.path for item in items if any(map(item.get_closest_marker, ("process", "needs_tool")))}
-    items.sort(key=lambda item: item.path not in waiting)
+        if not STARTING_PROCESSES.isdisjoint(item.fixturenames) and item.path != MAIN_JOB:
+            item.add_marker("process")
+    items.sort(key=lambda item: item.path.name not in LONGEST_FILES)
 
 
 def pytest_collection_finish() -> None:
@@ -117,13 +125,21 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> Iterator[None]:
-    """End the output with the reasons for skips."""
+    """End the output with one line on the skipped tests."""
     yield
-    reasons = Counter(report.longrepr[2] for report in terminalreporter.stats.get("skipped", ()))
+    reasons = [report.longrepr[2] for report in terminalreporter.stats.get("skipped", ())]
     if reasons:
-        terminalreporter.section("skipped tests (.ci/install installs the missing programs)")
-    for reason, count in reasons.most_common():
-        terminalreporter.line(f"{count:5}  {reason.removeprefix('Skipped: ')}")
+        terminalreporter.line(skip_summary(reasons))
+
+
+def skip_summary(reasons: list[str]) -> str:
+    """Return how many tests were skipped, why, and how to enable them. There is one reason for each test."""
+    distinct = sorted({reason.removeprefix("Skipped: ") for reason in reasons})
+    missing = [reason.removesuffix(NOT_INSTALLED) for reason in distinct if reason.endswith(NOT_INSTALLED)]
+    causes = [reason for reason in distinct if not reason.endswith(NOT_INSTALLED)]
+    if missing:
+        causes.append(f"not installed: {', '.join(missing)}. To install these programs, run .ci/install")
+    return f"{len(reasons)} skipped; {'; '.join(causes)}"
 
 
 def cpu_s() -> float:
@@ -143,6 +159,14 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
         pytest.fail(f"took {used:.1f} s of processor time; over {MOST_CPU_S} s it belongs to tests/proof")
 
 
+@pytest.fixture(autouse=True, scope="module")
+def _freeze_survivors() -> Iterator[None]:
+    """Keep what a file has imported or cached out of the collections of later tests."""
+    yield
+    gc.collect()
+    gc.freeze()
+
+
 @pytest.fixture(autouse=True)
 def _storage_log() -> Iterator[None]:
     """`verify` silences the storage's log for the rest of its process: here that is the test only."""
@@ -156,6 +180,15 @@ def _storage_log() -> Iterator[None]:
 def _require_tool() -> Callable[[str], str]:
     """require_tool(name) for tests that cannot import conftest."""
     return require_tool
+
+
+@pytest.fixture
+def local(tmp_path: Path) -> Iterator[LocalNetwork]:
+    """An empty cluster in this process, with pages, a command line and mails, and with an injected clock."""
+    from tests.support.local_network import local_network
+
+    with local_network(tmp_path) as network:
+        yield network
 
 
 @pytest.fixture(scope="session")

@@ -12,13 +12,19 @@ from tests.proof.fuzz.target import Feed, FuzzFailure, Target, check
 from tests.support.examples import examples
 
 CRASHES = Path(__file__).resolve().parent / "proof/fuzz"
+# The target `client-port` starts a node.
+CASES = [
+    pytest.param(target, id=name, marks=[pytest.mark.process] if name == "client-port" else [])
+    for name, target in TARGETS.items()
+]
 
 
-@pytest.mark.parametrize("target", TARGETS.values(), ids=list(TARGETS))
+@pytest.mark.parametrize("target", CASES)
 def test_valid_inputs_old_finds_noise_and_mutations(target: Target) -> None:
     rng, seeds = random.Random(target.name), list(target.seeds())
     with target.around():
-        taken = [target.execute_measured(each) for each in seeds]
+        measured = examples(4 * len(seeds))  # all of them, except in `make test`
+        taken = [*map(target.execute_measured, seeds[:measured]), *map(target.execute, seeds[measured:])]
         assert any(taken), "the target tests nothing"
         for path in sorted((CRASHES / f"crashes-{target.name}").glob("*")):
             if path.suffix != ".txt":

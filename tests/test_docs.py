@@ -75,3 +75,9 @@ def test_the_table_of_folders_has_the_layers_in_their_order() -> None:
     height = {name: height for height, names in enumerate(LAYERS) for name in names}
     assert sorted(modules) == sorted(height)
     assert modules == sorted(modules, key=lambda name: -height[name])
+
+
+def test_the_example_of_the_fixture_is_a_test_that_runs() -> None:
+    page = (ROOT / "docs/internals/testing.md").read_text(encoding="utf-8")
+    (example,) = re.findall(r"(?s)```python\n(.*?)```", page)
+    assert example in (ROOT / "tests/test_local_network.py").read_text(encoding="utf-8")

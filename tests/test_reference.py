@@ -68,7 +68,7 @@ def test_the_page_is_current(name: str) -> None:
     assert is_current, f"docs/reference/{name} is stale: run `make reference`"
 
 
-@pytest.mark.proof
+@pytest.mark.process
 def test_the_pages_do_not_depend_on_the_environment(tmp_path: Path) -> None:
     program = "import json; from docs.generate.pages import *; print(json.dumps([*map(text_of, PAGES)]))"
     variables = {"SUPER_NODE_CONFIG": "other.yaml", "SUPER_NODE_REWARDS__REWARD": "7", "COLUMNS": "30"}
@@ -97,7 +97,7 @@ def test_the_error_codes_are_those_in_the_source() -> None:
     found = set()
     for file in (file for top in ("super_node", "raft", "database") for file in (ROOT / top).rglob("*.py")):
         source = file.read_text(encoding="utf-8")
-        for call in ast.walk(ast.parse(source if "Error" in source else "")):
+        for call in ast.walk(ast.parse(source if re.search(r"\b(Refused)?Error\(|__new__", source) else "")):
             is_call = isinstance(call, ast.Call)
             if is_call and ast.unparse(call.func) in ("Error", "RefusedError", "super().__new__"):
                 found.update(re.findall(r"""[( ]f?['"]([A-Z]{3,}) """, ast.unparse(call))[:1])
@@ -430,7 +430,7 @@ def add_follower_close_to_a_ban(node: RaftNode, comparison: Comparison) -> None:
     comparison.add("GET /api/v1/overview", "", eventually(overview, "a follower close to a ban", 30))
 
 
-@pytest.mark.alone
+@pytest.mark.process
 def test_replies_responses_and_documents_have_the_documented_fields(
     nodes: Nodes, server: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -479,7 +479,7 @@ def test_replies_responses_and_documents_have_the_documented_fields(
             assert sorted(indexes) == sorted(filter(None, expected))
 
 
-@pytest.mark.alone
+@pytest.mark.process
 def test_the_documented_query_sums_what_was_paid(nodes: Nodes, server: Any) -> None:
     need_mongod()
     node, plan = nodes.leader(), Plan(currency="EUR", decimals=2, pool="0.00")
@@ -508,7 +508,7 @@ def test_the_documented_query_sums_what_was_paid(nodes: Nodes, server: Any) -> N
     assert paid["q", "EUR"] == "8.30"
 
 
-@pytest.mark.alone
+@pytest.mark.process
 def test_the_documented_routes_exist(nodes: Nodes) -> None:
     assert set(pages.PATHS) <= DATA["routes"].keys()
     ask(nodes.leader(), *recorded_payout(nodes.leader()))
@@ -517,7 +517,7 @@ def test_the_documented_routes_exist(nodes: Nodes) -> None:
         eventually(lambda path=path: get(nodes.leader(), path.format(**names)), path, 10)
 
 
-@pytest.mark.alone
+@pytest.mark.process
 def test_a_node_serves_the_documented_metrics(nodes: Nodes) -> None:
     text = get(nodes.leader(), "/metrics")
     served = dict(re.findall(rf"(?m)^# TYPE {PREFIX}(\S+) (\S+)", text))

@@ -28,7 +28,7 @@ from tests.checks.support import CHUNKED, seen
 from tests.support.ports import free_port
 from tests.support.services import WELL, Answer, Service, page, service
 
-pytestmark = pytest.mark.needs_tool("curl")
+pytestmark = [pytest.mark.process, pytest.mark.needs_tool("curl")]
 OK, UP = b"HTTP/1.1 200 OK\r\n", (Saw.STATUS, 200)
 GZIP, ZIPPED = b"Content-Encoding: gzip\r\n", gzip.compress(b"all is well " * 50)
 HOST = "www.shop.test"

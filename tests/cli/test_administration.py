@@ -1,4 +1,4 @@
-"""`owner-access`, `audit`, `fleet excuse` and `fleet window` against a node with users."""
+"""`owner-access`, `audit`, `fleet excuse` and `fleet window` against a cluster with users."""
 
 from __future__ import annotations
 
@@ -13,14 +13,15 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-import super_node
 from super_node.cli.fleet.moments import moment
 from super_node.follower import access_file
 from super_node.follower.pool import Follower, FollowerPool
 from super_node.settings import ConfigError
-from tests.cli.test_follower_access import as_owner, nodes  # noqa: F401 - fixture
-from tests.support.nodes import Nodes
+from tests.cli.test_follower_access import as_owner
+from tests.cli.test_follower_access import net as net
+from tests.support.local_network import LocalNetwork
 from tests.support.waiting import eventually
+from tests.web.browsing import network
 
 Run = Callable[[str], tuple[int, str, str]]
 BERLIN = ZoneInfo("Europe/Berlin")
@@ -28,13 +29,10 @@ SATURDAY = datetime(2027, 1, 2, 12, tzinfo=BERLIN)
 
 
 @pytest.fixture
-def run(nodes: Nodes, capsys: pytest.CaptureFixture[str]) -> Run:  # noqa: F811
-    def command(line: str) -> tuple[int, str, str]:
-        code = super_node.main(["--config", str(nodes.cluster.config), *shlex.split(line)])
-        return code, *capsys.readouterr()
-
-    eventually(lambda: command("cli OWNER SET ann NAME 'Ann Müller'")[0] == 0, "the rules in force")
-    return command
+def run(net: LocalNetwork) -> Run:
+    net.cluster.begin_periods()
+    net.admin.ask("OWNER", "SET", "ann", "NAME", "Ann Müller")
+    return lambda line: net.run(*shlex.split(line))
 
 
 def as_json(run: Run, line: str) -> Any:
@@ -43,20 +41,21 @@ def as_json(run: Run, line: str) -> Any:
     return json.loads(out)
 
 
-def test_one_login_serves_all_followers_of_an_owner(nodes: Nodes, run: Run, tmp_path: Path) -> None:  # noqa: F811
+def test_one_login_serves_all_followers_of_an_owner(net: LocalNetwork, run: Run, tmp_path: Path) -> None:
     for name, owner in (("a-1", "ann"), ("a-2", "ann"), ("other", "''")):
         assert run(f"cli FOLLOWER SET {name} ENROLL OWNER {owner}")[0] == 0
     (given,) = as_json(run, f"owner-access 'ann müller' --dir {tmp_path}")
     assert urlsplit(given["page"]).path == "/o/ann"
     balances = [("REWARD", "BALANCE", name) for name in ("a-1", "a-2", "other")]
-    assert as_owner(nodes, given, *balances, ("REWARD", "TOP")) == ["ok", "ok", "ok", "NOPERM", "NOPERM"]
+    assert as_owner(net, given, *balances, ("REWARD", "TOP")) == ["ok", "ok", "ok", "NOPERM", "NOPERM"]
     assert as_json(run, "owner-access --all") == []
     assert run("owner-access ann")[0] == run("owner-access nobody")[0] == 1
     _, version, addresses, security = access_file.read(tmp_path / "owner.ann.access")
     pool = FollowerPool([Follower("a-2", version)], addresses, security, shut_out="refused", listens=False)
+    net.cluster.open_interval()
     pool.start()
     try:
-        eventually(lambda: nodes.by_id[1].machine.ledger.known("a-2").answered, "a report")
+        eventually(lambda: net.cluster.machine.ledger.intervals.open.answered, "a report")
     finally:
         pool.stop()
 
@@ -67,14 +66,13 @@ def test_only_a_self_reporting_follower_is_told_to_run_a_program(run: Run) -> No
     assert "super-node follower" in run("follower-access reporting")[1]
 
 
-def test_a_correction_is_made_once_and_is_in_the_audit_trail(nodes: Nodes, run: Run) -> None:  # noqa: F811
+def test_a_correction_is_made_once_and_is_in_the_audit_trail(net: LocalNetwork, run: Run) -> None:
     assert (
         run("cli FOLLOWER SET roof ENROLL NAME '[b]Roof\N{RIGHT-TO-LEFT OVERRIDE}' GROUP Hill OWNER ann")[0]
         == 0
     )
     assert run("cli FOLLOWER LEAVE roof")[0] == 0
-    ledger = nodes.by_id[1].machine.ledger
-    eventually(lambda: ledger.timesheet_of(ledger.known("roof")).down_ms, "downtime")
+    net.cluster.run_interval(down=["roof"])
     line = "fleet excuse t-7 --group hill --from '1h ago' --until now --reason 'our switch'"
     first = as_json(run, line)
     assert first["followers"] == 1 and first["excused_s"] > 0 and as_json(run, line) == first
@@ -89,15 +87,19 @@ def test_a_correction_is_made_once_and_is_in_the_audit_trail(nodes: Nodes, run: 
     assert "[b]Roof\\u202e" in table and "our switch" in table and "--count" in table
 
 
-def test_the_leader_repeats_a_weekly_window_until_it_is_canceled(nodes: Nodes, run: Run) -> None:  # noqa: F811
-    line = "fleet window patch --all --from +1d --for 1h30m --weekly --reason patches"
-    assert run(line)[0] == 2
-    (window,) = as_json(run, f"{line} --timezone Asia/Tokyo")["windows"]
-    assert (window["seconds"], window["weekly"], window["next"]) == (5400, "Asia/Tokyo", window["from"])
-    windows = nodes.by_id[1].machine.ledger.terms
-    eventually(lambda: len(windows.windows["patch"].spans) > 1, "the next week")
-    assert "Asia/Tokyo" in run("fleet window")[1]
-    assert as_json(run, "fleet window patch --cancel") == {"windows": []}
+def test_the_leader_repeats_a_weekly_window_until_it_is_canceled(tmp_path: Path) -> None:
+    def run(line: str) -> tuple[int, str, str]:
+        return real.run(*shlex.split(line))
+
+    with network(tmp_path) as real:
+        line = "fleet window patch --all --from +1d --for 1h30m --weekly --reason patches"
+        assert run(line)[0] == 2
+        (window,) = as_json(run, f"{line} --timezone Asia/Tokyo")["windows"]
+        assert (window["seconds"], window["weekly"], window["next"]) == (5400, "Asia/Tokyo", window["from"])
+        terms = real.nodes.leader().machine.ledger.terms
+        eventually(lambda: len(terms.windows["patch"].spans) > 1, "the next week")
+        assert "Asia/Tokyo" in run("fleet window")[1]
+        assert as_json(run, "fleet window patch --cancel") == {"windows": []}
 
 
 @pytest.mark.parametrize(

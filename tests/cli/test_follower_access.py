@@ -8,6 +8,7 @@ import shlex
 import ssl
 import textwrap
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -21,50 +22,50 @@ from super_node.remote.link import login_options
 from super_node.runtime.program import PROGRAM
 from super_node.security.authority import make_ca
 from super_node.settings import ConfigError
-from tests.support.asking import word
+from tests.support.asking import connect, pack, read_replies, word
 from tests.support.fake_nodes import FakeError, fake_cluster
-from tests.support.nodes import Nodes, through
+from tests.support.local_cluster import LocalCluster
+from tests.support.local_network import LocalNetwork, local_network
 
 Run = Callable[..., tuple[int, str, str]]
 
 
-@pytest.fixture(scope="module")
-def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
+@pytest.fixture
+def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalNetwork]:
     directory, secret = tmp_path_factory.mktemp("access"), "a-secret-of-some-length"
     (directory / "users.acl").write_text(f"user default off\nuser admin on >{secret} ~* &* +@all\n")
-    security = {"users_file": str(directory / "users.acl"), "login": {"user": "admin", "secret": secret}}
-    made = Nodes(directory, 1, security=security, rewards={"follower_version": ["2.0", "2.1"]})
-    made.start()
-    yield made
-    made.stop()
+    login = {"user": "admin", "secret": secret}
+    security = {"users_file": str(directory / "users.acl"), "login": login, "insecure": True}
+    rewards = {"follower_version": ["2.0", "2.1"]}
+    cluster = LocalCluster(**rewards)
+    with local_network(directory, cluster, security=security, rewards=rewards) as made:
+        yield made
 
 
 @pytest.fixture
-def run(nodes: Nodes, capsys: pytest.CaptureFixture[str]) -> Run:
-    def command(*words: str) -> tuple[int, str, str]:
-        code = super_node.main(["follower-access", *words, "--config", str(nodes.cluster.config)])
-        return code, *capsys.readouterr()
-
-    return command
+def run(net: LocalNetwork) -> Run:
+    return partial(net.run, "follower-access")
 
 
-def as_owner(nodes: Nodes, given: dict[str, str], *commands: tuple[str, ...]) -> list[str]:
-    return [*map(word, through(nodes.by_id[1], ("AUTH", given["user"], given["secret"]), *commands))]
+def as_owner(net: LocalNetwork, given: dict[str, str], *commands: tuple[str, ...]) -> list[str]:
+    with connect(net.settings.member(1).client_port) as sock:
+        sock.sendall(pack(("AUTH", given["user"], given["secret"]), *commands))
+        return [word(reply) for reply in read_replies(sock, 1 + len(commands))]
 
 
 @pytest.mark.parametrize("name", ["w-1", "eu:w.1"])
-def test_a_follower_may_act_for_itself_alone(nodes: Nodes, run: Run, name: str) -> None:
+def test_a_follower_may_act_for_itself_alone(net: LocalNetwork, run: Run, name: str) -> None:
     code, out, _ = run(name, "--json")
     (given,) = json.loads(out)
     assert (code, given["follower"], given["version"]) == (0, name, "2.1")
     own = [("FOLLOWER", "JOIN", name, given["version"]), ("REWARD", "BALANCE", name)]
-    assert as_owner(nodes, given, *own, ("SUBSCRIBE", f"rewards:{name}")) == ["ok"] * 4
+    assert as_owner(net, given, *own, ("SUBSCRIBE", f"rewards:{name}")) == ["ok"] * 4
     others = [
         ("FOLLOWER", "JOIN", "other", "2.1"),
         ("REWARD", "ADJUST", name, "9", "why", "id"),
         ("GET", "a"),
     ]
-    assert as_owner(nodes, given, *others, ("REWARD", "TOP")) == ["ok", *["NOPERM"] * 4]
+    assert as_owner(net, given, *others, ("REWARD", "TOP")) == ["ok", *["NOPERM"] * 4]
 
 
 def test_names_may_come_from_a_file_that_windows_saved(run: Run) -> None:
@@ -72,33 +73,33 @@ def test_names_may_come_from_a_file_that_windows_saved(run: Run) -> None:
     assert [each["follower"] for each in json.loads(out)] == ["win-1", "win-2"]
 
 
-def test_a_second_call_locks_nobody_out_unless_it_is_told_to(nodes: Nodes, run: Run) -> None:
+def test_a_second_call_locks_nobody_out_unless_it_is_told_to(net: LocalNetwork, run: Run) -> None:
     (first,) = json.loads(run("again", "--json")[1])
     code, out, err = run("again", "fresh", "--json")
     assert (code, [each["follower"] for each in json.loads(out)]) == (1, ["fresh"])
     assert "--new-secret" in err
-    assert as_owner(nodes, first) == ["ok"]
+    assert as_owner(net, first) == ["ok"]
     (second,) = json.loads(run("again", "--json", "--new-secret")[1])
-    assert as_owner(nodes, first) + as_owner(nodes, second) == ["WRONGPASS", "ok"]
+    assert as_owner(net, first) + as_owner(net, second) == ["WRONGPASS", "ok"]
 
 
 def test_a_new_secret_ends_the_old_one_also_of_a_user_that_was_made_meanwhile(
-    nodes: Nodes, run: Run, monkeypatch: pytest.MonkeyPatch
+    net: LocalNetwork, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (first,) = json.loads(run("raced", "--json")[1])
     with monkeypatch.context() as patch:
         patch.setattr("super_node.clients.acl_commands._named", lambda *_: None)
         (second,) = json.loads(run("raced", "--json", "--new-secret")[1])
-    assert as_owner(nodes, first) + as_owner(nodes, second) == ["WRONGPASS", "ok"]
+    assert as_owner(net, first) + as_owner(net, second) == ["WRONGPASS", "ok"]
 
 
-def test_the_line_that_revokes_works_as_it_is_printed(nodes: Nodes, run: Run) -> None:
+def test_the_line_that_revokes_works_as_it_is_printed(net: LocalNetwork, run: Run) -> None:
     _, out, err = run("revoked")
     words = shlex.split(err.partition(f"To revoke a login: {PROGRAM} ")[2])
-    assert words[:3] == ["cli", "--config", str(nodes.cluster.config)]
+    assert words[:3] == ["cli", "--config", str(net.config)]
     assert super_node.main(words) == 0
     secret = out.partition("secret: ")[2].split()[0]
-    assert as_owner(nodes, {"user": "revoked", "secret": secret}) == ["WRONGPASS"]
+    assert as_owner(net, {"user": "revoked", "secret": secret}) == ["WRONGPASS"]
 
 
 def test_a_node_without_a_quorum_is_not_asked_for_each_name(
@@ -130,16 +131,16 @@ def test_a_name_that_no_follower_can_have_is_refused(run: Run, name: str) -> Non
         run(name)
 
 
-def test_many_at_once_each_in_a_file_of_its_own(nodes: Nodes, run: Run, tmp_path: Path) -> None:
+def test_many_at_once_each_in_a_file_of_its_own(net: LocalNetwork, run: Run, tmp_path: Path) -> None:
     names = [f"many-{number}" for number in range(600)]
     code, out, _ = run(", ".join(names[:300]) + ",", *names[299:], "--dir", str(tmp_path / "new"))
     assert (code, out) == (0, "")
     files = list((tmp_path / "new").iterdir())
     assert (len(files), {file.stat().st_mode & 0o777 for file in files}) == (600, {0o600})
     name, _, addresses, security = access_file.read(tmp_path / "new" / "many-599.access")
-    assert (name, addresses) == ("many-599", [("127.0.0.1", nodes.cluster.client_ports[1])])
+    assert (name, addresses) == ("many-599", [("127.0.0.1", net.settings.member(1).client_port)])
     assert not security.client_tls
-    assert as_owner(nodes, {"user": name, "secret": security.login.secret or ""}) == ["ok"]
+    assert as_owner(net, {"user": name, "secret": security.login.secret or ""}) == ["ok"]
 
 
 def test_no_user_is_made_whose_file_cannot_be_written(run: Run, tmp_path: Path) -> None:
@@ -150,16 +151,10 @@ def test_no_user_is_made_whose_file_cannot_be_written(run: Run, tmp_path: Path) 
     assert run("kept")[0] == 0
 
 
-def test_a_cluster_without_users_needs_no_access(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    alone = Nodes(tmp_path, 1)
-    alone.start()
-    try:
-        assert super_node.main(["follower-access", "w-1", "--config", str(alone.cluster.config)]) == 1
-    finally:
-        alone.stop()
-    assert (
-        f"follower --id NAME --connect 127.0.0.1:{alone.cluster.client_ports[1]}" in capsys.readouterr().err
-    )
+def test_a_cluster_without_users_needs_no_access(local: LocalNetwork) -> None:
+    result = local.run("follower-access", "w-1")
+    assert result.code == 1
+    assert f"follower --id NAME --connect 127.0.0.1:{local.settings.member(1).client_port}" in result.err
 
 
 @pytest.fixture

@@ -1,53 +1,34 @@
-"""`settings show` and `settings set` against a running node."""
+"""`settings show` and `settings set`."""
 
 from __future__ import annotations
 
 import io
-import json
-import urllib.request
-from collections.abc import Iterator
 
 import pytest
-import redis
 
-import super_node
-from tests.support.cluster import Cluster, running
-from tests.support.waiting import eventually
+from super_node.runtime.asking import ClusterError
+from tests.support.local_network import LocalNetwork
 
 
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with running(tmp_path_factory.mktemp("settings"), 1) as started:
-        eventually(lambda: settings(started, "show") == 0, "the first period", 20)
-        yield started
-
-
-def settings(cluster: Cluster, *words: str) -> int:
-    return super_node.main(["settings", *words, "--config", str(cluster.config)])
-
-
-def test_the_pages_follow_a_change_at_once(cluster: Cluster, capsys: pytest.CaptureFixture[str]) -> None:
-    assert settings(cluster, "set", "web.public", "yes") == 0
-    assert settings(cluster, "set", "web.title", "[b]Mesh: <1>") == 0
-    port = super_node.load_settings(cluster.config).member(1).http_port
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/public", timeout=10) as page:
-        assert b"[b]Mesh: &lt;1&gt;" in page.read()
-    capsys.readouterr()
-    assert settings(cluster, "show", "web") == 0
-    assert "[b]Mesh: <1>" in capsys.readouterr().out
+def test_the_pages_follow_a_change_at_once(local: LocalNetwork) -> None:
+    assert local.run("settings", "set", "web.public", "yes").code == 0
+    assert local.run("settings", "set", "web.title", "[b]Mesh: <1>").code == 0
+    assert b"[b]Mesh: &lt;1&gt;" in local.visitor().get("/public").body
+    shown = local.run("settings", "show", "web")
+    assert shown.code == 0 and "[b]Mesh: <1>" in shown.out
 
 
 def test_a_secret_comes_from_standard_input_and_is_not_shown(
-    cluster: Cluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    local: LocalNetwork, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("sys.stdin", io.StringIO("mailto://a:hunter2@mail.localhost\r\n"))
-    assert settings(cluster, "set", "notify.mail_server", "-") == 0
-    assert "hunter2" not in str(capsys.readouterr())
-    assert settings(cluster, "show", "notify.mail_server", "--json") == 0
-    (shown,) = json.loads(capsys.readouterr().out)["settings"]
-    assert (shown["value"], shown["source"]) == ("mailto://***", "settings set")
-    assert settings(cluster, "set", "notify.mail_server", shown["value"]) == 2
-    assert settings(cluster, "set", "notify.mail_server", "-") == 2
+    changed = local.run("settings", "set", "notify.mail_server", "-")
+    assert changed.code == 0 and "hunter2" not in changed.out + changed.err
+    result = local.run("settings", "show", "notify.mail_server", "--json")
+    (shown,) = result.json["settings"]
+    assert (result.code, shown["value"], shown["source"]) == (0, "mailto://***", "settings set")
+    assert local.run("settings", "set", "notify.mail_server", shown["value"]).code == 2
+    assert local.run("settings", "set", "notify.mail_server", "-").code == 2
 
 
 @pytest.mark.parametrize(
@@ -62,7 +43,7 @@ def test_a_secret_comes_from_standard_input_and_is_not_shown(
         pytest.param("web.embed", "[" * 8000 + "]" * 8000, id="nested"),
     ],
 )
-def test_the_node_refuses_an_invalid_value(cluster: Cluster, key: str, value: str) -> None:
-    with pytest.raises(redis.ResponseError):
-        cluster.execute(1, "SETTINGS", "SET", key, value)
-    assert key not in str(cluster.execute(1, "SETTINGS", "SHOW"))
+def test_the_node_refuses_an_invalid_value(local: LocalNetwork, key: str, value: str) -> None:
+    with pytest.raises(ClusterError):
+        local.admin.ask("SETTINGS", "SET", key, value)
+    assert key not in str(local.admin.ask("SETTINGS", "SHOW"))

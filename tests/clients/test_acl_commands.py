@@ -95,6 +95,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
 
 
 @pytest.mark.parametrize("where", ["leader", "follower"])
+@pytest.mark.process
 def test_no_command_goes_past_the_rights(nodes: Nodes, where: str) -> None:
     """etcd CVE-2026-33343 and -33413: commands inside others, and whole interfaces, went unchecked.
 

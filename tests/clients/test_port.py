@@ -19,6 +19,7 @@ from super_node.security.users import Users
 from super_node.settings import LimitSettings, Settings
 from super_node.status.meter import Meter
 from tests.clients.clients_support import Backend, make_status, resp
+from tests.support.examples import examples
 
 LIMIT = 1024
 
@@ -167,7 +168,7 @@ def run(seed: int, most: int = 12) -> int:
     return len(sent)
 
 
-@pytest.mark.parametrize("block", range(5))
+@pytest.mark.parametrize("block", range(examples(20)))
 def test_both_ways_answer_alike(block: int, caplog: pytest.LogCaptureFixture) -> None:
     for seed in range(block * 60, block * 60 + 60):
         run(seed)

@@ -133,6 +133,7 @@ def test_the_password_in_the_uri_stays_out_of_the_log(
     assert "hunter2" not in warning
 
 
+@pytest.mark.process
 def test_killed_between_write_and_checkpoint(own_server: EmbeddedServer, projectors: Projectors) -> None:
     own_server.start()
     model = Model()
@@ -149,17 +150,15 @@ def test_killed_between_write_and_checkpoint(own_server: EmbeddedServer, project
         assert stored(client["ledger"]) == model.documents()
 
 
-@pytest.mark.alone
 def test_stop_does_not_wait_for_an_absent_mongodb(own_server: EmbeddedServer, projectors: Projectors) -> None:
     model = Model()
     model.close_interval()
     projector = projectors(NodeSource(model), own_server.uri, "ledger", poll_s=0.1)
     projector.start()
     eventually(lambda: projector.state == "away", "the outage is noticed")
-    projector._retry_s = 5.0  # as after a long outage
-    started_s = time.monotonic()
+    projector._retry_s = 3600.0
+    eventually(lambda: projector._retry_s != 3600.0, "the beginning of that pause")
     assert projector.stop()
-    assert time.monotonic() - started_s < 3
 
 
 # --- the leader fails ---
@@ -610,6 +609,7 @@ def test_followers_from_the_future_are_foreign_even_without_a_checkpoint(
 # --- refusals and bugs ---
 
 
+@pytest.mark.process
 def test_a_refused_login_stays_one(
     tmp_path: Path, projectors: Projectors, caplog: pytest.LogCaptureFixture
 ) -> None:

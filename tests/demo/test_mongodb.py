@@ -87,6 +87,7 @@ def test_a_port_in_use_is_told_at_once(server: EmbeddedServer, tmp_path: Path) -
 
 
 @pytest.mark.parametrize("program", [MONGOD, STAND_IN])
+@pytest.mark.process
 def test_a_server_that_ends_at_once_is_told_with_its_last_words(tmp_path: Path, program: str) -> None:
     broken = new_server(tmp_path, program)
     (tmp_path / DATA[program]).mkdir()
@@ -96,6 +97,7 @@ def test_a_server_that_ends_at_once_is_told_with_its_last_words(tmp_path: Path, 
     assert not broken.running
 
 
+@pytest.mark.process
 def test_a_server_that_does_not_answer_in_time_is_killed(
     own_server: EmbeddedServer, monkeypatch: Any
 ) -> None:
@@ -139,6 +141,7 @@ def test_mongod_is_preferred_but_the_last_demos_data_decide(tmp_path: Path, monk
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="PR_SET_PDEATHSIG is Linux'")
+@pytest.mark.process
 def test_no_process_is_left_when_the_parent_is_killed(tmp_path: Path) -> None:
     need_server()
     script = textwrap.dedent(
@@ -208,6 +211,7 @@ def test_where_somebody_else_has_its_name_it_says_so(mongo: Any, tmp_path: Path,
     assert mongo.super_node_demo.rewards.count_documents({}) == 1
 
 
+@pytest.mark.process
 def test_a_mongod_that_does_not_run_here_is_no_obstacle(tmp_path: Path, monkeypatch: Any) -> None:
     """MongoDB 5 and later end at once on processors without AVX."""
     need_server([STAND_IN])
@@ -221,6 +225,7 @@ def test_a_mongod_that_does_not_run_here_is_no_obstacle(tmp_path: Path, monkeypa
         database.stop()
 
 
+@pytest.mark.process
 def test_what_a_mongod_has_kept_is_not_given_up_for_the_stand_in(tmp_path: Path, monkeypatch: Any) -> None:
     find = embedded.find_program
     monkeypatch.setattr(embedded, "find_program", lambda name: "/bin/false" if name == MONGOD else find(name))
@@ -250,6 +255,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EmbeddedServer
 
 
 @pytest.mark.parametrize("login", ["", "jo%27e:hunter2@", "eve:hunter2@"])
+@pytest.mark.process
 def test_a_mongodb_that_refuses_the_demo_is_told_with_what_to_set(
     guarded: EmbeddedServer, tmp_path: Path, login: str
 ) -> None:

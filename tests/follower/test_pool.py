@@ -300,6 +300,7 @@ def program(cluster: FakeCluster, *options: str) -> subprocess.Popen[str]:
     return subprocess.Popen([*command, *options], cwd=ROOT, stderr=subprocess.PIPE, text=True)
 
 
+@pytest.mark.process
 def test_the_program_runs_until_it_is_stopped(cluster: FakeCluster) -> None:
     with program(cluster, "--address", "here:1", "--leave") as process:
         eventually(lambda: "a" in cluster.joined_at, "the follower has joined", 30)
@@ -313,6 +314,7 @@ def test_the_program_runs_until_it_is_stopped(cluster: FakeCluster) -> None:
     assert "a: joined" in errors
 
 
+@pytest.mark.process
 def test_the_program_takes_no_other_id_than_its_files(cluster: FakeCluster, tmp_path: Path) -> None:
     (tmp_path / "file").write_text(to_text(Access("test", "b", "b", "secret", ["a:1"], "1.0", "", "", "")))
     with program(cluster, str(tmp_path / "file")) as process:
@@ -323,6 +325,7 @@ def test_the_program_takes_no_other_id_than_its_files(cluster: FakeCluster, tmp_
     assert (process.returncode, "--id" in errors, cluster.received) == (2, True, [])
 
 
+@pytest.mark.process
 def test_the_program_ends_with_1_if_it_is_not_admitted(cluster: FakeCluster) -> None:
     with program(cluster, "--version", "0.1") as process:
         _, errors = process.communicate(timeout=30)

@@ -18,6 +18,7 @@ from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import PayoutSettings
 from tests.operations.books_cluster import FragileCluster
+from tests.support.examples import examples
 
 OWNERS = ("ann", "bob")
 
@@ -51,7 +52,7 @@ class Books(FragileCluster):
         return not self.state.lacks_approval
 
     def export(self, user: str, token: str, role: str = "admin") -> None:
-        run = f"run-{self.do.machine.applied_index}"
+        run = f"run-{self.machine.applied_index}"
         rows = msgspec.json.encode([each.recipient for each in read_payments(self)]).decode()
         settings = json.dumps({"token": token})
         file = json.dumps({"format": "safe", "name": "f", "execute_on": "2027-01-01", "settings": settings})
@@ -59,10 +60,10 @@ class Books(FragileCluster):
         assert self.by(user, "MONEY", "EXPORT", "p", run, "1", str(len(self.state.exports)), file, role=role)
 
     def news(self) -> list[str]:
-        return [each.text.split()[0] for each in self.do.machine.ledger.notices.kept if each.kind == STAFF]
+        return [each.text.split()[0] for each in self.machine.ledger.notices.kept if each.kind == STAFF]
 
 
-@pytest.mark.parametrize("seed", range(25))
+@pytest.mark.parametrize("seed", range(examples(100)))
 def test_a_payout_is_approved_exactly_when_two_users_have_seen_each_value(seed: int) -> None:
     books = Books()
     rng = random.Random(seed)
@@ -112,7 +113,7 @@ def test_a_change_that_the_audit_trail_has_dropped_takes_both_users() -> None:
     assert books.approve("otto")
     books.by("otto", "OWNER", "SET", "bob", "HOLDER", "Otto")
     books.by("otto", "OWNER", "SET", "filler")
-    del books.do.machine.ledger.audit_trail.entries[:-1]
+    del books.machine.ledger.audit_trail.entries[:-1]
     assert not books.approve("otto")
     assert books.approve("tina")
 
@@ -162,7 +163,7 @@ def test_only_the_command_line_exports_with_a_token_that_nobody_has_named() -> N
 def test_an_approval_under_0_10_needs_no_approved_token() -> None:
     books = Books(Rules.TWO_PEOPLE - 1)
     books.approve("otto")
-    books.do.now_ms += 1000
+    books.now_ms += 1000
     books.ok("~RULES", NEWEST)
     books.by("tina", "MONEY", "TOKEN", "p", "0xAA")  # as the page does
     books.export("tina", "0xAA", "browser:admin")

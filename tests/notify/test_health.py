@@ -238,7 +238,7 @@ def test_an_open_problem_is_repeated_daily_with_its_current_cause() -> None:
     world.wait(DAY_S + 600, 60)
     assert world.take() == {"ops": ["Reminder: Disk"] * 2} and "5 MB" in world.bodies["ops"]
     world.troubles = []
-    world.wait(2 * DAY_S, 60)
+    world.wait(2 * DAY_S, 600)
     assert world.take() == {"ops": ["Resolved: Disk"]}
 
 
@@ -248,7 +248,7 @@ def test_a_problem_that_notices_announce_is_only_repeated(code: Code) -> None:
     world = World()
     world.start()
     for world.troubles in ([f"{alert.name}: fix"], []):
-        world.wait(DAY_S + 600, 60)
+        world.wait(DAY_S + 600, 200)
     assert world.take() == {"ops": [f"Reminder: {alert.name}"]}
     assert world.book.ledger.notices.marks.keys() == {"place", "sender"}
 

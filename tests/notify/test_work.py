@@ -52,18 +52,18 @@ class Club(World):
 
     def wait(self, seconds: int = 5, step_s: int = 1) -> None:
         for _ in range(seconds):
-            self.cluster.do.now_ms += 1000
+            self.cluster.now_ms += 1000
             super().wait(1)
 
     def mails(self, days: int = 0) -> dict[str, str]:
         """Return the titles that each person has received since the last call, after so many days."""
-        self.cluster.do.now_ms += days * DAY_MS
+        self.cluster.now_ms += days * DAY_MS
         self.wait(12)
         return {address.partition("@")[0]: "; ".join(titles) for address, titles in self.take().items()}
 
     def close(self) -> str:
         name = list_periods(self.cluster)[0].name
-        self.cluster.live_a_day({})
+        self.cluster.close_period()
         return name
 
     def pay(self, name: str = "p", period: str = "", user: str = "tina") -> None:

@@ -26,13 +26,13 @@ from super_node.operations.payouts import exports
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest
 from super_node.runtime.rules import Rules
-from tests.cli.fleet.fleet_support import IBAN
 from tests.operations.bank_model import Bank, Booking, Message
 from tests.operations.books_cluster import FragileCluster
 from tests.operations.test_books_model import SETTINGS, FaultyOffice, run_examples
 from tests.operations.test_books_model import small_pages as small_pages
 from tests.pay.test_bank_replies import zipped
 from tests.support.examples import examples
+from tests.support.local_cluster import IBAN
 
 OWNERS = "ann", "bob", "cy"
 YEAR = 1990  # the bank's calendar begins just before its end, and long before the cluster's
@@ -76,7 +76,7 @@ class Treasury(FaultyOffice):
     @rule(seed=st.integers(0, 2**32))
     def step(self, seed: int) -> None:
         self.rng = Random(f"{seed} {self._new_name()}")
-        self.cluster.do.now_ms += 1
+        self.cluster.now_ms += 1
         weights = {
             self.pay: 2,
             self.let_the_bank_work: 6,
@@ -91,7 +91,7 @@ class Treasury(FaultyOffice):
 
     @invariant()
     def the_balances_agree_with_the_payments(self) -> None:
-        assert not self.cluster.do.machine.ledger.books.contradiction()
+        assert not self.cluster.machine.ledger.books.contradiction()
 
     def pay(self) -> None:
         cluster, rng, name = self.cluster, self.rng, self._new_name()

@@ -43,10 +43,10 @@ from super_node.pay.reading import list_payouts, list_periods
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import settings_from
-from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN
-from tests.operations.books_cluster import TURNS, FragileCluster
+from tests.operations.books_cluster import FragileCluster
 from tests.operations.books_model import LIVE, OPEN, ZERO, Model, Payment, Payout, pools_of
 from tests.support.examples import examples
+from tests.support.local_cluster import IBAN, OTHER_IBAN, TURNS
 
 ACCOUNTS = {"ann": IBAN, "bob": OTHER_IBAN, "cy": "cy@example.org", "dee": ""}
 OTHER_ACCOUNTS = IBAN, "NL91ABNA0417164300", "AT611904300234573201", "new@example.org", ""
@@ -120,7 +120,7 @@ class FaultyOffice(RuleBasedStateMachine):
                 cluster.project()
             writes = iter(range(self.rng.choice((1, 2, 3, 5, 8, 11, 13, 99)), -1, -1))
             self.cases["interrupted operations"] += cluster.interrupt(operation, lambda _: not next(writes))
-            self.cases["faults while booking"] += bool(cluster.do.machine.ledger.books.queue)
+            self.cases["faults while booking"] += bool(cluster.machine.ledger.books.queue)
             if fault == "restart":
                 cluster.restart()
             elif fault != "client":
@@ -156,7 +156,7 @@ class Office(FaultyOffice):
         for at, (name, owner) in enumerate(SERVICES.items()):
             terms = "WEIGHT", 1 + at % 3, "GROUP", "north" if at % 2 else "south", "OWNER", owner
             cluster.ok("FOLLOWER", "SET", name, "ENROLL", *terms)
-        cluster.live_a_day(MISSES)
+        cluster.close_period(MISSES)
         if is_old:
             for _ in range(20):
                 self._act([each for each in ACTIONS if each.is_old])
@@ -173,7 +173,7 @@ class Office(FaultyOffice):
         self._act(ACTIONS)
 
     def _act(self, actions: Sequence[Action]) -> None:
-        self.cluster.do.now_ms += 1
+        self.cluster.now_ms += 1
         (chosen,) = self.rng.choices(actions, [each.weight for each in actions])
         note(f"  # {chosen.method.__name__}")
         chosen.method(self)
@@ -242,7 +242,7 @@ class Office(FaultyOffice):
             with mock.patch.dict(FAULTS, {"restore": 0, "restore cut short": 0}):
                 self._act([each for each in ACTIONS if each.method.__name__ not in NOT_IN_A_REHEARSAL])
         cluster.project(self.rng.randrange(60))
-        machine = cluster.do.machine
+        machine = cluster.machine
         cluster.restore()
         live = [each for each in list_payouts(cluster) if each.complete_at and each.undone is None]
         periods = [each.period for each in live if each.period]
@@ -251,14 +251,14 @@ class Office(FaultyOffice):
         keys = {transaction.key for transaction, _ in books.read_entries(cluster)}
         credited += sum(amount for key, amount in self.adjustments.items() if key in keys)
         assert sum(Decimal(each.credited) for each in books.read_totals(cluster)) == credited
-        cluster.do.machine = machine
+        cluster.machine = machine
         self.cases["restores that lack several steps"] += 1
 
     # --- The fleet
 
     @action(4, is_old=True)
     def live_a_day(self) -> None:
-        self.cluster.live_a_day({name: self.rng.choice((0, 0, 1, 2, TURNS)) for name in SERVICES})
+        self.cluster.close_period({name: self.rng.choice((0, 0, 1, 2, TURNS)) for name in SERVICES})
 
     @action(1, is_old=True)
     def back_up(self) -> None:
@@ -335,7 +335,7 @@ class Office(FaultyOffice):
             return
         unpaid = sorted({*self._periods("closed")} - {each.period for each in model.live()})
         if not unpaid:
-            self.cluster.live_a_day(MISSES)
+            self.cluster.close_period(MISSES)
         period = self.rng.choice(unpaid[:2] or self._periods("closed")[-1:])
         self._begin(Payout(self._new_name(), period, model.plan_of(period), is_old=not model.has_books))
 

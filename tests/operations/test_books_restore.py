@@ -26,7 +26,7 @@ def test_a_first_owner_gets_the_balance_of_its_service(server: EmbeddedServer, r
         cluster = FragileCluster(NEWEST, server.uri, client)
         cluster.ok("OWNER", "SET", "ann", "NAME", "Ann")
         cluster.ok("FOLLOWER", "SET", "a", "ENROLL")
-        cluster.live_a_day({})
+        cluster.close_period()
         settings = PayoutSettings(period="day", currency="EUR", pool="300.00")
         pay_period(cluster, settings, "first", list_periods(cluster)[1].name)
         cluster.project()
@@ -55,7 +55,7 @@ def test_the_owners_whose_entries_may_be_missing_are_named(
         for owner in ("ann", "bob", "cy"):
             cluster.ok("OWNER", "SET", owner, "ACCOUNT", "other:cash")
         cluster.ok("FOLLOWER", "SET", "a", "ENROLL", "OWNER", "ann")
-        cluster.live_a_day({})
+        cluster.close_period()
         settings = PayoutSettings(period="day", currency="EUR", pool="300.00")
         pay_period(cluster, settings, "first", list_periods(cluster)[1].name)
         cluster.ok("MONEY", "ADJUST", "bob", "5", "EUR", "bonus", "id")
@@ -94,4 +94,4 @@ def test_a_booking_without_a_payout_is_recovered(server: EmbeddedServer) -> None
         cluster.ok("MONEY", "BANK", encode([line]).decode())
         cluster.project()
         cluster.restore()
-    assert [each.booking for each in cluster.do.machine.ledger.books.journal] == [booking]
+    assert [each.booking for each in cluster.machine.ledger.books.journal] == [booking]

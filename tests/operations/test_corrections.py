@@ -29,6 +29,7 @@ from super_node.operations.fleet.maintenance import (
     list_windows,
     window_warnings,
 )
+from super_node.operations.fleet.roster import read_roster
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.pay import recompute, record
 from super_node.pay.facts import Facts
@@ -38,7 +39,8 @@ from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings
-from tests.operations.books_cluster import TURNS, FragileCluster
+from tests.operations.books_cluster import FragileCluster
+from tests.support.local_cluster import TURNS
 
 TURN_MS = DAY_MS // TURNS
 BUDGETS = {"pool": "300", "budgets": {"hill": {"pool": "600"}}}
@@ -62,7 +64,7 @@ class Fleet(FragileCluster):
         for owner, group in (("ann", "hill"), ("bob", "hill"), ("cy", "")):
             self.ok("OWNER", "SET", owner, "ACCOUNT", f"{owner}@example.org")
             self.ok("FOLLOWER", "SET", owner[0], "ENROLL", "OWNER", owner, "GROUP", group)
-        self.live_a_day({})
+        self.close_period()
         self.user = "olaf"
 
     def period(self, number: int) -> Any:
@@ -70,7 +72,7 @@ class Fleet(FragileCluster):
 
     def live(self, turns: int, *down: str) -> None:
         for _ in range(turns):
-            self.live_a_turn(down)
+            self.run_interval(down)
 
     def earned(self, number: int) -> dict[str, str]:
         settlement = Settlement(self, self.period(number))
@@ -107,7 +109,7 @@ class Fleet(FragileCluster):
         self.as_previewed(previews, lambda: corrections.withdraw(self, listed, "not so"))
 
     def figures(self) -> object:
-        ledger = self.do.machine.ledger
+        ledger = self.machine.ledger
         timesheet = ledger.timesheet_of(ledger.known("a"))
         shares = [
             read_shares(self, each.name, full=True) for each in list_periods(self) if each.state == "closed"
@@ -175,7 +177,7 @@ def test_a_sale_that_was_entered_late_leaves_each_owner_their_own_downtime() -> 
     fleet.live(2)
     fleet.correct(Values(owner="cy"), begin=fleet.period(1).begins_at + 2 * TURN_MS)
     assert {who: round(float(it)) for who, it in fleet.earned(1).items()} == {"ann": 10, "bob": 30, "cy": 40}
-    assert fleet.roster().followers["a"].owner == "ann"
+    assert read_roster(fleet).followers["a"].owner == "ann"
 
 
 @pytest.mark.parametrize("kind", MISTAKES)
@@ -185,12 +187,12 @@ def test_a_later_start_keeps_an_earlier_change_that_was_right(kind: str) -> None
     fleet.ask("FOLLOWER", "WEIGHT", "a", "4")
     fleet.live(1)
     fleet.ask(*MISTAKES[kind][0].split())
-    begin = fleet.do.now_ms - 60_000
+    begin = fleet.now_ms - 60_000
     fleet.live(2)
     fleet.correct(Values(4, "hill", "ann", enrolled=True), begin=begin, onward=True)
     assert float(fleet.earned(1)["ann"]) == pytest.approx(90, abs=0.011)
     assert "from 1 to 4" not in str(fleet.warnings)
-    assert "weight 4" in corrections.find_correction(fleet, "fix").remains(fleet.roster())[0]
+    assert "weight 4" in corrections.find_correction(fleet, "fix").remains(read_roster(fleet))[0]
     fleet.correct(Values(weight=4), its_id="whole")
     assert "from 1 to 4" in str(fleet.warnings)
 
@@ -200,8 +202,8 @@ def test_points_after_a_retirement_do_not_prevent_a_later_start(noticed_after: i
     fleet = Fleet(rate="30")
     fleet.live(1)
     fleet.ask("FOLLOWER", "RETIRE", "a")
-    begin = fleet.do.now_ms - 60_000
-    fleet.do.now_ms += 1000
+    begin = fleet.now_ms - 60_000
+    fleet.now_ms += 1000
     fleet.ask("REWARD", "ADJUST", "a", "10", "like the reward of a turn that was open", "id")
     fleet.live(noticed_after)
     fleet.correct(Values(enrolled=True), begin=begin, onward=True)
@@ -259,9 +261,13 @@ def test_the_preview_of_an_excuse_until_now_covers_a_running_outage() -> None:
 def test_a_withdrawal_ends_the_maintenance_that_continues_the_excuse() -> None:
     fleet = Fleet()
     fleet.live(1, "a")
-    assert [len(window_warnings(fleet.roster(), each, None, 60)) for each in (None, "a", "b")] == [2, 2, 1]
+    assert [len(window_warnings(read_roster(fleet), each, None, 60)) for each in (None, "a", "b")] == [
+        2,
+        2,
+        1,
+    ]
     announce_window(fleet, "storm", "now", "3d", "a storm", follower="a")
-    fleet.excuse(fleet.period(1).begins_at, fleet.do.now_ms)
+    fleet.excuse(fleet.period(1).begins_at, fleet.now_ms)
     fleet.withdraw("storm")
     assert list_windows(fleet) == []
 
@@ -272,7 +278,7 @@ def test_both_owners_are_notified_of_a_backdated_transfer() -> None:
         fleet.ask("OWNER", "SET", owner, "EMAIL", f"{owner}@example.org")
     fleet.live(3)
     fleet.correct(Values(owner="cy"))
-    notices = fleet.do.machine.ledger.notices.kept
+    notices = fleet.machine.ledger.notices.kept
     assert [each.to for each in notices if each.kind == "corrected"] == ["ann@example.org", "cy@example.org"]
 
 
@@ -321,7 +327,7 @@ def test_withdrawing_everything_gives_the_measured_figures(steps: list[tuple[Any
     measured, start = fleet.figures(), fleet.period(1).begins_at
     for number, (step, offset) in enumerate(steps):
         if step is None:
-            fleet.excuse(start + offset, min(start + offset + 2 * TURN_MS, fleet.do.now_ms), str(number))
+            fleet.excuse(start + offset, min(start + offset + 2 * TURN_MS, fleet.now_ms), str(number))
         elif isinstance(step, Values):
             try:
                 fleet.correct(step, its_id=str(number), begin=start + offset if offset % 2 else 0)
@@ -362,7 +368,7 @@ def test_a_withdrawal_leaves_a_period_that_was_paid_with_the_excuse() -> None:
     fleet.live(2)
     fleet.live(2, "a")
     fleet.live(2)
-    fleet.excuse(fleet.period(1).begins_at, fleet.do.now_ms)
+    fleet.excuse(fleet.period(1).begins_at, fleet.now_ms)
     fleet.pay(1)
     fleet.withdraw("storm")
     assert [round(float(fleet.earned(each)["ann"])) for each in (1, 2)] == [30, 20]
@@ -437,8 +443,8 @@ def test_maintenance_of_one_service_is_paid_even_for_a_whole_period() -> None:
 def test_a_forecast_comes_true(kind: str, terms: NewTerms, monkeypatch: pytest.MonkeyPatch) -> None:
     fleet = Fleet()
     fleet.live(1)
-    monkeypatch.setattr(forecast, "_now_ms", lambda: fleet.do.now_ms)
-    previews = forecast.forecast(fleet, fleet.roster(), {"a": terms})
+    monkeypatch.setattr(forecast, "_now_ms", lambda: fleet.now_ms)
+    previews = forecast.forecast(fleet, read_roster(fleet), {"a": terms})
     fleet.ask(*MISTAKES[kind][0].split())
     fleet.live(5)
     for number, preview in zip((1, 2), previews, strict=True):
@@ -472,15 +478,15 @@ def test_the_commands_preview_correct_and_withdraw(tmp_path: Path) -> None:
             "storm",
         ],
     ):
-        dry_run = fleet.fleet(*words, "--dry-run", "--json")
+        dry_run = fleet.command("fleet", *words, "--dry-run", "--json")
         assert dry_run.code == 0, dry_run.err
         shown = json.loads(dry_run.out)["effects"][0]["owners"]
-        assert shown[0]["after"] in fleet.fleet(*words, "--dry-run").out
+        assert shown[0]["after"] in fleet.command("fleet", *words, "--dry-run").out
         assert fleet.earned(1) == before
-        assert fleet.fleet(*words).code == 0
+        assert fleet.command("fleet", *words).code == 0
         assert fleet.earned(1) == before | {each["owner"]: each["after"] for each in shown}
-        (listed,) = json.loads(fleet.fleet("withdraw", "--json").out)["corrections"]
-        assert fleet.fleet("withdraw", listed["id"], "--reason", "no").code == 0
+        (listed,) = json.loads(fleet.command("fleet", "withdraw", "--json").out)["corrections"]
+        assert fleet.command("fleet", "withdraw", listed["id"], "--reason", "no").code == 0
         assert fleet.earned(1) == before
 
 
@@ -488,8 +494,8 @@ def test_giving_money_to_an_erased_owner_causes_a_warning() -> None:
     fleet = Fleet()
     wrong = Correction("wrong", fleet.period(0).name, "typo")
     fleet.ask(*wrong.command("a", Values(weight=0)))
-    machine = fleet.do.machine
-    erase(machine.ledger, Context(machine.applied_index, 1, fleet.do.now_ms, NEWEST), "ann")
+    machine = fleet.machine
+    erase(machine.ledger, Context(machine.applied_index, 1, fleet.now_ms, NEWEST), "ann")
     listed = corrections.find_correction(fleet, "wrong")
     withdrawn = corrections.withdrawal_warnings(fleet, listed, corrections.preview_withdrawal(fleet, listed))
     _, corrected = corrections.preview_correction(fleet, wrong._replace(id="right"), {"a": Values(weight=1)})

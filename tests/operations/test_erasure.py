@@ -26,8 +26,9 @@ from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings, Settings
-from tests.cli.fleet.fleet_support import IBAN, Admin, LocalCluster
+from tests.cli.fleet.fleet_support import Admin
 from tests.operations.books_cluster import FragileCluster
+from tests.support.local_cluster import IBAN, LocalCluster
 
 NAME, ACCOUNT = IN_BOOKS = "Ann Müller", "AT611904300234573201"
 FORMER, PROPOSED = "NL91ABNA0417164300", "GB29NWBK60161331926819"
@@ -57,7 +58,7 @@ class Network(FragileCluster):
         self.ok("LOGIN", "INVITE", people.add_owner(self, "o-1"))
         self.ok("~FORMDONE", "otto", "ab" * 32, '["private is saved", "/"]')
         requests.propose_account(self, "r", "o-1", PROPOSED, "private", "private")
-        self.live_a_day({})
+        self.close_period()
         self.period = list_periods(self)[1].name
 
     def settle(self) -> None:
@@ -66,7 +67,7 @@ class Network(FragileCluster):
         self.ok("FOLLOWER", "RETIRE", "s-1")
         self.refuses("no payout")
         pay_period(self, SETTINGS, "last", self.period)
-        self.live_a_day({})
+        self.close_period()
         pay_period(self, SETTINGS, "next", list_periods(self)[1].name)
         self.refuses("100.00 EUR")
         tasks = work.pending_work(work.decode_facts(self.ask("NOTICE", "WORK")))
@@ -80,7 +81,7 @@ class Network(FragileCluster):
             self.ask("OWNER", "ERASE", "o-1")
 
     def in_backup(self) -> list[str]:
-        ledger, backup = self.do.machine.ledger, b"".join(self.do.machine.dump())
+        ledger, backup = self.machine.ledger, b"".join(self.machine.dump())
         found = [each for each in GONE if each.encode() in backup]
         for row in (*ledger.books.journal, *ledger.pay_pages.values()):
             backup = backup.replace(row.content, b"") if len(row.content) > 1 else backup
@@ -104,7 +105,7 @@ def net(server: EmbeddedServer, monkeypatch: pytest.MonkeyPatch) -> Iterator[Net
 @pytest.mark.parametrize("mongodb", ["current", "down", "ahead of the trail", "disabled"])
 def test_only_the_books_keep_the_details(net: Network, mongodb: str) -> None:
     net.settle()
-    ledger = net.do.machine.ledger
+    ledger = net.machine.ledger
     assert net.in_backup() == [*GONE, *IN_BOOKS]
     if mongodb != "down":
         net.project()
@@ -117,7 +118,7 @@ def test_only_the_books_keep_the_details(net: Network, mongodb: str) -> None:
     assert net.ask("OWNER", "ERASE", "o-1") == net.ask("OWNER", "ERASE", "o-1")
     assert net.in_backup() == []
     assert (net.ask("MONEY", "BALANCES", "0"), ledger.notices.newest) == before
-    assert net.do.machine.directory().is_revoked("owner.o-1")
+    assert net.machine.directory().is_revoked("owner.o-1")
     net.restart()
     net.project()
     if mongodb == "disabled":
@@ -163,17 +164,17 @@ def test_details_that_are_entered_again_survive_a_restore(net: Network) -> None:
     net.ok("OWNER", "SET", "o-1", "EMAIL", "back@a.test")
     net.project()
     net.restore()
-    net.live_a_day({})
+    net.close_period()
     assert net.in_backup() == [] and "back@a.test" in net.ask("OWNER", "LIST")
     assert net.database["audit"].find_one({"new": "back@a.test"})
 
 
 def test_a_former_service_a_dispute_and_back_pay_are_not_stranded(net: Network) -> None:
     pay_period(net, SETTINGS, "first", net.period)
-    begins_at = net.do.now_ms
-    net.live_a_day({"s-1": 3})
+    begins_at = net.now_ms
+    net.close_period({"s-1": 3})
     period = list_periods(net)[1].name
-    requests.dispute(net, "d", "s-1", begins_at, net.do.now_ms, "it was up")
+    requests.dispute(net, "d", "s-1", begins_at, net.now_ms, "it was up")
     net.ok("FOLLOWER", "SET", "s-1", "OWNER", "o-2")
     left = read_departure(net, "o-1").unsettled
     assert (left.services, left.disputes, left.periods[0]) == ([], ["d"], period)

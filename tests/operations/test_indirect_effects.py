@@ -11,6 +11,7 @@ import pytest
 from super_node.ledger.money.amendments import Values
 from super_node.operations.fleet import forecast
 from super_node.operations.fleet.maintenance import announce_window, excuse_downtime
+from super_node.operations.fleet.roster import read_roster
 from super_node.pay.calculation import Calculation
 from tests.operations.test_corrections import TURN_MS, Fleet
 
@@ -24,10 +25,12 @@ def test_a_corrected_sheet_takes_back_the_services_that_the_wrong_sheet_has_adde
     fleet.live(3)
     assert float(fleet.earned(1)["bob"]) > 400
     sheet.write_text("name\na\nb\n")
-    run = fleet.fleet("apply", sheet, "--prune", "--from-period", fleet.period(1).name, "wrong sheet")
+    run = fleet.command(
+        "fleet", "apply", sheet, "--prune", "--from-period", fleet.period(1).name, "wrong sheet"
+    )
     assert "lose their pay since then: x" in run.err and "keep what they have earned: c" in run.err
     assert [*map(float, fleet.earned(1).values())] == pytest.approx([300] * 3, abs=0.011)
-    assert fleet.roster().followers["x"].retired
+    assert read_roster(fleet).followers["x"].retired
     paid = fleet.pay(1)
     calculation = Calculation(paid.plan, paid.period.length_ms, paid.result)
     (line,) = [each for each in paid.result.lines if each.follower == "x"]
@@ -59,8 +62,10 @@ def test_an_excuse_names_the_services_that_have_changed_their_group_since() -> N
     fleet.live(1, "a", "b", "c")
     for service, group in (("a", "town"), ("b", "town"), ("b", "hill"), ("c", "hill")):
         fleet.ok("FOLLOWER", "SET", service, "GROUP", group)
-    window = "--from", str(fleet.period(1).begins_at), "--until", str(fleet.do.now_ms)
-    run = fleet.fleet("excuse", "cut", "--group", "Hill", *window, "--reason", "power", "--dry-run", "--json")
+    window = "--from", str(fleet.period(1).begins_at), "--until", str(fleet.now_ms)
+    run = fleet.command(
+        "fleet", "excuse", "cut", "--group", "Hill", *window, "--reason", "power", "--dry-run", "--json"
+    )
     left, joined = json.loads(run.out)["warnings"]
     assert left.endswith("of their own: a") and joined.endswith("excused too: c")
 
@@ -72,8 +77,10 @@ def test_leaving_a_group_names_its_planned_maintenance(tmp_path: Path) -> None:
     sheet.write_text("name,group\na,upland\nb,hill\nc,upland\n")
     correction = "correct", "fix", "--follower", "a", "--group", "upland", "--reason", "typo", "--period"
     for words in (("apply", sheet), (*correction, "current")):
-        assert "no longer covers a:" in fleet.fleet(*words, "--dry-run").err
-    assert "no longer covers" not in fleet.fleet(*correction, fleet.period(0).name, "--dry-run").err
+        assert "no longer covers a:" in fleet.command("fleet", *words, "--dry-run").err
+    assert (
+        "no longer covers" not in fleet.command("fleet", *correction, fleet.period(0).name, "--dry-run").err
+    )
 
 
 @pytest.mark.parametrize("plan", [{"steps": {"60": "1"}}, {}], ids=["steps", "proportional"])
@@ -83,10 +90,10 @@ def test_the_forecast_of_maintenance_comes_true(
     without, fleet = Fleet(pool="900", **plan), Fleet(pool="900", **plan)
     for each in (without, fleet):
         each.live(1, "a")
-    monkeypatch.setattr(forecast, "_now_ms", lambda: fleet.do.now_ms)
-    span = fleet.do.now_ms + TURN_MS, fleet.do.now_ms + 9 * TURN_MS
-    assert forecast.forecast_maintenance(fleet, fleet.roster(), ["b"], span) == []
-    (preview,) = forecast.forecast_maintenance(fleet, fleet.roster(), ["a"], span)
+    monkeypatch.setattr(forecast, "_now_ms", lambda: fleet.now_ms)
+    span = fleet.now_ms + TURN_MS, fleet.now_ms + 9 * TURN_MS
+    assert forecast.forecast_maintenance(fleet, read_roster(fleet), ["b"], span) == []
+    (preview,) = forecast.forecast_maintenance(fleet, read_roster(fleet), ["a"], span)
     announce_window(fleet, "mast", str(span[0]), str(8 * TURN_MS // 1000), "a new mast", follower="a")
     loser = preview.owners[0]
     for each, shown in ((without, loser.before), (fleet, loser.after)):

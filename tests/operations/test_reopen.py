@@ -16,9 +16,9 @@ from super_node.operations.yearly_statement import read_year
 from super_node.pay.reading import list_payouts, list_periods
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
-from tests.cli.fleet.fleet_support import IBAN
 from tests.operations.books_cluster import FragileCluster
 from tests.operations.test_books_model import SETTINGS
+from tests.support.local_cluster import IBAN
 
 
 class Desk(FragileCluster):
@@ -39,7 +39,7 @@ class Desk(FragileCluster):
         approvals.approve(self, pay_owed(self, SETTINGS, "p"))
 
     def export(self) -> None:
-        request = FileRequest({"sepa": f"file-{self.do.machine.applied_index}"}, reissue=True)
+        request = FileRequest({"sepa": f"file-{self.machine.applied_index}"}, reissue=True)
         exports.record_files(
             self, SETTINGS, exports.draft_files(self, SETTINGS, pay_owed(self, SETTINGS, "p"), request)
         )
@@ -83,7 +83,7 @@ def test_a_whole_payout_is_put_back_in_its_own_year_and_restored(server: Embedde
         before = [books.read_totals(desk, year=each) for each in (year, year + 1)]
         desk.ask("REWARD", "PAID", "p")
         desk.back_up()
-        desk.do.now_ms += 366 * DAY_MS
+        desk.now_ms += 366 * DAY_MS
         books.reopen(desk, desk.payment, "too early", whole_payout=True)
         desk.project()
         desk.restore()

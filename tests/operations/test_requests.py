@@ -34,7 +34,7 @@ def disputed(uri: str = "", client: Any = None, **plan: Any) -> tuple[FragileClu
     for owner in ("ann", "bob"):
         cluster.ok("OWNER", "SET", owner, "ACCOUNT", f"{owner}@example.org")
         cluster.ok("FOLLOWER", "SET", owner[0], "ENROLL", "OWNER", owner)
-    cluster.live_a_day({"a": 1})
+    cluster.close_period({"a": 1})
     (outage,) = requests.read_outages(cluster, "a")
     requests.dispute(cluster, "d", "a", outage.begins_at, outage.until, "your fault")
     return cluster, settings
@@ -60,7 +60,7 @@ def test_the_cost_is_what_the_payout_then_pays(plan: Any, expected: tuple[int, .
 
     if is_paid:
         pay_period(cluster, settings, "first", period.name)
-        cluster.live_a_day({})
+        cluster.close_period()
     (cost,) = dispute_costs(cluster, requests.all_open_requests(cluster))["d"]
     assert [*map(float, cost[3:6])] == pytest.approx(expected, abs=0.011)
     before = anns()
@@ -86,13 +86,13 @@ def test_a_restore_recovers_later_requests_and_decisions(server: EmbeddedServer)
 
 def test_the_yearly_statement_has_the_totals_of_the_books() -> None:
     cluster, settings = disputed(pool="300")
-    first = datetime.fromtimestamp(cluster.do.now_ms / 1000, UTC).year
+    first = datetime.fromtimestamp(cluster.now_ms / 1000, UTC).year
     pay_period(cluster, settings, "first", list_periods(cluster)[1].name)
     for number in range(120):
         cluster.ok("MONEY", "ADJUST", "bob", "0.01", "EUR", "bonus", f"b{number}")
     payment = read_payments(cluster, "OWNER", "bob")[0].id
     cluster.ok("MONEY", "CONFIRM", payment, "cash")
-    cluster.do.now_ms += 365 * DAY_MS
+    cluster.now_ms += 365 * DAY_MS
     cluster.ok("MONEY", "RETURN", payment, "closed")
     cluster.restart()
     for number in (first, first + 1):

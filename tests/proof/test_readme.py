@@ -89,7 +89,7 @@ def system(tmp_path_factory: pytest.TempPathFactory, require_tool: Callable[[str
     (install,) = re.findall(r"`(sudo apt .*?)`", QUICK_START)
     typed(root, f"yes | ({install.replace('sudo ', '')})", "root", online=True)
     typed(root, "useradd user; chown -R user: /home/user", "root")
-    typed(root, "make setup", online=True)  # the first step of both commands
+    typed(root, "make .venv/.demo-requirements-installed", online=True)  # the first step of `make run`
     yield root
     shutil.rmtree(root)
 
@@ -104,4 +104,7 @@ def test_the_nodes_elect_a_leader_and_stop(system: Path) -> None:
 
 
 def test_the_tests_pass(system: Path) -> None:
-    assert "mongod is not installed" in typed(system, TEST)
+    typed(system, "make setup", online=True)  # the first step of `make test`
+    printed = typed(system, TEST)
+    assert re.search(r"skipped; not installed: .*redis-server.*\.ci/install", printed)
+    assert "warning" not in printed

@@ -285,7 +285,6 @@ def test_every_node_publishes_the_same_events(calm: Cluster) -> None:
     assert calm.execute(2, "FOLLOWER", "LEAVE", "heard") == "OK"
 
 
-@pytest.mark.proof
 def test_a_cluster_of_one_works_and_survives_restarts(tmp_path: Path) -> None:
     with running(tmp_path, count=1, rewards={"interval_ms": 300}) as cluster:
         cluster.leader()

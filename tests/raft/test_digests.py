@@ -17,6 +17,8 @@ from tests.support.asking import word
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.process
+
 TIMES = {"election_timeout_ms": [600, 1200], "ping_interval_ms": 200, "digest_interval_s": 1}
 
 

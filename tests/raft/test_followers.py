@@ -160,7 +160,6 @@ def test_a_follower_that_left_has_no_turns(calm: Cluster) -> None:
     assert refusal(calm, 1, "FOLLOWER", "REPORT", "leaver", number + 2, "x").startswith("NOFOLLOWER ")
 
 
-@pytest.mark.proof
 def test_a_leader_killed_in_mid_interval_excuses_the_silent(tmp_path: Path) -> None:
     """Rule 3: nobody pays for an interval in which the leader changed; who answered in it is paid."""
     rewards = {**REWARDS, "interval_ms": 2000, "ban_threshold": 10}
@@ -202,7 +201,6 @@ def test_a_leader_killed_in_mid_interval_excuses_the_silent(tmp_path: Path) -> N
         check_balances(cluster)
 
 
-@pytest.mark.proof
 def test_without_a_quorum_nobody_is_punished(tmp_path: Path) -> None:
     """Rule 3: the cluster had no quorum in the interval. Both followers of the leader stop for a while."""
     with running(tmp_path, rewards={**REWARDS, "interval_ms": 1500, "ban_threshold": 50}) as cluster:

@@ -30,6 +30,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.mark.parametrize("way", range(3))
 @pytest.mark.proof
+@pytest.mark.process
 def test_one_holder_at_a_time_and_none_left(cluster: Cluster, way: int) -> None:
     client, numbers, deadline = cluster.client(1), [], time.monotonic() + 20
     client.flushdb()

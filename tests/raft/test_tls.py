@@ -31,6 +31,7 @@ def with_tls(settings: Settings, directory: Path, *, client_tls: bool = False) -
     return msgspec.structs.replace(settings, security=security)
 
 
+@pytest.mark.process
 def test_a_cluster_agrees_over_tls(tmp_path: Path) -> None:
     nodes = Nodes(tmp_path)
     settings = with_tls(load_settings(nodes.cluster.config, {}), tmp_path / "certs")
@@ -91,6 +92,7 @@ def test_a_node_without_its_certificate_opens_nothing_and_names_the_file(tmp_pat
     assert not (tmp_path / "data").exists()
 
 
+@pytest.mark.process
 def test_a_certificate_from_before_the_cluster_was_renamed_ends_the_start(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path, secure=True, cluster={"name": "renamed"})
     command = [*PROGRAM, "--id", "1", "--config", str(cluster.config)]

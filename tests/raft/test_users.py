@@ -23,6 +23,8 @@ from tests.support.asking import Words, connect, pack, read_replies, word
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.process
+
 SECRET, OTHER = "a-secret-of-some-length", "another-secret-of-length"
 FILE = f"user default off\nuser admin on >{SECRET} ~* &* +@all\n"
 EVERYTHING = ("on", f">{SECRET}", "~*", "&*", "+@all")

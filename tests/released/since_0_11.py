@@ -14,7 +14,7 @@ import hiredis
 
 from super_node.security.users import hash_of
 from tests.support.asking import Words
-from tests.web.browsing import Visitor
+from tests.support.visitors import Visitor
 
 SECRET = "the-secret-of-a-released-operator"
 INVITATION: Words = ["NODE", "INVITE", "ef" * 32, 3600, 0]

@@ -67,6 +67,7 @@ def world(tmp_path: Path) -> Iterator[World]:
     made.node.stop()
 
 
+@pytest.mark.process
 def test_without_keep_there_is_no_backup_and_no_problem(world: World) -> None:
     world.keep = 0
     assert world.step() == world.step(9 * DAY_S) == "" and not world.codes()
@@ -74,6 +75,7 @@ def test_without_keep_there_is_no_backup_and_no_problem(world: World) -> None:
     assert world.step() == "D" and not world.codes()
 
 
+@pytest.mark.process
 def test_extra_backups_are_bounded_and_expire_with_their_day(world: World) -> None:
     assert [world.step(), world.step(), world.step(DAY_S)] == ["D", "D", "DD"]
     for _ in range(EXTRAS + 2):
@@ -85,6 +87,7 @@ def test_extra_backups_are_bounded_and_expire_with_their_day(world: World) -> No
     assert [world.step(DAY_S), world.step(DAY_S)] == ["D" + "e" * EXTRAS + "D", "DD"]
 
 
+@pytest.mark.process
 def test_a_restart_neither_repeats_nor_forgets_a_backup(world: World) -> None:
     world.step()
     world.change_account()
@@ -93,6 +96,7 @@ def test_a_restart_neither_repeats_nor_forgets_a_backup(world: World) -> None:
         assert world.step() == "De"
 
 
+@pytest.mark.process
 def test_a_damaged_backup_is_made_again(world: World) -> None:
     world.step()
     (file,) = world.files()
@@ -101,6 +105,7 @@ def test_a_damaged_backup_is_made_again(world: World) -> None:
     assert world.step() == "DD"
 
 
+@pytest.mark.process
 def test_a_backup_from_a_wrong_clock_neither_blocks_nor_repeats_the_daily_one(world: World) -> None:
     world.step(400 * DAY_S)
     assert world.step(-399 * DAY_S) == "DD"
@@ -108,6 +113,7 @@ def test_a_backup_from_a_wrong_clock_neither_blocks_nor_repeats_the_daily_one(wo
     assert world.step() == "DD"
 
 
+@pytest.mark.process
 def test_a_new_cluster_keeps_the_backups_of_the_old_one(world: World) -> None:
     world.keep = 1
     world.step()
@@ -126,6 +132,7 @@ def test_a_new_cluster_keeps_the_backups_of_the_old_one(world: World) -> None:
     assert world.step() == "D" and not world.codes()
 
 
+@pytest.mark.process
 def test_a_nearly_full_disk_costs_extra_backups_first(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     def free_bytes(_disk: Disk, _directory: Path) -> int:
         return LOW_DISK_BYTES + 10**6 * (places - len(world.files()))
@@ -146,6 +153,7 @@ def test_a_nearly_full_disk_costs_extra_backups_first(world: World, monkeypatch:
     assert world.step() == "D" and not world.codes()
 
 
+@pytest.mark.process
 def test_a_bad_copy_leaves_no_file_and_replaces_none(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
     class Truncated(RawReader):
         def read_at(self, offset: int, size: int) -> bytes:
@@ -159,6 +167,7 @@ def test_a_bad_copy_leaves_no_file_and_replaces_none(world: World, monkeypatch: 
     assert world.files() == before and world.codes() == ["backup_failed"]
 
 
+@pytest.mark.process
 def test_an_unusable_directory_is_a_problem_until_it_is_fixed(world: World) -> None:
     obstacle = world.backups.directory.parent
     obstacle.touch()

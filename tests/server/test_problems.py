@@ -81,6 +81,7 @@ def test_a_node_outside_the_cluster_reports_only_that() -> None:
     assert World().since(refusal="new data", leader_id=None, silent=(2, 3)) == {"node_rejected": 1}
 
 
+@pytest.mark.process
 def test_all_interfaces_show_what_single_nodes_have_found(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -102,7 +103,7 @@ def test_all_interfaces_show_what_single_nodes_have_found(
     ):
         wanted = {("site_down", ""), ("backup_failed", "2")}
         eventually(lambda: all_nodes_list(wanted), "the problems", 20)
-        command = ["status", "--json", "--config", str(net.nodes.cluster.config)]
+        command = ["status", "--json", "--config", str(net.config)]
         assert main(command) == 0
         assert keys(json.loads(capsys.readouterr().out)["problems"]) == wanted
         assert main([*command, "--strict"]) == 1

@@ -1,8 +1,8 @@
-"""How many generated inputs a test tries: all in `make proof` and plain pytest, a quarter in `make test`."""
+"""How many generated inputs a test tries: all in `make proof`, a quarter in CI, and fewer in `make test`."""
 
 from hypothesis import settings
 
-ALL, QUICK = 100, 25  # `max_examples` of the profiles in tests/conftest.py
+ALL, QUICK, FEW = 100, 25, 8  # `max_examples` of the profiles in tests/conftest.py
 
 
 def examples(number: int) -> int:

@@ -6,11 +6,13 @@ import json
 import os
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import chdir, contextmanager
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from super_node.runtime.program import START
+from tests.support.local_cluster import run_program
 from tests.support.ports import free_client_port
 from tests.support.waiting import eventually
 
@@ -60,8 +62,13 @@ class Machine:
             self.process.wait()
 
     def run(self, command: str, *words: str) -> subprocess.CompletedProcess[str]:
+        """Run a command. Only one that may start a node gets a process, because its imports take longest."""
+        arguments = ["--config", str(self.config), command, *words]
+        if command not in ("--id", "replace"):
+            with chdir(self.root), mock.patch.dict(os.environ, self.environment):
+                return subprocess.CompletedProcess(arguments, *run_program(*arguments))
         return subprocess.run(
-            [*START, "--config", str(self.config), command, *words],
+            [*START, *arguments],
             cwd=self.root,
             env=os.environ | self.environment,
             capture_output=True,

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 from super_node.operations import people
 from super_node.web import app
-from tests.web.browsing import Document, HtmlForm, Network, Visitor
+from tests.support.visitors import Document, HtmlForm, Network, Visitor
 
 OWN_IBAN, OWN_WALLET, OWN_TOKEN = "AT611904300234573201", "0x" + "6" * 40, "0x" + "7" * 40
 OWN_MAILBOXES = ("lone@example.org", "lone+2@example.org", "lone+3@example.org")

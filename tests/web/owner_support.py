@@ -13,8 +13,7 @@ from super_node.commands import Error
 from super_node.ledger.views.board import Board, Summary, rows_of
 from super_node.security.users import Users
 from super_node.settings import load_settings
-from tests.cli.payouts.test_period_payout import TURN_MS, Office
-from tests.support.policy import policy_json
+from tests.cli.payouts.test_period_payout import Office
 from tests.web.conftest import Serve
 from tests.web.web_support import status
 
@@ -44,7 +43,7 @@ class Port:
     asked: the commands that have reached the ledger. error: if set, the reply to every read."""
 
     def __init__(self, office: Office, serve: Serve, **options: Any) -> None:
-        self._do = office.cluster.do
+        self._cluster = office.cluster
         self.asked: list[str] = []
         self.error: Error | None = None
         (office.folder / "users").write_text(_USERS)
@@ -61,12 +60,12 @@ class Port:
 
     def _submit(self, request: Request) -> bool:
         self.asked += [b" ".join(words).decode() for words in request.commands]
-        read = self._do.machine.read
-        request.answer([self.error or read(words, self._do.now_ms) for words in request.commands])
+        read = self._cluster.machine.read
+        request.answer([self.error or read(words, self._cluster.now_ms) for words in request.commands])
         return True
 
     def _board(self) -> Board:
-        ledger, at_ms = self._do.machine.ledger, self._do.now_ms
+        ledger, at_ms = self._cluster.machine.ledger, self._cluster.now_ms
         period = ledger.periods.running(at_ms)
         rows = list(rows_of(ledger, ledger.followers.in_order, period, at_ms))
         return Board(at_ms, period, rows, Summary().add(rows), made_s=time.monotonic() + 3600)
@@ -88,11 +87,5 @@ class Port:
 
 def turns(office: Office, count: int, *silent: str) -> None:
     """Live a part of a day, in which these followers miss their turns."""
-    cluster, intervals = office.cluster, office.ledger.intervals
     for _ in range(count):
-        number = intervals.last + 1
-        cluster.ok("~OPEN", number, cluster.do.now_ms + TURN_MS, 1, policy_json(**office.policy))
-        for name in [each for each in intervals.open.turns if each not in ("node-1", *silent)]:
-            cluster.ok("FOLLOWER", "REPORT", name, number, "")
-        cluster.do.now_ms += TURN_MS
-        cluster.ok("~CLOSE", number, 1, 0, "node-1")
+        office.cluster.run_interval(silent)

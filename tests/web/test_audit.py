@@ -1,4 +1,4 @@
-"""The audit page, and a crawl of the staff's pages about money. The fixture `club` checks their words."""
+"""The audit page, and a crawl of the staff's pages about money. The fixture `net` checks their words."""
 
 from __future__ import annotations
 
@@ -14,8 +14,9 @@ from super_node.operations.payouts import runs
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.pay.books import read_payments
 from super_node.settings import PayoutSettings
+from tests.support.visitors import Network, Visitor
 from tests.support.waiting import eventually
-from tests.web.browsing import Network, Visitor, assert_accessible, log_in, network
+from tests.web.browsing import assert_accessible, log_in, network
 from tests.web.test_money_pages import BOB, Club, click, club, export, make, net, otto, tess  # noqa: F401
 
 # ruff: noqa: F811  # the imported fixtures
@@ -41,14 +42,9 @@ def busy(club: Club, tess: Visitor) -> Club:
     return club
 
 
-@pytest.fixture(scope="module")
-def staff(net: Network) -> dict[str, Visitor]:
-    return {role: net.visitor(role) for role in ("auditor", "operator")}
-
-
 @pytest.mark.parametrize("role", ["auditor", "operator"])
-def test_no_page_has_other_words_or_a_link_that_is_refused(busy: Club, staff: Any, role: str) -> None:
-    visitor, urls = staff[role], ["/payouts"]
+def test_no_page_has_other_words_or_a_link_that_is_refused(busy: Club, net: Network, role: str) -> None:
+    visitor, urls = net.visitor(role), ["/payouts"]
     for url in urls:
         is_about_money = url.startswith(("/payouts", "/plan", "/audit", "/requests", "/corrections"))
         page = visitor.get(url) if is_about_money else visitor.request("GET", url)
@@ -74,7 +70,7 @@ def test_a_payout_is_put_back_on_its_page(club: Club, tess: Visitor) -> None:
 def test_entries_are_sentences_with_names_and_local_times(club: Club, tess: Visitor) -> None:
     club.ok("~BY", "otto", "admin", "FOLLOWER", "SET", "s-1", "OWNER", "o-2", "WEIGHT", 11)
     club.ok("NODE", "INVITE", "ab" * 32, 60, 0)
-    directory = club.do.machine.directory()
+    directory = club.machine.directory()
     directory.ledger.audit(directory.context, "new.kind", {"size": 1}, {"size": 2, "until": 0}, owner="o-2")
     text = tess.get("/audit").text
     assert "otto changed the weight of s-1. weight: 1 → 11" in text

@@ -13,7 +13,6 @@ from unittest import mock
 import pytest
 from playwright.sync_api import Page
 
-import super_node
 from super_node.ledger.enrollment import audit
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.unmeasured import Unmeasured
@@ -26,9 +25,10 @@ from super_node.pay.books import read_payments
 from super_node.pay.reading import list_periods
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST
-from tests.cli.fleet.fleet_support import IBAN
 from tests.pay import test_bank_replies as bank
-from tests.web.browsing import Document, Network, Visitor, assert_accessible, log_in
+from tests.support.local_cluster import IBAN
+from tests.support.visitors import Document, Network, Visitor
+from tests.web.browsing import assert_accessible, log_in
 from tests.web.test_money_pages import BOB, DOWNLOAD, MAKE, NEW_IBAN, PAYER, WALLET, Club, click
 from tests.web.test_money_pages import club as club
 from tests.web.test_money_pages import net as net
@@ -43,7 +43,6 @@ class Desk:
     """A club with a command line. Its period `first` is paid, and `second` is the payout under review."""
 
     club: Club
-    capsys: pytest.CaptureFixture[str]
     printed: str = ""
 
     def configure(self, **keys: Any) -> None:
@@ -51,12 +50,11 @@ class Desk:
 
     def pay(self, *words: str) -> Any:
         self.club.user = "mia"
-        with mock.patch("super_node.cli.payouts.payout.connect", return_value=self.club):
-            code = super_node.main(["payout", *words, "--json", "--config", "config.yaml"])
-        out, self.printed = self.capsys.readouterr()
-        assert code == 0, self.printed
-        self.club.do.now_ms += 1
-        return json.loads(out)
+        result = self.club.command("payout", *words, "--json", config="config.yaml")
+        self.printed = result.err
+        assert result.code == 0, self.printed
+        self.club.now_ms += 1
+        return result.json
 
     def make(self, *options: str, name: str = "second") -> Any:
         return self.pay(name, "--period", list_periods(self.club)[1].name, *options)
@@ -74,18 +72,16 @@ class Desk:
             else:
                 values = {"payment": read_payments(self.club)[-1].id, "period": list_periods(self.club)[1]}
                 self.club.ask(*(each.format(**values) for each in step.split(" ")))
-            self.club.do.now_ms += 1
+            self.club.now_ms += 1
 
 
 Step = str | Callable[[Desk], object]
 
 
 @pytest.fixture
-def desk(
-    club: Club, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> Desk:
+def desk(club: Club, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Desk:
     monkeypatch.chdir(tmp_path)
-    made = Desk(club, capsys)
+    made = Desk(club)
     made.configure()
     made.make("--sepa", "first.xml", name="first")
     made.pay("first", "--paid")
@@ -120,19 +116,19 @@ def overflow_audit_trail(desk: Desk) -> None:
 
 
 def stop_for_two_turns(desk: Desk) -> None:
-    desk.club.do.now_ms += 2 * DAY_MS // 3
+    desk.club.now_ms += 2 * DAY_MS // 3
     desk.club.day()
 
 
 def skip_checks(desk: Desk) -> None:
-    desk.club.do.machine.ledger.notices.unmeasured["partly_forbidden"] = Unmeasured(
+    desk.club.machine.ledger.notices.unmeasured["partly_forbidden"] = Unmeasured(
         turns=3, services=1, probed=2
     )
 
 
 def restore_with_doubt(desk: Desk) -> None:
-    machine = desk.club.do.machine
-    context = Context(machine.applied_index, 1, desk.club.do.now_ms, NEWEST)
+    machine = desk.club.machine
+    context = Context(machine.applied_index, 1, desk.club.now_ms, NEWEST)
     doubts.record(machine.ledger, context, journal.OTHER_BALANCE, ["o-2"], currency="EUR", decimals=2)
 
 
@@ -147,7 +143,7 @@ def debit(amount: str, times: int) -> Step:
 
 
 def make_with_0_9(desk: Desk) -> None:
-    desk.club.do = Club(9).do
+    desk.club.go_back_to_0_9()
     desk.club.ok("OWNER", "SET", "o-1", "ACCOUNT", WALLET)
     desk.configure(currency="EUR", pool=300, token="native")
     desk.make()

@@ -1,4 +1,4 @@
-"""An operator uploads sheets, edits services and owners, and posts announcements, on real nodes."""
+"""An operator uploads sheets, edits services and owners, and posts announcements."""
 
 from __future__ import annotations
 
@@ -6,19 +6,20 @@ import csv
 import re
 from collections.abc import Iterator
 from datetime import datetime, timedelta
+from pathlib import Path
 from zoneinfo import ZoneInfo
 
 import pytest
 from playwright.sync_api import Page, expect
 
 from super_node.operations.announcements import list_announcements
-from super_node.operations.fleet.cells import OPTION_COLUMNS
 from super_node.operations.fleet.maintenance import list_windows
 from super_node.operations.fleet.roster import Follower, Owner, read_roster
 from super_node.operations.fleet.sheet import read_sheet
-from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN
-from tests.support.waiting import eventually
-from tests.web.browsing import Document, Network, Visitor, assert_accessible, log_in, network
+from tests.support.local_cluster import IBAN, OTHER_IBAN
+from tests.support.local_network import LocalNetwork, local_network
+from tests.support.visitors import Document, Network, Visitor
+from tests.web.browsing import assert_accessible, log_in
 
 ZONE = ZoneInfo("Europe/Berlin")
 SHEET = f"""name,url,header,owner,IBAN,group,weight
@@ -46,13 +47,9 @@ class Operator(Visitor):
         return read_roster(self.net.cluster).owner(name)
 
 
-@pytest.fixture(scope="module")
-def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
-    folder = tmp_path_factory.mktemp("forms")
-    rewards = {"interval_ms": 5000}  # a probe's timeout follows the interval
-    with network(
-        folder, 2, rewards=rewards, checks={"networks": ["127.0.0.1"]}, payouts={"timezone": ZONE.key}
-    ) as made:
+@pytest.fixture
+def net(tmp_path: Path) -> Iterator[LocalNetwork]:
+    with local_network(tmp_path, checks={"networks": ["127.0.0.1"]}, payouts={"timezone": ZONE.key}) as made:
         yield made
 
 
@@ -65,20 +62,9 @@ def olga(net: Network) -> Operator:
     return made
 
 
-def test_a_preview_leads_with_money_and_applies_on_any_node_once(olga: Operator) -> None:
-    page = olga.preview(f"name,owner,iban,weight\nroof,ann,{OTHER_IBAN},77", prune="y")
-    assert page.text.index(OTHER_IBAN) < page.text.index("barn") < page.text.index("weight 77")
-    assert olga.owner("ann").account == IBAN
-    olga.port = olga.net.ports[1]
-    assert olga.send(page, "Apply").code == 200
-    assert olga.owner("ann").account == OTHER_IBAN and olga.service("barn").retired
-    olga.net.cluster.ask("FOLLOWER", "WEIGHT", "roof", "3")
-    assert olga.send(page, "Apply").code == 200 and olga.service("roof").weight == 3
-
-
 def test_only_what_was_shown_is_applied(olga: Operator) -> None:
     page = olga.preview(SHEET.replace(",2", ",5"), prune="y")
-    olga.net.cluster.ask("FOLLOWER", "SET", "late", "ENROLL")
+    olga.net.admin.ask("FOLLOWER", "SET", "late", "ENROLL")
     page = olga.send(page, "Apply")
     assert page.code == 422 and olga.service("roof").weight == 2 and not olga.service("late").retired
     assert olga.send(page, "Apply").code == 200 and olga.service("late").retired
@@ -137,46 +123,9 @@ def test_an_older_sheet_overwrites_only_the_chosen_edits(olga: Operator) -> None
 
 
 def test_an_accepted_proposal_is_kept(olga: Operator) -> None:
-    olga.net.cluster.ask("REQUEST", "ACCOUNT", "r1", "ann", OTHER_IBAN, "")
-    olga.net.cluster.ask("REQUEST", "ACCEPT", "r1")
+    olga.net.admin.ask("REQUEST", "ACCOUNT", "r1", "ann", OTHER_IBAN, "")
+    olga.net.admin.ask("REQUEST", "ACCEPT", "r1")
     assert "nothing to apply" in olga.preview(SHEET).text and olga.owner("ann").account == OTHER_IBAN
-
-
-def probed(olga: Operator, form: Document | str, result: str, **values: str) -> Document:
-    """Press Test until both nodes have this result. A node abstains while its machine is too busy."""
-
-    def tested() -> Document:
-        page = olga.send(form, "Test", **values)
-        assert f"Node 1 {result}" in page.text and f"Node 2 {result}" in page.text, page.text
-        return page
-
-    return eventually(tested, f"the result {result}", 60)
-
-
-def test_a_service_is_tested_added_retired_and_enrolled_again(olga: Operator) -> None:
-    page = probed(olga, "/services/new", "Failed", name="Mühle", url=olga.url, status="201", owner="Cem")
-    page = olga.send(page, "Save", status="x", weight="0")
-    assert page.invalid == ["owner", "weight", "status"]
-    page = olga.send(page, "Save", status="", weight="3", new_owner="y")
-    assert (olga.service("Mühle").weight, olga.service("Mühle").owner) == (3, olga.owner("Cem").id)
-    probed(olga, page, "Passed")
-    assert olga.send("/services/new", "Save", name="mühle").invalid == ["name"]
-    retired = olga.send(page, "Retire")
-    assert olga.send(page, "Save", weight="4").code == 200 and olga.service("Mühle").retired
-    olga.send(retired, "Enroll")
-    assert not olga.service("Mühle").retired
-
-
-def test_secrets_are_hidden_kept_and_not_sent_elsewhere(olga: Operator) -> None:
-    page, before = olga.get(ROOF), olga.service("roof").secrets
-    assert b"s3cret" not in page.body and all(f'name="{it}"'.encode() in page.body for it in OPTION_COLUMNS)
-    probed(olga, page, "Passed", text="live")
-    for button in ("Test", "Save"):
-        assert olga.send(page, button, url=f"http://127.0.0.1:{olga.net.ports[1]}/").invalid == ["url"]
-    olga.send(page, "Save", url=f"{olga.url}?new")
-    assert olga.service("roof").url.endswith("?new") and olga.service("roof").secrets == before
-    assert b"n3w!" not in olga.send(ROOF, "Save", header="X-Key: n3w!").body
-    assert olga.service("roof").secrets not in (None, before)
 
 
 def test_a_stale_form_changes_only_what_it_touched(olga: Operator) -> None:
@@ -187,24 +136,6 @@ def test_a_stale_form_changes_only_what_it_touched(olga: Operator) -> None:
     olga.send(page, "Save")
     roof = olga.service("roof")
     assert (roof.weight, roof.group, roof.check["within_ms"], roof.check["redirects"]) == (7, "west", 900, 1)
-
-
-def test_further_checks_are_added_tested_protected_and_removed(olga: Operator) -> None:
-    second = f"{olga.url}?2"
-    assert olga.send(ROOF, "Save", text_2="x").invalid == ["url_2"]
-    assert olga.send(ROOF, "Save", url_2=second, age_2="3").invalid == ["age_2"]
-    assert olga.send(ROOF, "Save", url_2=second, insecure_2="yes").invalid == ["insecure_2"]
-    page = probed(olga, ROOF, "Failed", url_2=second, header_2="X-Key: other", status_2="201")
-    stale = olga.send(page, "Save", status_2="")
-    roof = olga.service("roof")
-    assert roof.urls == [olga.url, second]
-    probed(olga, stale, "Passed", text_2="live")
-    preview = olga.preview(SHEET).text
-    assert "By olga" in preview and "nothing to apply" in preview
-    olga.send(ROOF, "Save", remove_1="y")
-    page = olga.send(stale, "Save", text="meant for the removed check", remove_1="y")
-    assert page.code == 422 and "Nothing has changed" in olga.send(page, "Save").text
-    assert (olga.service("roof").urls, olga.service("roof").secrets) == ([second], roof.check_secrets[1])
 
 
 def test_a_form_warns_when_fresh_spans_groups(olga: Operator) -> None:
@@ -265,8 +196,9 @@ def test_the_released_address_plans_maintenance_in_one_request(olga: Operator) -
 
 
 def test_a_correction_is_previewed_again_after_a_colleagues_change(olga: Operator) -> None:
+    olga.net.cluster.run_interval()
     page = olga.send("/corrections/new", "Preview", services="barn", weight="5", reason="typo")
-    olga.net.cluster.ask("FOLLOWER", "SET", "barn", "GROUP", "south")
+    olga.net.admin.ask("FOLLOWER", "SET", "barn", "GROUP", "south")
     page = olga.send(page, "Apply")
     assert "since your last preview" in page.text and olga.service("barn").weight == 1
     olga.send(page, "Apply")

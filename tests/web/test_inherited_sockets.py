@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import socket
 from contextlib import ExitStack
-from pathlib import Path
 from typing import Any
 from unittest import mock
 
 from super_node.security import ports
-from tests.web.browsing import network
+from tests.support.local_network import LocalNetwork
 
 
-def test_the_copy_of_a_closed_socket_does_not_end_the_next_connection(tmp_path: Path) -> None:
+def test_the_copy_of_a_closed_socket_does_not_end_the_next_connection(local: LocalNetwork) -> None:
     accept = ports.accept
-    with network(tmp_path) as net, ExitStack() as copies:
-        olga = net.visitor("operator")
+    with ExitStack() as copies:
+        olga = local.visitor("operator")
 
         def accept_and_copy(listener: socket.socket, *rest: Any) -> Any:
             if accepted := accept(listener, *rest):

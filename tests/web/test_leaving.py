@@ -5,10 +5,14 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from tests.cli.fleet.fleet_support import IBAN
+import pytest
+
+from tests.support.local_cluster import IBAN
 from tests.support.waiting import eventually
 from tests.web.browsing import network
 from tests.web.test_money_pages import MAKE, click
+
+pytestmark = pytest.mark.process
 
 
 def files_with(directory: Path, text: str) -> list[Path]:

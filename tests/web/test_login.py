@@ -1,4 +1,4 @@
-"""Links, passwords, sessions, CSRF and repeated forms, on real nodes with TLS and a users file."""
+"""Links, passwords, sessions, CSRF and repeated forms, in a cluster with a users file."""
 
 from __future__ import annotations
 
@@ -26,15 +26,27 @@ from super_node.web.pages import MAX_BODY_BYTES
 from super_node.web.site import Site
 from super_node.web.views import login
 from super_node.web.visit import visit
+from tests.support.local_network import LocalNetwork, local_network
 from tests.support.services import service
+from tests.support.visitors import Network, Visitor
 from tests.support.waiting import eventually
-from tests.web.browsing import Network, Visitor, network
+from tests.web.browsing import NodeNetwork, network
 from tests.web.test_site import SECRET, basic
 from tests.web.web_support import answer, status
 
 
+@pytest.fixture
+def net(tmp_path: Path) -> Iterator[LocalNetwork]:
+    users_file = tmp_path / "users.acl"
+    users_file.write_text(f"user default off\nuser admin on >{SECRET} ~* &* +@all\n")
+    security = {"users_file": str(users_file), "login": {"user": "admin", "secret": SECRET}, "insecure": True}
+    with local_network(tmp_path, security=security) as made:
+        yield made
+
+
 @pytest.fixture(scope="module")
-def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
+def two_nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[NodeNetwork]:
+    """Real nodes with TLS."""
     with network(tmp_path_factory.mktemp("login"), 2, secure=True) as made:
         yield made
 
@@ -53,9 +65,10 @@ def test_a_link_survives_a_scanner_and_works_once(net: Network) -> None:
     assert (scanner.send(opened, "Log in").code, person.get(link).code, user_of(scanner)) == (410, 410, None)
 
 
-def test_a_double_click_logs_in_with_a_new_protected_cookie(net: Network) -> None:
-    person = net.visitor()
-    form, before = person.get(net.link("treasurer")).form("Log in"), dict(person.cookies)
+@pytest.mark.process
+def test_a_double_click_logs_in_with_a_new_protected_cookie(two_nodes: Network) -> None:
+    person = two_nodes.visitor()
+    form, before = person.get(two_nodes.link("treasurer")).form("Log in"), dict(person.cookies)
     for _ in range(2):
         person.cookies = dict(before)
         cookie = person.request("POST", form.action, form.values).headers["Set-Cookie"]
@@ -66,10 +79,11 @@ def test_a_double_click_logs_in_with_a_new_protected_cookie(net: Network) -> Non
 
 
 @pytest.mark.parametrize("first", [0, 1])
-def test_a_session_holds_on_every_node_until_the_logout(net: Network, first: int) -> None:
-    person, thief = net.visitor(), net.visitor()
-    person.port, thief.port = net.ports[first], net.ports[1 - first]
-    person.send(net.link("operator"), "Log in")
+@pytest.mark.process
+def test_a_session_holds_on_every_node_until_the_logout(two_nodes: Network, first: int) -> None:
+    person, thief = two_nodes.visitor(), two_nodes.visitor()
+    person.port, thief.port = two_nodes.ports[first], two_nodes.ports[1 - first]
+    person.send(two_nodes.link("operator"), "Log in")
     thief.cookies = dict(person.cookies)
     assert user_of(thief) == "operator"
     assert "You are logged out" in person.send("/cluster", "Log out").text
@@ -86,15 +100,20 @@ def test_a_session_holds_on_every_node_until_the_logout(net: Network, first: int
     ],
 )
 def test_a_change_of_the_user_ends_sessions_and_links(net: Network, owner: str, changes: list[str]) -> None:
-    net.cluster.ask("OWNER", "SET", owner, "EMAIL", "old@example.org")
+    net.admin.ask("OWNER", "SET", owner, "EMAIL", "old@example.org")
     person, link = net.visitor(owner=owner), net.link(owner=owner)
     for change in changes:
-        net.cluster.ask(*change.split())
+        net.admin.ask(*change.split())
     assert (user_of(person), person.get(link).code) == (None, 410)
 
 
-def test_a_password_of_the_file_logs_in_until_the_file_changes(net: Network) -> None:
-    file, users, person = Path(net.settings.security.users_file), net.nodes.by_id[1].users, net.visitor()
+@pytest.mark.process
+def test_a_password_of_the_file_logs_in_until_the_file_changes(two_nodes: NodeNetwork) -> None:
+    file, users, person = (
+        Path(two_nodes.settings.security.users_file),
+        two_nodes.nodes.by_id[1].users,
+        two_nodes.visitor(),
+    )
     text = f"{file.read_text()}user eve on >{SECRET} ~* +@all\nuser anyone on nopass ~* +@all\n"
     file.write_text(text)
     users.load()
@@ -159,20 +178,21 @@ def test_a_form_needs_the_token_of_its_own_browser(net: Network) -> None:
         assert operator.send("/people", "Send", user="mallory", csrf_token=token).code == 400
     operator.headers["Sec-Fetch-Site"] = "same-site"
     assert operator.send("/people", "Send", user="mallory").code == 400
-    assert net.cluster.ask("ACL", "GETUSER", "mallory") is None
+    assert net.admin.ask("ACL", "GETUSER", "mallory") is None
 
 
-def test_a_form_applies_once_on_whichever_node(net: Network) -> None:
-    operator = net.visitor("operator")
-    net.link("treasurer", user="tom")
+@pytest.mark.process
+def test_a_form_applies_once_on_whichever_node(two_nodes: Network) -> None:
+    operator = two_nodes.visitor("operator")
+    two_nodes.link("treasurer", user="tom")
     page = operator.get("/people/tom/revoke")
     operator.send(page, "Revoke")
     with pytest.raises(ClusterError, match="revoked"):
-        net.link("treasurer", user="tom")
+        two_nodes.link("treasurer", user="tom")
     operator.send("/people", "Restore: tom")
-    operator.port = net.ports[1]
+    operator.port = two_nodes.ports[1]
     assert "tom no longer has access" in operator.send(page, "Revoke").text
-    assert user_of(net.visitor("treasurer", user="tom")) == "tom"
+    assert user_of(two_nodes.visitor("treasurer", user="tom")) == "tom"
 
 
 @pytest.mark.parametrize("user", ["admin", "operator", "owner.x", "two words"])
@@ -189,7 +209,7 @@ def test_a_link_ignores_the_host_of_the_request(net: Network) -> None:
 
 
 def test_a_user_who_may_not_change_users_cannot_become_one(net: Network) -> None:
-    net.cluster.ask("ACL", "SETUSER", "limited", "on", "~*", "+@all", "-acl", f">{SECRET}")
+    net.admin.ask("ACL", "SETUSER", "limited", "on", "~*", "+@all", "-acl", f">{SECRET}")
     limited = LoginSettings(user="limited", secret=SECRET)
     settings = replace(net.settings, security=replace(net.settings.security, login=limited))
     with connect(settings, 10) as cluster, pytest.raises(NoPermissionError):
@@ -205,7 +225,7 @@ def test_a_user_who_may_not_change_users_cannot_become_one(net: Network) -> None
     ],
 )
 def test_the_settings_give_no_way_around_a_denied_command(net: Network, denied: str, command: str) -> None:
-    net.cluster.ask("ACL", "SETUSER", "limited", "reset", "on", "~*", "+@all", denied, f">{SECRET}")
+    net.admin.ask("ACL", "SETUSER", "limited", "reset", "on", "~*", "+@all", denied, f">{SECRET}")
     limited = LoginSettings(user="limited", secret=SECRET)
     settings = replace(net.settings, security=replace(net.settings.security, login=limited))
     with connect(settings, 10) as cluster, pytest.raises(NoPermissionError):
@@ -229,31 +249,29 @@ def test_long_work_shows_its_progress_only_to_its_user(net: Network, monkeypatch
     assert "slow has access" in operator.get(url).text
 
 
-def test_without_users_nothing_changes_before_a_login(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    with network(tmp_path) as open_net:
-        person = open_net.visitor()
-        person.headers["Authorization"] = basic("default")
-        token = person.get("/login").form("Mail me").values
-        assert person.get("/").code == 200 and person.request("POST", "/people", token).code == 401
-        assert person.request("POST", "/login", token | {"user": "default", "password": "x"}).code == 422
-        assert main(["login-link", "olga", "--config", str(open_net.nodes.cluster.config)]) == 0
-        person.send(capsys.readouterr().out.strip(), "Log in")
-        person.send("/people", "Send", user="tina")
-        entry = json.loads(open_net.cluster.ask("FLEET", "AUDIT"))["entries"][0]
-        assert (entry["user"], entry["new"]["name"]) == ("olga", "tina")
-        assert open_net.cluster.ask("ACL", "USERS") == ["default"]
+def test_without_users_nothing_changes_before_a_login(local: LocalNetwork) -> None:
+    person = local.visitor()
+    person.headers["Authorization"] = basic("default")
+    token = person.get("/login").form("Mail me").values
+    assert person.get("/").code == 200 and person.request("POST", "/people", token).code == 401
+    assert person.request("POST", "/login", token | {"user": "default", "password": "x"}).code == 422
+    link = local.run("login-link", "olga")
+    assert link.code == 0
+    person.send(link.out.strip(), "Log in")
+    person.send("/people", "Send", user="tina")
+    entry = json.loads(local.cluster.ask("FLEET", "AUDIT"))["entries"][0]
+    assert (entry["user"], entry["new"]["name"]) == ("olga", "tina")
+    assert local.admin.ask("ACL", "USERS") == ["default"]
 
 
 def test_an_invited_owner_can_get_a_password_and_a_revoked_one_cannot(
     net: Network, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    config = ["--json", "--config", str(net.nodes.cluster.config)]
+    config = ["--json", "--config", str(net.config)]
     for owner in ("kept", "gone"):
-        net.cluster.ask("OWNER", "SET", owner)
+        net.admin.ask("OWNER", "SET", owner)
         net.link(owner=owner)
-    net.cluster.ask("LOGIN", "REVOKE", "owner.gone")
+    net.admin.ask("LOGIN", "REVOKE", "owner.gone")
     assert main(["login-link", "--owner", "gone", *config]) == main(["login-link", "typo", *config]) == 1
     assert main(["owner-access", "kept", "gone", *config]) == 1
     (access,) = json.loads(capsys.readouterr().out)
@@ -291,19 +309,19 @@ def test_a_proxy_may_keep_or_remove_the_path_of_the_web_url(root: str) -> None:
 def test_a_broad_rule_gives_no_way_around_a_denied_command(
     net: Network, rules: str, command: str, is_permitted: bool
 ) -> None:
-    net.cluster.ask("ACL", "SETUSER", "broad", "reset", "on", "~*", *rules.split())
-    assert (net.cluster.ask("ACL", "DRYRUN", "broad", *command.split()) == "OK") == is_permitted
+    net.admin.ask("ACL", "SETUSER", "broad", "reset", "on", "~*", *rules.split())
+    assert (net.admin.ask("ACL", "DRYRUN", "broad", *command.split()) == "OK") == is_permitted
 
 
 def test_a_misspelled_rule_creates_no_user(net: Network) -> None:
     with pytest.raises(ClusterError, match="no such command"):
-        net.cluster.ask("LOGIN", "ADD", "misspelled", "other", "", "on", "~*", "+@all", "-flushal")
+        net.admin.ask("LOGIN", "ADD", "misspelled", "other", "", "on", "~*", "+@all", "-flushal")
 
 
 def test_an_owners_name_needs_access_to_the_owners_page(net: Network) -> None:
-    net.cluster.ask("OWNER", "SET", "o7", "NAME", "Ann Meyer")
-    net.cluster.ask("FOLLOWER", "SET", "web", "ENROLL", "OWNER", "o7")
-    net.cluster.ask("ACL", "SETUSER", "web", "on", f">{SECRET}", "~follower:web", "+@followers")
+    net.admin.ask("OWNER", "SET", "o7", "NAME", "Ann Meyer")
+    net.admin.ask("FOLLOWER", "SET", "web", "ENROLL", "OWNER", "o7")
+    net.admin.ask("ACL", "SETUSER", "web", "on", f">{SECRET}", "~follower:web", "+@followers")
     program = net.visitor()
     program.headers = {"Authorization": basic("web")}
     for visitor, name in ((program, None), (net.visitor(owner="o7"), "Ann Meyer")):
@@ -337,7 +355,7 @@ def test_uploads_that_begin_together_are_limited(net: Network, monkeypatch: pyte
 
 @pytest.mark.parametrize(("denied", "code"), [("-acl", 200), ("-fleet|apply", 403)])
 def test_a_restricted_admin_can_open_the_sheet(net: Network, denied: str, code: int) -> None:
-    net.cluster.ask("ACL", "SETUSER", "editor", "on", f">{SECRET}", "~*", "+@all", denied)
+    net.admin.ask("ACL", "SETUSER", "editor", "on", f">{SECRET}", "~*", "+@all", denied)
     editor = net.visitor()
     editor.headers["Authorization"] = basic("editor")
     assert editor.get("/sheet").code == code
@@ -374,15 +392,15 @@ def test_a_web_url_without_users_causes_a_warning(
 ) -> None:
     with service() as proxy, network(tmp_path, web={"url": proxy.url(path="/fleet")}) as open_net:
         assert "security.users_file" in caplog.text
-        assert main(["login-link", "olga", "--config", str(open_net.nodes.cluster.config)]) == 0
+        assert main(["login-link", "olga", "--config", str(open_net.config)]) == 0
         assert "security.users_file" in capsys.readouterr().err
 
 
 def test_an_owner_whose_invitation_was_invalidated_is_not_called_uninvited(net: Network) -> None:
-    net.cluster.ask("OWNER", "SET", "moved", "EMAIL", "old@example.org")
+    net.admin.ask("OWNER", "SET", "moved", "EMAIL", "old@example.org")
     net.link(owner="moved")
-    net.cluster.ask("LOGIN", "INVITE", "owner.moved")
+    net.admin.ask("LOGIN", "INVITE", "owner.moved")
     operator = net.visitor("operator")
     assert "old@example.org Invited" in operator.get("/people").text
-    net.cluster.ask("OWNER", "SET", "moved", "EMAIL", "new@example.org")  # logs out, as a restore does
+    net.admin.ask("OWNER", "SET", "moved", "EMAIL", "new@example.org")  # logs out, as a restore does
     assert "new@example.org Not logged in yet" in operator.get("/people").text

@@ -57,6 +57,7 @@ def samples(text: bytes) -> dict[str, float]:
     }
 
 
+@pytest.mark.process
 def test_it_counts_what_happens(nodes: Nodes) -> None:
     leader = nodes.leader()
     before = samples(page(nodes))
@@ -86,6 +87,7 @@ def test_it_counts_what_happens(nodes: Nodes) -> None:
     eventually(lambda: samples(page(nodes)).get("supernode_turns_total{outcome=hit}"), "a turn", 10)
 
 
+@pytest.mark.process
 def test_a_ban_is_counted_and_told(nodes: Nodes) -> None:
     leader = nodes.leader()
     assert b"".join(through(leader, ("FOLLOWER", "JOIN", "w-2", "1.0"))).startswith(b"OK ")
@@ -118,6 +120,7 @@ def test_the_fleet_has_nine_series_and_a_scrape_survives_without_them() -> None:
     assert served_metrics(None) == {}
 
 
+@pytest.mark.process
 def test_buckets_are_etcds_and_series_are_few(nodes: Nodes) -> None:
     text = page(nodes)
     bounds = re.findall(rb'supernode_disk_wal_fsync_duration_seconds_bucket\{le="([^"]+)"\}', text)
@@ -127,11 +130,13 @@ def test_buckets_are_etcds_and_series_are_few(nodes: Nodes) -> None:
 
 
 @pytest.mark.needs_tool("promtool")
+@pytest.mark.process
 def test_promtool_is_content(nodes: Nodes) -> None:
     checked = subprocess.run(["promtool", "check", "metrics"], input=page(nodes), capture_output=True)
     assert (checked.returncode, checked.stdout, checked.stderr) == (0, b"", b"")
 
 
+@pytest.mark.process
 def test_alerts_and_panels_name_metrics_that_exist(nodes: Nodes) -> None:
     eventually(lambda: b"supernode_interval_overrun_seconds " in page(nodes), "a closed interval", 10)
     known = set(re.findall(r"# TYPE (\S+)", page(nodes).decode()))
@@ -160,6 +165,7 @@ def test_each_alert_fires_when_it_should() -> None:
     assert tested.returncode == 0, tested.stdout + tested.stderr
 
 
+@pytest.mark.process
 def test_a_restart_does_not_count_old_turns_again(tmp_path: Path) -> None:
     def closed(node: RaftNode) -> int:
         return len(node.machine.ledger.intervals.closed)

@@ -1,4 +1,4 @@
-"""The treasurer's pages and the plan. A real node serves them, from a ledger whose days pass at once."""
+"""The treasurer's pages and the plan. The ledger's days pass at once."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ import re
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 from unittest import mock
 
 import openpyxl
@@ -15,55 +14,61 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from super_node.cli.backup.roll_forward import _add_lists
-from super_node.commands import Command, lookup
 from super_node.ledger.state import Context
 from super_node.machine.machine import Machine
+from super_node.operations.payouts.downloads import known_details
 from super_node.operations.payouts.exports import draft_files
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest
 from super_node.operations.payouts.period_payout import pay_period
-from super_node.operations.plans import find_plan, set_plan
+from super_node.operations.plans import find_plan
 from super_node.operations.requests import dispute
 from super_node.pay import safe
 from super_node.pay.books import read_balances, read_payments
 from super_node.pay.reading import list_payouts, list_periods
 from super_node.pay.record import verify
-from super_node.runtime.asking import NoPermissionError
+from super_node.runtime.asking import fields
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings, settings_from
-from super_node.web.visit import Visit
-from tests.cli.fleet.fleet_support import IBAN
-from tests.operations.books_cluster import FragileCluster
 from tests.pay.test_bank_replies import listed, status_report, why, zipped
-from tests.support.waiting import eventually
-from tests.web.browsing import Document, Network, Visitor, assert_accessible, log_in, network
+from tests.support.local_cluster import IBAN, SLOW_POLICY, LocalCluster
+from tests.support.local_network import LocalNetwork, local_network
+from tests.support.visitors import Document, Network, Visitor
+from tests.web.browsing import assert_accessible, log_in
 
 ANN, BOB = "Ann <b>Müller</b>", "Bob Stone"
 NEW_IBAN, WALLET = "AT611904300234573201", "0x" + "1" * 40
 PAYER = {"payer_name": "Net e.V.", "payer_iban": IBAN}
+CALENDAR = {"period": "day", "timezone": "Asia/Tokyo"}
 MAKE, DOWNLOAD = "Make the payout", "Download the file"
 # The pages call money earned, owed, pending, paid, returned or cancelled.
 OTHER_WORDS = re.compile(r"(?i)\b(credited|carried|due|in (?:a|no) (?:\w+ )?file|exported|undone|reversed)\b")
 
 
-class Club(FragileCluster):
-    """Ann earns 100.00 EUR a day and Bob 200.00. The first day has ended."""
+class Club(LocalCluster):
+    """Has daily periods in Tokyo. After open(), Ann earns 100.00 EUR a day and Bob 200.00."""
 
     def __init__(self, rules: int = NEWEST) -> None:
-        super().__init__(rules, "mongodb://unused", None)
+        super().__init__(rules, **SLOW_POLICY)
+        self.begin_periods(PayoutSettings(**CALENDAR))
+
+    def open(self) -> None:
+        """Enroll the services, and let the first day end."""
         for number, name in enumerate((ANN, BOB), 1):
             self.ok("OWNER", "SET", f"o-{number}", "NAME", name, "ACCOUNT", IBAN)
             self.ok("FOLLOWER", "SET", f"s-{number}", "ENROLL", "OWNER", f"o-{number}", "WEIGHT", number)
-        if rules == NEWEST:
+        if self.machine.rules == NEWEST:
             self.set_plan()
         self.period = self.day()
 
-    def set_plan(self, period: str | None = None, **keys: Any) -> None:
-        set_plan(self, {"payouts": {"currency": "EUR", "pool": "300"} | keys}, "test", period)
+    def go_back_to_0_9(self) -> None:
+        """Replace the state, with all logins, by the same first day under the rules of 0.9.0."""
+        old = Club(9)
+        old.open()
+        self.machine, self.now_ms = old.machine, old.now_ms
 
     def day(self, **misses: int) -> str:
-        self.live_a_day({name.replace("_", "-"): count for name, count in misses.items()})
-        return list_periods(self)[1].name
+        return self.close_period({name.replace("_", "-"): count for name, count in misses.items()})
 
     def states(self) -> list[str]:
         return [each.state for each in read_payments(self)]
@@ -72,42 +77,10 @@ class Club(FragileCluster):
         return {each.owner: each.owed for each in read_balances(self, "OWED")}
 
 
-class AsUser:
-    """Sends a visit's commands, which its user must be permitted."""
-
-    def __init__(self, club: Club, visit: Visit) -> None:
-        self._club, self._user = club, visit.user
-
-    def ask(self, *command: str) -> Any:
-        words = [each.encode() for each in command]
-        if command == ("LOGIN", "PROPOSALS") and self._user.name == "auditor":  # the page does without them
-            raise NoPermissionError("NOPERM")
-        assert isinstance(found := lookup(words), Command) and not self._user.refusal(found, words)
-        self._club.user = self._user.name
-        return self._club.ask(*command)
-
-
-@pytest.fixture(scope="module")
-def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
-    settings: dict[str, Any] = {"payouts": {"timezone": "Asia/Tokyo"}, "web": {"contact": "help@example.org"}}
-    with network(tmp_path_factory.mktemp("money"), **settings) as made:
-        yield made
-
-
-@pytest.fixture(scope="module")
-def tess(net: Network) -> Visitor:
-    return net.visitor("treasurer")
-
-
-@pytest.fixture(scope="module")
-def otto(net: Network) -> Visitor:
-    return net.visitor("operator")
-
-
 @pytest.fixture
-def club(monkeypatch: pytest.MonkeyPatch, tess: Visitor, otto: Visitor) -> Club:
-    """Every page is also checked for the words of the command line."""
-    made, follow = Club(), Visitor.follow
+def net(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalNetwork]:
+    """No page may use the words of the command line, or send a command that its user may not run."""
+    follow = Visitor.follow
 
     def checked(visitor: Visitor, page: Document) -> Document:
         assert page.code < 500
@@ -116,9 +89,27 @@ def club(monkeypatch: pytest.MonkeyPatch, tess: Visitor, otto: Visitor) -> Club:
         assert ANN.encode() not in page.body or not page.text
         return follow(visitor, page)
 
-    monkeypatch.setattr(Visit, "cluster", property(lambda visit: AsUser(made, visit)))
     monkeypatch.setattr(Visitor, "follow", checked)
-    return made
+    with local_network(tmp_path, Club(), payouts=CALENDAR, web={"contact": "help@example.org"}) as made:
+        yield made
+        denied = {fields(entry)["object"] for entry in made.admin.ask("ACL", "LOG")}
+        assert denied <= {"login|proposals"}  # an auditor's page does without them
+
+
+@pytest.fixture
+def club(net: LocalNetwork) -> Club:
+    net.cluster.open()
+    return net.cluster
+
+
+@pytest.fixture
+def tess(net: LocalNetwork) -> Visitor:
+    return net.visitor("treasurer")
+
+
+@pytest.fixture
+def otto(net: LocalNetwork) -> Visitor:
+    return net.visitor("operator")
 
 
 def click(visitor: Visitor, page: Document | str, *links: str) -> Document:
@@ -153,7 +144,7 @@ def reply(club: Club) -> tuple[str, bytes]:
 def test_back_pay_goes_by_hand_to_another_account_and_into_the_files(club: Club, tess: Visitor) -> None:
     account = "other:UPI <i>bob@okbank</i>"
     club.ok("OWNER", "SET", "o-2", "ACCOUNT", account)
-    begins_at = club.do.now_ms
+    begins_at = club.now_ms
     pay_period(club, PayoutSettings(), "last", club.day(s_2=3))
     club.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault")
     preview = click(tess, "/payouts", "Pay the back pay")
@@ -196,6 +187,12 @@ def test_a_month_with_a_bonus_and_a_returned_transfer(club: Club, tess: Visitor)
     assert ANN in found and BOB not in found
 
 
+def test_the_payer_of_the_last_file_stands_in_for_missing_settings(club: Club, tess: Visitor) -> None:
+    export(tess, make(tess))
+    assert PAYER.items() <= known_details(club, PayoutSettings(), "sepa", "EUR").items()
+    assert not known_details(club, PayoutSettings(), "sepa", "USD")["payer_iban"]
+
+
 def test_the_review_has_warnings_first_and_the_change(club: Club, tess: Visitor) -> None:
     make(tess)
     club.day(s_2=3)
@@ -214,7 +211,7 @@ def test_a_payout_tells_of_a_dispute_that_was_accepted_since(club: Club, tess: V
     club.ok("REQUEST", "ACCEPT", "d")
     assert "was excused after" in tess.get(payout).text
     tess.send(click(tess, payout, "Undo"), "Undo")
-    club.do.now_ms += 1
+    club.now_ms += 1
     payout = make(tess)
     assert "was excused after" not in tess.get(payout).text
     assert transfers(export(tess, payout)) == [("100.00", IBAN), ("200.00", IBAN)]
@@ -343,21 +340,25 @@ def test_an_interrupted_payout_of_what_is_owed(club: Club, tess: Visitor) -> Non
     assert [(each.payout, each.owner) for each in read_payments(club)] == [("rest", "o-2")]
 
 
-def test_the_file_of_an_earlier_release_keeps_its_bytes_and_has_a_warning(club: Club, tess: Visitor) -> None:
-    club.do, wanted = Club(9).do, FileRequest({"sepa": "old.xml"})
-    settings = settings_from({"payouts": {"period": "day", "currency": "EUR", "pool": 30, **PAYER}}).payouts
+def test_the_file_of_an_earlier_release_keeps_its_bytes_and_has_a_warning(
+    club: Club, net: LocalNetwork
+) -> None:
+    club.go_back_to_0_9()
+    wanted = FileRequest({"sepa": "old.xml"})
+    settings = settings_from({"payouts": {**CALENDAR, "currency": "EUR", "pool": 30, **PAYER}}).payouts
     old = draft_files(club, settings, pay_period(club, settings, "old", club.period), wanted)
     club.ok("~RULES", NEWEST)
+    tess = net.visitor("treasurer")
     warned = export(tess, click(tess, "/payouts", "old").url)
     assert tess.send(warned, DOWNLOAD, understood="y").body == old.files.contents["sepa"]["old.xml"]
 
 
 def test_the_downloaded_list_restores_the_payout(club: Club, tess: Visitor, tmp_path: Path) -> None:
-    backup, path = [*club.do.machine.dump()], tmp_path / "list.xlsx"
+    backup, path = [*club.machine.dump()], tmp_path / "list.xlsx"
     review, payout = click(tess, "/payouts", "Review"), make(tess)
     path.write_bytes(click(tess, payout, "Download the list").body)
-    club.do.machine = machine = Machine.load("test", backup)
-    context = Context(machine.applied_index + 1, 1, club.do.now_ms, NEWEST)
+    club.machine = machine = Machine.load("test", backup)
+    context = Context(machine.applied_index + 1, 1, club.now_ms, NEWEST)
     _add_lists(machine.ledger, context, settings_from({}), [str(path)])
     assert "300.00 EUR" in tess.send(review, MAKE).text
     assert club.states() == ["paid", "paid"] and "2 paid" in tess.get("/payouts").text
@@ -394,12 +395,12 @@ def test_a_reply_reads_no_file_and_applies_only_as_previewed(
 # --- The plan
 
 
-def test_the_first_plan_of_an_empty_cluster(net: Network, tess: Visitor, otto: Visitor) -> None:
-    eventually(lambda: list_periods(net.cluster), "the first period")
+def test_the_first_plan_of_an_empty_cluster(local: LocalNetwork) -> None:
+    tess, otto = local.visitor("treasurer"), local.visitor("operator")
     form = click(otto, "/payouts", "See the amounts", "Set a plan")
     assert otto.send(form, "Preview", currency="EUR").invalid == ["pool"]
     preview = otto.send(form, "Preview", currency="eur", pool="5,000")
-    assert find_plan(net.cluster, None).plan is None
+    assert find_plan(local.cluster, None).plan is None
     otto.send(preview, "Apply")
     read = tess.get("/plan")
     assert "5,000.00 EUR a month" in read.text and "Preview" not in read.text

@@ -102,7 +102,7 @@ def test_a_phone_shows_at_once_why_services_that_are_up_earn_nothing(
 
 def test_a_statement_lists_an_interrupted_outage_once(office: Office, serve: Serve, page: Page) -> None:
     turns(office, 1, "a")
-    office.cluster.do.now_ms += 3_600_000
+    office.cluster.now_ms += 3_600_000
     office.pay("first", "--period", office.day(a=1))
     visit(page, Port(office, serve))
     page.locator("#statements a").click()

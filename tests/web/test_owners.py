@@ -32,7 +32,7 @@ def check_described(shown: dict[str, Any]) -> None:
 
 def test_the_amount_so_far_is_that_of_a_dry_run_with_back_pay_and_carry(office: Office, serve: Serve) -> None:
     office.plan(POOL.replace("pool: 300", "pool: 300, minimum: 250"))
-    begins_at = office.cluster.do.now_ms
+    begins_at = office.cluster.now_ms
     office.pay("first", "--period", office.day())
     office.pay("second", "--period", office.day(a=2))
     office.cluster.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault", "FOLLOWER", "a")
@@ -81,9 +81,9 @@ def test_a_statement_is_the_file_that_payout_writes(
 
 
 def test_outages_that_the_ledger_lacks_come_from_mongodb_if_it_answers(office: Office, serve: Serve) -> None:
-    begins_at = office.cluster.do.now_ms
+    begins_at = office.cluster.now_ms
     office.pay("first", "--period", office.day(a=1))
-    office.cluster.do.now_ms += 1
+    office.cluster.now_ms += 1
     office.cluster.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault", "FOLLOWER", "a")
 
     class Stored:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from fnmatch import fnmatch
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -20,7 +19,9 @@ from super_node.web import app
 from super_node.web.pages import HttpRequest
 from super_node.web.site import Site
 from super_node.web.views import ROUTES
-from tests.web.browsing import Network, Visitor, network
+from tests.support.local_network import LocalNetwork
+from tests.support.visitors import Network, Visitor
+from tests.web.browsing import network
 from tests.web.test_site import basic
 from tests.web.web_support import answer, status
 
@@ -128,35 +129,33 @@ def test_an_auditor_may_run_no_command_that_changes_anything() -> None:
     assert [each for each in others if not re.search(r"^command|\|help$", each)] == ["raft|info"]
 
 
-def test_without_users_only_the_dashboard_needs_no_login(tmp_path: Path) -> None:
-    with network(tmp_path) as net:
-        visitor, token = logged_in(with_owners(net), "nobody")
-        for method, url, endpoint in requests():
-            if (
-                endpoint
-                and admitted(endpoint) != ALL
-                and (method == "POST" or "viewer" not in admitted(endpoint))
-            ):
-                assert visitor.request(method, url, token).code == 401 or endpoint == "api.audit", url
+def test_without_users_only_the_dashboard_needs_no_login(local: LocalNetwork) -> None:
+    visitor, token = logged_in(with_owners(local), "nobody")
+    for method, url, endpoint in requests():
+        if (
+            endpoint
+            and admitted(endpoint) != ALL
+            and (method == "POST" or "viewer" not in admitted(endpoint))
+        ):
+            assert visitor.request(method, url, token).code == 401 or endpoint == "api.audit", url
 
 
-def test_without_users_a_proxys_visitors_need_a_login_once_an_owner_has_one(tmp_path: Path) -> None:
-    with network(tmp_path) as net:
-        visitor, _ = logged_in(with_owners(net), "nobody")
-        proxied = {"X-Forwarded-For": "192.0.2.7"}
-        visitor.headers = proxied
-        net.link("operator")
-        assert visitor.get("/o/ann").code == 200
-        ann = net.visitor(owner="ann")
-        for method, url, endpoint in requests():
-            if endpoint and method == "GET":
-                assert (visitor.get(url).code == 401) == (admitted(endpoint) != ALL), url
-        visitor.headers = proxied | {"Authorization": basic("default")}
-        assert visitor.get("/o/ann").code == 401
-        visitor.headers = ann.headers = ann.headers | proxied
-        assert (visitor.get("/o/ann").url, ann.get("/o/ann").url) == ("/login?next=/o/ann", "/o/ann")
-        visitor.headers = {}
-        assert visitor.get("/o/ann").code == visitor.get("/metrics").code == 200
+def test_without_users_a_proxys_visitors_need_a_login_once_an_owner_has_one(local: LocalNetwork) -> None:
+    visitor, _ = logged_in(with_owners(local), "nobody")
+    proxied = {"X-Forwarded-For": "192.0.2.7"}
+    visitor.headers = proxied
+    local.link("operator")
+    assert visitor.get("/o/ann").code == 200
+    ann = local.visitor(owner="ann")
+    for method, url, endpoint in requests():
+        if endpoint and method == "GET":
+            assert (visitor.get(url).code == 401) == (admitted(endpoint) != ALL), url
+    visitor.headers = proxied | {"Authorization": basic("default")}
+    assert visitor.get("/o/ann").code == 401
+    visitor.headers = ann.headers = ann.headers | proxied
+    assert (visitor.get("/o/ann").url, ann.get("/o/ann").url) == ("/login?next=/o/ann", "/o/ann")
+    visitor.headers = {}
+    assert visitor.get("/o/ann").code == visitor.get("/metrics").code == 200
 
 
 @pytest.mark.parametrize(

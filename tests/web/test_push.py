@@ -25,8 +25,9 @@ from super_node.web.push_receiver import PushReceiver
 from tests.conftest import require_tool
 from tests.support.ports import free_port
 from tests.support.services import WELL, page, service
+from tests.support.visitors import Network
 from tests.support.waiting import eventually
-from tests.web.browsing import Network, network
+from tests.web.browsing import network
 
 
 @pytest.fixture(scope="module")
@@ -35,11 +36,12 @@ def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Network]:
         yield made
 
 
+@pytest.mark.process
 def test_a_service_from_the_sheet_reports_with_the_printed_line(
     net: Network, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def fleet(*words: str, code: int = 0) -> str:
-        assert main(["fleet", *words, "--config", str(net.nodes.cluster.config)]) == code
+        assert main(["fleet", *words, "--config", str(net.config)]) == code
         return capsys.readouterr().out
 
     def run(line: str) -> int:
@@ -63,6 +65,7 @@ def test_a_service_from_the_sheet_reports_with_the_printed_line(
     assert run(new["cron"]) != 0
 
 
+@pytest.mark.process
 def test_the_page_shows_a_token_once_and_any_node_takes_it(net: Network) -> None:
     net.cluster.ask("FOLLOWER", "SET", "roof", "ENROLL")
     olga, machine = net.visitor("operator"), net.visitor()
@@ -111,6 +114,7 @@ def test_the_cron_line_runs_twice_while_a_push_is_valid(every_s: int, minutes: s
     assert line is None or line.endswith(r" https://example.org/a\%20b/push/ab")
 
 
+@pytest.mark.process
 def test_a_preview_does_not_count_and_each_change_of_status_does(net: Network) -> None:
     def state_after(query: str, code: int = 200) -> str | None:
         assert machine.get(url + query).code == code
@@ -137,6 +141,7 @@ def test_a_preview_does_not_count_and_each_change_of_status_does(net: Network) -
     assert state_now() == "overdue"
 
 
+@pytest.mark.process
 def test_the_line_repeats_a_refused_connection() -> None:
     require_tool("curl")
     with socket.socket() as proxy:
@@ -154,6 +159,7 @@ def test_the_line_repeats_a_refused_connection() -> None:
         assert curl.returncode == 0
 
 
+@pytest.mark.process
 def test_the_leader_tests_the_web_url_and_alerts_the_operator(tmp_path: Path) -> None:
     def forward(client: socket.socket) -> None:
         reply = net.visitor().get(proxy.requests[-1].split()[1].decode())

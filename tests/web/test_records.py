@@ -218,6 +218,7 @@ def test_no_page_shows_the_ledger_of_another_cluster(server: Any, client: Any, n
     assert refused.code == 503 and b"of the cluster other" in refused.body
 
 
+@pytest.mark.process
 def test_a_refused_login_is_not_told_as_silence(tmp_path: Path) -> None:
     with new_server(tmp_path / "mongo", options=["--auth"]) as server:
         uri = server.uri.replace("://", "://joe:hunter2@")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -13,32 +14,57 @@ from playwright.sync_api import Page, expect
 
 from super_node.operations import own_maintenance, requests
 from super_node.operations.fleet.roster import read_roster
+from super_node.settings import PayoutSettings
+from tests.support.local_cluster import LocalCluster
+from tests.support.local_network import LocalNetwork, local_network
+from tests.support.visitors import Network
 from tests.support.waiting import eventually
-from tests.web.browsing import Network, assert_accessible, log_in, network
+from tests.web.browsing import assert_accessible, log_in, network
 
 IBAN, BERLIN = "DE89370400440532013000", ZoneInfo("Europe/Berlin")
 
 
-@pytest.fixture(scope="module")
-def net(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Network]:
-    """Ann's service is down, and Bob's is up."""
-    settings = {
-        "rewards": {"interval_ms": 300, "ban_threshold": 3},
-        "checks": {"networks": ["127.0.0.1"]},
-        "database": {"uri": server.uri, "name": "requests"},
-        "payouts": {"currency": "EUR", "pool": 100, "timezone": BERLIN.key, "min_measured_percent": 0},
-    }
-    with network(tmp_path_factory.mktemp("requests"), **settings) as made, socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        eventually(lambda: "running" in made.cluster.ask("PERIOD", "LIST"), "a period")
-        for owner, port in (("ann", closed.getsockname()[1]), ("bob", made.ports[0])):
-            made.cluster.ask("OWNER", "SET", owner, "NAME", f"{owner.title()} <Müller>")
-            words = "ENROLL", "NAME", "Shop", "OWNER", owner, "CHECK", f"tcp://127.0.0.1:{port}"
-            made.cluster.ask("FOLLOWER", "SET", owner[0], *words)
+SETTINGS: dict[str, Any] = {
+    "checks": {"networks": ["127.0.0.1"]},
+    "payouts": {"currency": "EUR", "pool": 100, "timezone": BERLIN.key, "min_measured_percent": 0},
+}
+
+
+def enroll(net: Network, ports: dict[str, int]) -> None:
+    """Give each owner a service that is probed at this port."""
+    for owner, port in ports.items():
+        net.cluster.ask("OWNER", "SET", owner, "NAME", f"{owner.title()} <Müller>")
+        words = "ENROLL", "NAME", "Shop", "OWNER", owner, "CHECK", f"tcp://127.0.0.1:{port}"
+        net.cluster.ask("FOLLOWER", "SET", owner[0], *words)
+
+
+@pytest.fixture
+def net(tmp_path: Path) -> Iterator[LocalNetwork]:
+    """Ann's service has been down for long enough to be banned, and Bob's is up."""
+    cluster = LocalCluster(interval_ms=60_000, ban_threshold=3)
+    cluster.begin_periods(PayoutSettings(timezone=BERLIN.key))
+    with local_network(tmp_path, cluster, **SETTINGS) as made:
+        enroll(made, {"ann": 9, "bob": made.ports[0]})
+        for _ in range(4):
+            cluster.run_interval(down=["a"])
         yield made
 
 
-def test_a_dispute_shows_its_evidence_and_cost_and_the_first_decision_wins(net: Network) -> None:
+@pytest.fixture
+def on_a_node(tmp_path: Path, server: Any) -> Iterator[Network]:
+    """The same with real probes, whose results reach MongoDB."""
+    rewards = {"interval_ms": 300, "ban_threshold": 3}
+    database = {"uri": server.uri, "name": "requests"}
+    with network(tmp_path, rewards=rewards, database=database, **SETTINGS) as made, socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        eventually(lambda: "running" in made.cluster.ask("PERIOD", "LIST"), "a period")
+        enroll(made, {"ann": closed.getsockname()[1], "bob": made.ports[0]})
+        yield made
+
+
+@pytest.mark.process
+def test_a_dispute_shows_its_evidence_and_cost_and_the_first_decision_wins(on_a_node: Network) -> None:
+    net = on_a_node
     ann, operator, treasurer = net.visitor(owner="ann"), net.visitor("operator"), net.visitor("treasurer")
 
     def outage_with_probes() -> str | None:
@@ -98,9 +124,12 @@ def test_maintenance_is_announced_in_the_plans_zone_and_cancelled(net: Network) 
     assert bob.send(url, "Announce", reason="Fan", begin=f"{day}T12:30").invalid == ["begin"]
     assert "Disk" not in bob.send(url, "Cancel").text
     assert bob.send(page, "Cancel").code == 200
-    assert [bob.send(url, "Announce", reason="Fan").code for _ in range(2)] == [200, 200]
+    for _ in range(2):  # a double click
+        assert bob.send(url, "Announce", reason="Fan").code == 200
+        net.cluster.now_ms += 1000
     bob.send(url, "End now")
-    eventually(lambda: "Fan" not in bob.get(url).text, "the end of the maintenance")
+    net.cluster.run_interval()
+    assert "Fan" not in bob.get(url).text
 
 
 def test_a_skipped_time_is_refused_and_a_repeated_time_is_the_first() -> None:
@@ -111,7 +140,7 @@ def test_a_skipped_time_is_refused_and_a_repeated_time_is_the_first() -> None:
 
 
 def test_under_a_plan_for_time_a_services_page_leads_with_names_and_actions(net: Network, page: Page) -> None:
-    eventually(lambda: read_roster(net.cluster).followers["a"].state == "banned", "the ban")
+    assert read_roster(net.cluster).followers["a"].state == "banned"
     log_in(page, net.link(owner="ann"))
     page.goto(f"{net.url}/f/a")
     expect(page.locator("#profile a")).to_have_text("Ann <Müller>")

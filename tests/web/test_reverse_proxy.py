@@ -25,7 +25,7 @@ from tests.support.ports import free_port
 from tests.support.servers import nginx_command
 from tests.support.waiting import eventually
 
-pytestmark = pytest.mark.needs_tool("nginx")
+pytestmark = [pytest.mark.process, pytest.mark.needs_tool("nginx")]
 
 HOST, SECRET = "fleet.example.org", "a-secret-of-some-length"
 USERS = f"""

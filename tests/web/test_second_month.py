@@ -7,28 +7,19 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 from xml.etree import ElementTree
 
 import pytest
 from playwright.sync_api import Browser, Page, expect
 
-from super_node.operations import people
+from super_node.ledger.field_types import DAY_MS
 from super_node.operations.fleet.roster import read_roster
-from super_node.pay.reading import list_periods
-from super_node.remote.cluster import ClusterClient, connect
-from super_node.settings import load_settings
-from tests.support import services
-from tests.support.cluster import running
-from tests.support.waiting import eventually
-from tests.support.zones import node_with_calendar
+from tests.support.local_cluster import LocalCluster
+from tests.support.local_network import LocalNetwork, local_network
 from tests.web.browsing import assert_accessible, log_in
 from tests.web.test_month import PAYER, follow, send
-
-pytestmark = [pytest.mark.process, pytest.mark.timeout(420), pytest.mark.needs_tool("chromium")]
 
 ACCOUNTS = {
     "Ann": "DE89370400440532013000",
@@ -45,6 +36,7 @@ RIGHT = {
 }
 WRONG = {"Roof": "Ann;upland;1", "Mill": "Bob;hill;2", "Inn": "Bob;town;3", "Shed": "Dee;town;1"}
 WRONG["Hut"] = "Bob;town;4"
+INTERVAL_MS = 600_000
 PLAN = {
     "period": "day",
     "currency": "EUR",
@@ -56,66 +48,58 @@ PLAN = {
 
 @dataclass
 class Town:
-    url: str
-    cluster: ClusterClient
-    ends: Path
-    hosts: dict[str, Any]
+    """Its months are days. down: the ids of the services that fail their probes."""
+
+    net: LocalNetwork
+    down: set[str] = field(default_factory=set)
+
+    @property
+    def url(self) -> str:
+        return self.net.url
+
+    @property
+    def cluster(self) -> LocalCluster:
+        return self.net.cluster
 
     def sheet(self, rows: dict[str, str]) -> tuple[str, bytes]:
         lines = [
-            f"{it};{self.hosts[it].url()};{row};{ACCOUNTS[row.split(';')[0]]}" for it, row in rows.items()
+            f"{it};https://{it}.example/;{row};{ACCOUNTS[row.split(';')[0]]}" for it, row in rows.items()
         ]
         return "fleet.csv", "\n".join(["name;url;owner;group;weight;account", *lines]).encode()
 
-    def wait_for(self, health: str, *names: str) -> None:
-        for name in names:
-            eventually(
-                lambda it=name: read_roster(self.cluster).follower(it).health == health,
-                f"{name}: {health}",
-                30,
-            )
+    def id_of(self, name: str) -> str:
+        return read_roster(self.cluster).follower(name).id
+
+    def probe(self, health: str, *names: str) -> None:
+        """Let an interval pass, after which these services must have this health."""
+        self.cluster.run_interval(self.down)
+        assert {read_roster(self.cluster).follower(name).health for name in names} == {health}
 
     def outage(self, *names: str) -> None:
-        for health, answer in (("down", services.page(status=503)), ("up", services.WELL)):
-            for name in names:
-                self.hosts[name].answer = answer
-            self.wait_for(health, *names)
+        self.down = {self.id_of(name) for name in names}
+        self.probe("down", *names)
+        self.down = set()
+        self.probe("up", *names)
 
     def end_the_month(self) -> str:
-        name = list_periods(self.cluster)[0].name
-        with self.ends.open("a") as file:
-            print(round(1000 * time.time()) + 2000, file=file)
-        self.cluster.ask("SETTINGS", "SET", "web.title", f'"After {name}"')  # so the leader plans again
-        eventually(
-            lambda: (name, "closed") in [(it.name, it.state) for it in list_periods(self.cluster)],
-            "the close",
-            60,
-        )
-        return name
+        return self.cluster.close_period(dict.fromkeys(self.down, DAY_MS // INTERVAL_MS))
+
+    def log_in(self, page: Page, role: str = "", **who: str) -> None:
+        log_in(page, self.net.link(role, **who))
 
 
 @pytest.fixture
 def town(tmp_path: Path) -> Iterator[Town]:
-    settings: dict[str, Any] = {
-        "checks": {"networks": ["127.0.0.1"]},
-        "web": {"public": True},
-        "database": {"enabled": False},
-        "payouts": PLAN | {"payer_name": "Town Net", "payer_iban": PAYER},
-        "rewards": {"interval_ms": 1000, "ban_threshold": 1000, "excuse_above_percent": 100},
-    }
-    ends = tmp_path / "ends"
-    ends.touch()
-    with ExitStack() as stack:
-        program = node_with_calendar("ending_as_listed", ends)
-        nodes = stack.enter_context(running(tmp_path, count=1, program=program, **settings))
-        cluster = stack.enter_context(connect(load_settings(nodes.config, {}), 30))
-        eventually(lambda: list_periods(cluster), "a period")
-        hosts = {name: stack.enter_context(services.service()) for name in RIGHT | WRONG}
-        yield Town(f"http://127.0.0.1:{nodes.addresses[1]['http_port']}", cluster, ends, hosts)
+    cluster = LocalCluster(interval_ms=INTERVAL_MS, ban_threshold=1000, excuse_above_percent=100)
+    cluster.begin_periods()
+    payouts = PLAN | {"payer_name": "Town Net", "payer_iban": PAYER}
+    with local_network(tmp_path, cluster, web={"public": True}, payouts=payouts) as net:
+        yield Town(net)
 
 
 def pay(town: Town, olga: Page, period: str) -> dict[str, str]:
     """Make a period's payout, mark it as paid, and return the amounts in its file."""
+    town.log_in(olga, "operator", user="olga")  # a session lasts less than a day
     olga.goto(f"{town.url}/payouts/periods/{period}")
     send(olga, "Make the payout", "The payout is made")
     payout = olga.url
@@ -142,11 +126,11 @@ def make_mistakes(town: Town, olga: Page, dee: Page) -> None:
     follow(olga, "This time does not count")
     send(olga, "Preview", "will not be measured", service="mill", ends=minute(86_400), reason="New mast")
     send(olga, "Apply", "The maintenance is planned")
-    town.wait_for("maintenance", "Mill")
+    town.probe("maintenance", "Mill")
     assert "<entry" not in dee.request.get(f"{town.url}/public/feed.atom", fail_on_status_code=True).text()
-    town.hosts["Mill"].answer = services.page(status=503)
+    town.down = {town.id_of("Mill")}
 
-    dee.goto(f"{town.url}/f/{read_roster(town.cluster).follower('Shed').id}/outages")
+    dee.goto(f"{town.url}/f/{town.id_of('Shed')}/outages")
     follow(dee, "See the evidence")
     send(dee, "Send the dispute", "Your dispute was sent", note="Not my fault")
     follow(olga, "Requests", "Decide")
@@ -156,12 +140,15 @@ def make_mistakes(town: Town, olga: Page, dee: Page) -> None:
     follow(olga, "Sheet")
     send(olga, "Show the changes", "Who gains and who loses", file=town.sheet(WRONG), prune=True)
     send(olga, "Apply", "The sheet is applied")
-    olga.goto(f"{town.url}/services/{read_roster(town.cluster).follower('Roof').id}/edit")
+    olga.goto(f"{town.url}/services/{town.id_of('Roof')}/edit")
     send(olga, "Save", "Nothing has changed yet", weight="11")
     send(olga, "Save with these amounts", "Roof is saved")
 
 
 def correct_them(town: Town, olga: Page, period: str) -> None:
+    edited = olga.url
+    town.log_in(olga, "operator", user="olga")
+    olga.goto(edited)
     follow(olga, "correct the period")
     olga.select_option("[name=period]", period)
     send(olga, "Preview", f"Earned in {period}", weight="2", reason="Typed as 11")
@@ -188,14 +175,11 @@ def correct_them(town: Town, olga: Page, period: str) -> None:
 def test_a_corrected_month_pays_what_a_month_without_mistakes_pays(town: Town, browser: Browser) -> None:
     olga = browser.new_page()
     dee = browser.new_page(viewport={"width": 390, "height": 800}, color_scheme="dark")
-    people.add_staff(town.cluster, "olga", "operator")
-    log_in(olga, people.make_link(town.cluster, town.url, "olga"))
+    town.log_in(olga, "operator", user="olga")
     follow(olga, "Sheet")
     send(olga, "Show the changes", "Not applied yet", file=town.sheet(RIGHT))
     send(olga, "Apply", "The sheet is applied")
-    town.wait_for("up", *RIGHT)
-    owner = read_roster(town.cluster).owner("Dee").id
-    log_in(dee, people.make_link(town.cluster, town.url, people.add_owner(town.cluster, owner)))
+    town.probe("up", *RIGHT)
     pay(town, olga, town.end_the_month())  # the rest of the month of the installation
 
     town.outage("Shed")
@@ -203,6 +187,7 @@ def test_a_corrected_month_pays_what_a_month_without_mistakes_pays(town: Town, b
     assert first == {"Ann": "500.00", "Bob": "400.00", "Cy": "100.00"}
 
     town.outage("Shed")
+    town.log_in(dee, owner=read_roster(town.cluster).owner("Dee").id)
     make_mistakes(town, olga, dee)
     period = town.end_the_month()
     correct_them(town, olga, period)

@@ -26,6 +26,7 @@ from tests.ledger.findings_support import allow_maintenance, judge
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_interruptions import live
 from tests.ledger.test_several_checks import set_check, turn
+from tests.support.local_network import LocalNetwork
 from tests.web import test_fleet_page
 from tests.web.browsing import assert_accessible
 from tests.web.served_ledger import ServedLedger, small_fleet
@@ -381,3 +382,10 @@ def test_an_owners_pages_open_during_an_upgrade(tmp_path: Path, rules: int) -> N
     served = ServedLedger(small_fleet(rules), tmp_path)
     assert b"Down since" in served.get("/f/db", "ann").body
     assert b"1 of 2 services is down" in served.get("/o/ann", "ann").body
+
+
+def test_a_turn_without_a_report_is_awaited(local: LocalNetwork) -> None:
+    local.cluster.ok("OWNER", "SET", "ann")
+    local.cluster.ok("FOLLOWER", "SET", "roof", "ENROLL", "OWNER", "ann")
+    local.cluster.open_interval()
+    assert "waiting for a report" in local.visitor().get("/f/roof").text

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-from unittest import mock
-
 import pytest
 
-import super_node
 from super_node.notify.messages import Event, of_events
 from super_node.notify.network import Network
 from super_node.operations.reconcile import reconcile
 from super_node.operations.work import decode_facts
 from super_node.pay.books import read_payments, read_payout_state
 from tests.pay import test_bank_replies as bank
-from tests.web.browsing import Visitor
+from tests.support.visitors import Visitor
 from tests.web.test_concerns import BONUS, PAYOUT, RETURN, SEND, Desk, codes, day, debit, pay, plan
 from tests.web.test_concerns import desk as desk
 from tests.web.test_money_pages import club as club
@@ -25,15 +22,15 @@ EMAIL = "OWNER SET o-2 EMAIL bob@example.org"
 
 
 def last_mail(desk: Desk) -> str:
-    it = desk.club.do.machine.ledger.notices.kept[-1]
+    it = desk.club.machine.ledger.notices.kept[-1]
     event = Event(it.serial, it.at, it.kind, it.about, it.number, it.of, it.text)
     return of_events("club", "", [event], Network()).body
 
 
 def listing(desk: Desk) -> str:
-    with mock.patch("super_node.cli.payouts.payouts.connect", return_value=desk.club):
-        assert super_node.main(["payouts", "--config", "config.yaml"]) == 0
-    return desk.capsys.readouterr().out
+    result = desk.club.command("payouts", config="config.yaml")
+    assert result.code == 0
+    return result.out
 
 
 def test_a_set_off_is_explained_and_is_no_failed_account(desk: Desk) -> None:

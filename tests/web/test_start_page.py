@@ -6,7 +6,8 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from super_node.operations import people
-from tests.web.browsing import Network, assert_accessible, log_in
+from tests.support.visitors import Network
+from tests.web.browsing import assert_accessible, log_in
 from tests.web.test_two_people import net  # noqa: F401 - a fixture
 
 

@@ -14,8 +14,9 @@ from super_node import main
 from super_node.operations import people
 from super_node.operations.plans import find_plan
 from super_node.web import gate
-from tests.support.waiting import eventually
-from tests.web.browsing import Document, Network, Visitor, network
+from tests.support.examples import examples
+from tests.support.local_network import local_network
+from tests.support.visitors import Document, Network, Visitor
 from tests.web.lone_user import OWN_IBAN, OWN_TOKEN, TOKEN, LoneUser
 
 IBAN, WALLET = "DE89370400440532013000", "0x" + "1" * 40
@@ -26,10 +27,12 @@ APPROVED = {("10.00", "ann", IBAN), (TOKEN, WALLET, "10.00")}
 def small_network(directory: Path) -> Iterator[Network]:
     """One operator, one treasurer, and two owners who are owed 10 EUR each."""
     payouts = {"currency": "EUR", "pool": 100, "token": TOKEN}
-    with mock.patch.object(gate, "FORMS_A_MINUTE", 100_000), network(directory, payouts=payouts) as made:
-        eventually(lambda: "payouts.pool" in made.cluster.ask("SETTINGS", "SHOW"), "the plan")
+    with (
+        mock.patch.object(gate, "FORMS_A_MINUTE", 100_000),
+        local_network(directory, payouts=payouts) as made,
+    ):
         for role in ("operator", "treasurer"):
-            people.add_staff(made.cluster, role, role, f"{role}@example.org")
+            people.add_staff(made.admin, role, role, f"{role}@example.org")
         for owner, account in (("ann", IBAN), ("wes", WALLET)):
             made.cluster.ask("OWNER", "SET", owner, "ACCOUNT", account)
             made.cluster.ask("MONEY", "ADJUST", owner, "10.00", "EUR", "bonus", owner)
@@ -71,7 +74,7 @@ def try_alone(net: Network, role: str, maker: str, seed: int, rounds: int) -> Lo
     ("role", "maker"), [("operator", "treasurer"), ("operator", "operator"), ("treasurer", "treasurer")]
 )
 def test_no_sequence_of_forms_gives_one_user_a_new_file(net: Network, role: str, maker: str) -> None:
-    user = try_alone(net, role, maker, seed=1, rounds=3)
+    user = try_alone(net, role, maker, seed=1, rounds=1 + examples(8))
     assert user.transfers <= APPROVED
     assert [each for each in user.logins if not each.startswith("owner.")] == [role]
     assert find_plan(net.cluster, None).approval
@@ -109,7 +112,7 @@ def test_the_command_line_readmits_the_only_colleague(
 ) -> None:
     net.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
     net.visitor("operator").send("/people/treasurer/revoke", "Revoke")
-    link = ["login-link", "treasurer", "--role", "treasurer", "--config", str(net.nodes.cluster.config)]
+    link = ["login-link", "treasurer", "--role", "treasurer", "--config", str(net.config)]
     assert main(link) == 1
     fix = shlex.split(capsys.readouterr().err.split("`")[1])
     assert main(fix[fix.index("cli") :]) == main(link) == 0
@@ -119,7 +122,7 @@ def test_a_treasurer_hands_over_in_the_browser(net: Network) -> None:
     otto, tina = net.visitor("operator"), net.visitor("treasurer")
     net.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
     waiting = otto.send("/people", "Send invitation", user="zoe", email="zoe@example.org")
-    assert not people.has_user(net.cluster, "zoe")
+    assert not people.has_user(net.admin, "zoe")
     assert "zoe@example.org" in tina.get(tina.get("/payouts").links["1 invitation"]).text
     tina.send(waiting.url, "Confirm: zoe")
     assert people.read_people(net.cluster).persons[-1].invited

@@ -296,6 +296,7 @@ def test_the_command(
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.process
 def test_interrupted_it_leaves_nothing(
     node: SnapshotNode, file: Path, number: signal.Signals, tmp_path: Path
 ) -> None:

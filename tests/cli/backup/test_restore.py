@@ -359,6 +359,7 @@ def test_the_command(
     assert (told["cluster"], told["backup_of"], len(told["nodes"])) == ("new", "old", 3)
 
 
+@pytest.mark.process
 def test_killed_it_leaves_no_node_and_terminated_nothing(
     settings: Settings, tmp_path: Path, data: FilledMachine
 ) -> None:

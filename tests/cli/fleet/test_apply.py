@@ -13,7 +13,8 @@ from super_node.operations.fleet.lease import LEASE_MS, Lease
 from super_node.operations.fleet.roster import read_roster
 from super_node.remote.cluster import ClusterError
 from super_node.remote.link import LinkLost
-from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, Admin, LocalCluster
+from tests.cli.fleet.fleet_support import HOST, Admin
+from tests.support.local_cluster import IBAN, OTHER_IBAN, LocalCluster
 
 FLEET = f"""Name,URL,Owner,E-mail,IBAN,Size,group
 north-000,HOST/0,Ann Meyer,ann@example.org,{IBAN},2,north
@@ -38,7 +39,7 @@ def test_a_dry_run_prints_the_plan_and_writes_nothing(admin: Admin) -> None:
 
 def test_ids_are_the_names_or_readable(admin: Admin) -> None:
     admin.apply("name\ncafé-müller\ncafe-muller\nnode-1\ndefault\n東京 1\n東京 2\nA/b\n")
-    ids = {each.name: each.id for each in admin.cluster.roster().followers.values()}
+    ids = {each.name: each.id for each in read_roster(admin.cluster).followers.values()}
     assert (ids["cafe-muller"], ids["node-1"], ids["A/b"]) == ("cafe-muller", "node_1", "a-b")
     assert ids["café-müller"].startswith("cafe-muller-")
     assert ids["default"].startswith("default-")
@@ -129,7 +130,7 @@ def test_a_fractional_weight_is_refused_with_its_factor(admin: Admin) -> None:
     text = "name,weight\na,2.5\nb,0.25\nc,\n"
     assert "--scale-weights 4" in admin.errors(text)[2, "weight"]
     admin.apply(text, "--scale-weights", "4")
-    assert [each.weight for each in admin.cluster.roster().followers.values()] == [10, 1, 4]
+    assert [each.weight for each in read_roster(admin.cluster).followers.values()] == [10, 1, 4]
 
 
 @pytest.mark.parametrize(("reward", "most"), [(10**6, 1000), (10, 10**6)])
@@ -142,15 +143,15 @@ def test_a_cluster_with_rules_9_keeps_its_bound_on_weights(tmp_path: Path, rewar
 def test_an_export_keeps_every_digit_of_a_weight(admin: Admin, suffix: str) -> None:
     weights, path = [10**18, 10**18 - 1, 2**53 + 1, 10**15 - 1], admin.folder / f"export{suffix}"
     admin.apply("name,weight\n" + "".join(f"s{at},{each}\n" for at, each in enumerate(weights)))
-    assert admin.cluster.fleet("export", path).code == 0
+    assert admin.cluster.command("fleet", "export", path).code == 0
     if suffix == ".xlsx":  # a spreadsheet keeps 15 digits of a number
         (column,) = (
             each for each in openpyxl.load_workbook(path).active.columns if each[0].value == "weight"
         )
         assert [each.value for each in column[1:]] == [*map(str, weights[:3]), weights[3]]
     other = LocalCluster()
-    assert other.fleet("apply", path).code == 0
-    assert [each.weight for each in other.roster().followers.values()] == weights
+    assert other.command("fleet", "apply", path).code == 0
+    assert [each.weight for each in read_roster(other).followers.values()] == weights
 
 
 @pytest.mark.parametrize(
@@ -164,7 +165,7 @@ def test_the_error_for_stakes_names_options_that_import_them(admin: Admin, stake
     text = f"name,weight\na,{stakes[0]}\nb,{stakes[1]}\n"
     (advice,) = {each.rpartition(": use ")[2] for each in admin.errors(text).values()}
     admin.apply(text, *advice.split())
-    assert [each.weight for each in admin.cluster.roster().followers.values()] == [
+    assert [each.weight for each in read_roster(admin.cluster).followers.values()] == [
         589193212274593,
         4 * 10**11,
     ]
@@ -200,7 +201,11 @@ def test_only_prune_retires_and_only_a_retirement_is_reversed(admin: Admin) -> N
     assert admin.errors("name\n", "--prune")
     assert [*admin.apply("name\na\nc\n", "--prune")] == [("retire", "b")]
     assert [*admin.apply("name\na\nb\nc\n")] == [("enroll", "b")]
-    assert [each.state for each in admin.cluster.roster().followers.values()] == ["left", "active", "active"]
+    assert [each.state for each in read_roster(admin.cluster).followers.values()] == [
+        "left",
+        "active",
+        "active",
+    ]
 
 
 def test_retired_followers_give_up_their_checks_for_room(
@@ -233,7 +238,7 @@ def test_secrets_come_from_the_environment_and_are_never_printed(
         monkeypatch.setenv("KEY", key)
         monkeypatch.setenv("TOKEN", token)
         printed += [admin.run(text, "--dry-run", "--json"), admin.run(text)]
-        check = admin.cluster.do.machine.ledger.terms.of("a").check
+        check = admin.cluster.machine.ledger.terms.of("a").check
         assert check is not None
         assert (check.headers, check.body) == ((("X-Key", key),), token)
         assert check.credentials == ("me:hunter2" if key == "hunter2" else "me:hunter%23%2F%3F%40%2541")
@@ -245,20 +250,23 @@ def test_secrets_come_from_the_environment_and_are_never_printed(
 
 def test_an_export_keeps_secrets_without_showing_them(admin: Admin) -> None:
     admin.apply("name,url,header\na,http://me:hunter@127.0.0.1:9/old,X-Key: hunter\n")
-    digest, exported = admin.cluster.roster().followers["a"].secrets, admin.cluster.fleet("export").out
+    digest, exported = (
+        read_roster(admin.cluster).followers["a"].secrets,
+        admin.cluster.command("fleet", "export").out,
+    )
     assert "hunter" not in exported
     assert [*admin.apply(exported.replace("/old", "/new"))["change", "a"]] == ["url"]
-    assert admin.cluster.roster().followers["a"].secrets == digest
+    assert read_roster(admin.cluster).followers["a"].secrets == digest
     assert [*admin.errors(exported.replace("X-Key: ${unchanged}", "X-Key: other"))] == [(2, "url")]
     assert [*Admin(admin.folder, LocalCluster()).errors(exported)] == [(2, "header")]
 
 
 def test_an_export_has_no_formulas_and_overwrites_only_on_request(admin: Admin) -> None:
     admin.apply("name\n=1+1\n")
-    assert admin.cluster.fleet("export").out.splitlines()[1].startswith("'=1+1,")
+    assert admin.cluster.command("fleet", "export").out.splitlines()[1].startswith("'=1+1,")
     target = admin.folder / "fleet.csv"
-    assert (admin.cluster.fleet("export", target).code, target.read_text()) == (1, "name\n=1+1\n")
-    assert admin.cluster.fleet("export", target, "--force").code == 0
+    assert (admin.cluster.command("fleet", "export", target).code, target.read_text()) == (1, "name\n=1+1\n")
+    assert admin.cluster.command("fleet", "export", target, "--force").code == 0
 
 
 def test_yaml_stays_text_and_takes_anchors(admin: Admin) -> None:
@@ -269,7 +277,7 @@ followers:
   - {name: 1.10, url: "tcp://127.0.0.1:9", send: "PING\\r\\n", text: ~}
 """
     admin.apply(text, suffix=".yaml")
-    first, second = admin.cluster.roster().followers.values()
+    first, second = read_roster(admin.cluster).followers.values()
     assert (first.id, first.group, first.weight, second.id) == ("0042", "no", 3, "1.10")
     assert first.check is not None
     assert second.check is not None
@@ -298,14 +306,14 @@ def test_list_filters_and_keeps_text_from_the_terminal(admin: Admin) -> None:
     admin.cluster.ok("FOLLOWER", "LEAVE", "0042")
 
     def listed(*options: str) -> list[tuple[str, str]]:
-        followers = json.loads(admin.cluster.fleet("list", "--json", *options).out)["followers"]
+        followers = json.loads(admin.cluster.command("fleet", "list", "--json", *options).out)["followers"]
         return [(each["name"], each["owner"]) for each in followers]
 
     assert listed("--owner", "jörg weiss") == [("Town Hall roof", "Jörg Weiß")]
     assert listed("--group", "North", "--down") == [("0042", "Ann Meyer")]
     assert (len(listed()), len(listed("--retired"))) == (4, 5)
-    assert "[red]\\u202ex" in admin.cluster.fleet("list").out
-    assert "'Ann Meyer'" in admin.cluster.fleet("list", "--owner", "Ann Meier").err
+    assert "[red]\\u202ex" in admin.cluster.command("fleet", "list").out
+    assert "'Ann Meyer'" in admin.cluster.command("fleet", "list", "--owner", "Ann Meier").err
 
 
 @pytest.mark.parametrize(("fault", "code"), [(LinkLost("the leader died"), 0), (KeyboardInterrupt(), 130)])
@@ -318,7 +326,7 @@ def test_a_fault_in_mid_run(admin: Admin, fault: BaseException, code: int) -> No
 
     admin.cluster.before = fail_once
     assert admin.run(FLEET).code == code
-    assert len(admin.cluster.roster().followers) == (1 if code else 3)
+    assert len(read_roster(admin.cluster).followers) == (1 if code else 3)
     assert admin.cluster.do("FLEET", "LEASE", "next", 0) == 0
 
 
@@ -326,28 +334,28 @@ def test_a_second_run_waits_and_a_stalled_run_is_stopped() -> None:
     cluster, waited = LocalCluster(), []
 
     def sleep(seconds: float) -> None:
-        cluster.do.now_ms += int(seconds * 1000)
+        cluster.now_ms += int(seconds * 1000)
 
-    first, second = (Lease(cluster, lambda: cluster.do.now_ms / 1000, sleep) for _ in range(2))
-    began = cluster.do.now_ms
+    first, second = (Lease(cluster, lambda: cluster.now_ms / 1000, sleep) for _ in range(2))
+    began = cluster.now_ms
     first.hold(list, lambda: waited.append("first"))
     second.hold(list, lambda: waited.append("second"))
-    assert (waited, cluster.do.now_ms - began) == (["second"], LEASE_MS)
+    assert (waited, cluster.now_ms - began) == (["second"], LEASE_MS)
     with pytest.raises(ClusterError, match="took over"):
         first.apply([["FOLLOWER", "SET", "a", "ENROLL"]], print)
-    assert not cluster.roster().followers
+    assert not read_roster(cluster).followers
 
 
 def test_a_run_reads_again_if_another_may_have_come_and_gone() -> None:
     cluster = LocalCluster()
 
     def stall_once(_count: int) -> None:
-        if not cluster.roster().followers:
-            cluster.do.now_ms += LEASE_MS + 1
+        if not read_roster(cluster).followers:
+            cluster.now_ms += LEASE_MS + 1
             cluster.ok("FLEET", "LEASE", "other", 1000)
             cluster.ok("FOLLOWER", "SET", "a", "ENROLL")
             cluster.ok("FLEET", "LEASE", "other", 0)
         lease.renew()
 
-    lease = Lease(cluster, lambda: cluster.do.now_ms / 1000)
+    lease = Lease(cluster, lambda: cluster.now_ms / 1000)
     assert [*lease.hold(lambda: read_roster(cluster, stall_once), print).followers] == ["a"]

@@ -7,7 +7,9 @@ from pathlib import Path
 import pytest
 
 from super_node.operations.fleet.export import export
-from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, Admin, LocalCluster
+from super_node.operations.fleet.roster import read_roster
+from tests.cli.fleet.fleet_support import HOST, Admin
+from tests.support.local_cluster import IBAN, OTHER_IBAN, LocalCluster
 
 OLD = f"""name,url,owner,email,account,owner town,owner country,group,weight
 Roof,HOST/roof,Ann,ann@example.org,{IBAN},Bonn,DE,north,2
@@ -41,7 +43,7 @@ def in_browser(admin: Admin, command: str) -> None:
 
 
 def exported(admin: Admin) -> str:
-    return export(admin.cluster.roster(), ".csv").decode()
+    return export(read_roster(admin.cluster), ".csv").decode()
 
 
 @pytest.mark.parametrize("edit", EDITS)
@@ -95,6 +97,6 @@ def test_the_first_name_is_known_after_many_renames(admin: Admin) -> None:
 
 def test_the_protection_survives_a_snapshot(admin: Admin) -> None:
     in_browser(admin, EDITS[1])
-    machine = admin.cluster.do.machine
-    admin.cluster.do.machine = type(machine).load("test", machine.dump())
+    machine = admin.cluster.machine
+    admin.cluster.machine = type(machine).load("test", machine.dump())
     assert admin.errors(OLD) and admin.apply(OLD, *KEEP) == {}

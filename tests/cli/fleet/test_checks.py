@@ -12,7 +12,8 @@ import pytest
 
 from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.operations.fleet.sheet import read_fleet_table
-from tests.cli.fleet.fleet_support import HOST, Admin, LocalCluster, guide_sheets
+from tests.cli.fleet.fleet_support import HOST, Admin, guide_sheets, plan_of
+from tests.support.local_cluster import LocalCluster
 
 TLS, WS = "https://127.0.0.1", "ws://127.0.0.1"
 KEYS = "name,url,header,text\na,HOST/1,K: one,x\na,HOST/2,K: two,y\na,HOST/3,,z\n"
@@ -25,7 +26,7 @@ def admin(tmp_path: Path) -> Admin:
 
 def checks(admin: Admin) -> tuple[Endpoint, ...]:
     """Return the checks of the follower a, with their secrets."""
-    return admin.cluster.do.machine.ledger.terms.of("a").check.endpoints
+    return admin.cluster.machine.ledger.terms.of("a").check.endpoints
 
 
 def keys(admin: Admin) -> list[tuple[str, str | None, str | None]]:
@@ -43,7 +44,7 @@ def test_rows_with_one_name_are_one_follower_and_the_plan_says_so(admin: Admin) 
     plan = admin.run(text, "--dry-run").out
     assert "a: (none) -> 2" in plan[plan.index("! Number of checks") :]
     assert admin.apply(text, "--scale-weights", "0.1")["add", "a"]["checks"] == (None, 2)
-    a, _ = json.loads(admin.cluster.fleet("list", "--json").out)["followers"]
+    a, _ = json.loads(admin.cluster.command("fleet", "list", "--json").out)["followers"]
     assert (a["url"], a["urls"], a["owner"], a["weight"]) == (HOST, [HOST, "icmp://127.0.0.1"], "Ann", 3)
     assert admin.apply("name,url\nc,icmp://127.0.0.1\nc,HOST") == {("change", "a"): {"name": ("a", "c")}}
     assert admin.apply("name,url\nc,HOST")["change", "a"]["checks"] == (2, 1)
@@ -101,7 +102,7 @@ def test_a_new_row_without_a_url_is_pointed_to_push_reports(admin: Admin) -> Non
 
 def test_sorting_and_deleting_rows_moves_no_secret(admin: Admin) -> None:
     admin.apply(KEYS)
-    head, *rows = admin.cluster.fleet("export").out.splitlines()
+    head, *rows = admin.cluster.command("fleet", "export").out.splitlines()
     assert head.endswith(",redirects,send")  # as in 0.9.0
     for order in permutations(rows):
         assert admin.apply("\n".join([head, *order])) == {}
@@ -187,7 +188,7 @@ def test_cells_as_a_spreadsheet_saves_them(admin: Admin) -> None:
         book.active.append(["a", f"{TLS}/{at}", flag, statuses[at], "#N/A"])
     book.save(file)
     (admin.folder / "f.xlsx").write_bytes(file.getvalue())
-    assert admin.cluster.fleet("apply", admin.folder / "f.xlsx").code == 0
+    assert admin.cluster.command("fleet", "apply", admin.folder / "f.xlsx").code == 0
     assert [(each.insecure, each.statuses) for each in checks(admin)] == [
         (at < 4, "200,401") for at in range(8)
     ]
@@ -206,7 +207,7 @@ def test_an_older_cluster_takes_only_the_older_options(tmp_path: Path) -> None:
 def test_the_sheets_of_the_guide_are_valid(admin: Admin) -> None:
     """tests/proof/nodes/test_networks.py probes their services."""
     plans = [
-        admin.cluster.plan(read_fleet_table(text.encode(), f"f.{kind}")) for kind, text in guide_sheets()
+        plan_of(admin.cluster, read_fleet_table(text.encode(), f"f.{kind}")) for kind, text in guide_sheets()
     ]
     assert [each.errors for each in plans] == [[]] * 4
     assert [it.column for each in plans for it in each.warnings] == ["name", "connect", "name", "insecure"]

@@ -7,8 +7,10 @@ from pathlib import Path
 import pytest
 from openpyxl import Workbook
 
+from super_node.operations.fleet.roster import read_roster
 from super_node.tables.cells import Limits
-from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, Admin, LocalCluster, Result
+from tests.cli.fleet.fleet_support import HOST, Admin
+from tests.support.local_cluster import IBAN, OTHER_IBAN, LocalCluster, Result
 from tests.support.workbooks import text_cell, text_row, workbook_parts, zipped
 
 FLEET = [("name", "url"), ("a", f"{HOST}/a"), ("b", f"{HOST}/b")]
@@ -23,7 +25,7 @@ def admin(tmp_path: Path) -> Admin:
 
 def apply_bytes(admin: Admin, content: bytes, *options: str) -> Result:
     (admin.folder / "fleet").write_bytes(content)
-    return admin.cluster.fleet("apply", admin.folder / "fleet", *options)
+    return admin.cluster.command("fleet", "apply", admin.folder / "fleet", *options)
 
 
 def apply_book(admin: Admin, *options: str, **sheets: list[tuple[str, ...]]) -> Result:
@@ -33,15 +35,15 @@ def apply_book(admin: Admin, *options: str, **sheets: list[tuple[str, ...]]) -> 
         for row in rows:
             sheet.append(row)
     book.save(admin.folder / "fleet.xlsx")
-    return admin.cluster.fleet("apply", admin.folder / "fleet.xlsx", *options)
+    return admin.cluster.command("fleet", "apply", admin.folder / "fleet.xlsx", *options)
 
 
 def enrolled(admin: Admin) -> list[str]:
-    return [each.name for each in admin.cluster.roster().followers.values() if not each.retired]
+    return [each.name for each in read_roster(admin.cluster).followers.values() if not each.retired]
 
 
 def accounts(admin: Admin) -> dict[str, str]:
-    return {each.name: each.account for each in admin.cluster.roster().owners.values()}
+    return {each.name: each.account for each in read_roster(admin.cluster).owners.values()}
 
 
 def test_another_list_in_front_is_not_taken_for_the_fleet(admin: Admin) -> None:

@@ -8,8 +8,10 @@ from pathlib import Path
 import pytest
 
 from super_node.machine.machine import Machine
+from super_node.operations.fleet.roster import read_roster
 from super_node.runtime.rules import NEWEST
-from tests.cli.fleet.fleet_support import Admin, LocalCluster
+from tests.cli.fleet.fleet_support import Admin
+from tests.support.local_cluster import LocalCluster
 
 ROW = "a,https://127.0.0.1:9/,Ann,$.height 5"
 COLUMNS = [
@@ -28,7 +30,7 @@ def upgraded(folder: Path, *versions: int) -> Admin:
     admin.apply(f"name,url,owner,fresh\n{ROW}")
     for version in versions:
         admin.cluster.ok("~RULES", version)
-    admin.cluster.do.machine = Machine.load("test", [*admin.cluster.do.machine.dump()])
+    admin.cluster.machine = Machine.load("test", [*admin.cluster.machine.dump()])
     return admin
 
 
@@ -41,7 +43,7 @@ def test_a_service_of_0_9_changes_only_on_request(
     admin = upgraded(tmp_path, NEWEST)
     assert admin.apply(old) == {}
     assert admin.apply(renamed) == upgraded(tmp_path, 10, NEWEST).apply(old) != {}
-    assert admin.apply(admin.cluster.fleet("export").out) == {}
+    assert admin.apply(admin.cluster.command("fleet", "export").out) == {}
 
 
 def test_a_later_service_takes_the_plain_column(tmp_path: Path) -> None:
@@ -60,7 +62,7 @@ def test_own_data_need_not_be_text_or_in_one_column(tmp_path: Path) -> None:
 def test_a_placeholder_is_an_empty_cell(tmp_path: Path, placeholder: str) -> None:
     admin = Admin(tmp_path, LocalCluster())
     admin.apply(f"name,url,connect\na,HOST,127.0.0.2\nb,HOST,{placeholder}")
-    checks = [each.checks[0] for each in admin.cluster.roster().followers.values()]
+    checks = [each.checks[0] for each in read_roster(admin.cluster).followers.values()]
     assert [each.get("connect") for each in checks] == ["127.0.0.2", None]
     assert [*admin.errors("name,url,check connect\nc,HOST,not an address")] == [(2, "connect")]
 

@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.cli.fleet.fleet_support import Admin, LocalCluster
+from super_node.operations.fleet.roster import read_roster
+from tests.cli.fleet.fleet_support import Admin
+from tests.support.local_cluster import LocalCluster
 
 HEAD = "name,owner,Account holder,Owner street,Owner house number,Owner ZIP,Owner city,Owner country\n"
 ANN = "Meyer AG,Seestraße,12,01067,Dresden,de\n"
@@ -22,7 +24,7 @@ def admin(tmp_path: Path) -> Admin:
 
 
 def details(admin: Admin) -> tuple[str, ...]:
-    ann = admin.cluster.roster().owner("Ann")
+    ann = read_roster(admin.cluster).owner("Ann")
     return ann.holder, ann.street, ann.building, ann.postcode, ann.town, ann.country
 
 
@@ -40,7 +42,7 @@ def test_a_missing_column_changes_nothing_and_an_empty_cell_clears(admin: Admin)
     }
     admin.apply(f"{HEAD}a,Ann,,,,,,\n")
     assert not any(details(admin))
-    assert "holder" not in admin.cluster.fleet("export").out
+    assert "holder" not in admin.cluster.command("fleet", "export").out
 
 
 @pytest.mark.parametrize(
@@ -64,5 +66,9 @@ def test_a_sale_warns_of_the_former_owners_details(admin: Admin) -> None:
 @pytest.mark.parametrize("suffix", [".csv", ".xlsx", ".yaml"])
 def test_an_export_carries_the_details_to_another_cluster(admin: Admin, suffix: str) -> None:
     path, other = admin.folder / f"export{suffix}", Admin(admin.folder, LocalCluster())
-    assert admin.cluster.fleet("export", path).code == other.cluster.fleet("apply", path).code == 0
+    assert (
+        admin.cluster.command("fleet", "export", path).code
+        == other.cluster.command("fleet", "apply", path).code
+        == 0
+    )
     assert details(other) == STORED

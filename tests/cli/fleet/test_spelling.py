@@ -11,10 +11,12 @@ import pytest
 from super_node.checks.content import compare
 from super_node.cli.main import main
 from super_node.operations.fleet.export import as_csv, export
+from super_node.operations.fleet.roster import read_roster
 from super_node.runtime.rules import NEWEST, Rules
-from tests.cli.fleet.fleet_support import HOST, Admin, LocalCluster
+from tests.cli.fleet.fleet_support import HOST, Admin
 from tests.cli.fleet.test_checks import checks, warnings
 from tests.ledger.ledger_driver import Driver
+from tests.support.local_cluster import LocalCluster
 from tests.support.services import page, service
 from tests.web.browsing import network
 
@@ -30,7 +32,7 @@ def sheet(**cells: str) -> str:
 
 
 def is_stable(admin: Admin, text: str) -> bool:
-    return admin.apply(text) == admin.apply(export(admin.cluster.roster(), ".csv").decode()) == {}
+    return admin.apply(text) == admin.apply(export(read_roster(admin.cluster), ".csv").decode()) == {}
 
 
 @pytest.mark.parametrize(
@@ -132,11 +134,12 @@ def test_a_doubtful_value_applies_with_a_warning(admin: Admin, column: str, type
     assert (column in warnings(admin, sheet(**{column: typed}))) == warns
 
 
+@pytest.mark.process
 def test_the_form_the_trial_and_the_command_agree(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture
 ) -> None:
     def trial(*words: str) -> tuple[str, int]:
-        main(["fleet", "test", *words, "--json", "--config", str(net.nodes.cluster.config)])
+        main(["fleet", "test", *words, "--json", "--config", str(net.config)])
         result = json.loads(capsys.readouterr().out)
         return result["result"], len(result["warnings"])
 

@@ -24,15 +24,15 @@ NOW = "--owed", "--back-pay"
 
 
 @pytest.fixture
-def office(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Office:
+def office(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Office:
     """The first day has paid nothing. After an excuse, Ann has 100 EUR of back pay and Bob 200."""
     monkeypatch.chdir(tmp_path)
-    made = Office(tmp_path, capsys)
+    made = Office(tmp_path)
     set_plan(made, "pool: 300, steps: {90: 1}")
-    begins_at = made.cluster.do.now_ms
+    begins_at = made.cluster.now_ms
     made.pay("first", "--period", made.day(a=3, b=3))
     made.cluster.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault")
-    made.cluster.do.now_ms += 1
+    made.cluster.now_ms += 1
     return made
 
 
@@ -47,9 +47,9 @@ def test_after_a_change_of_currency_owed_pays_it(office: Office) -> None:
 
 
 def test_a_restored_list_may_have_paid_it(office: Office) -> None:
-    backup = Machine.load("test", office.cluster.do.machine.dump())
+    backup = Machine.load("test", office.cluster.machine.dump())
     office.pay("rest", *NOW, "--xlsx", "rest.xlsx")
-    office.cluster.do.machine = backup
+    office.cluster.machine = backup
     office.ledger = backup.ledger
     _add_lists(backup.ledger, backup.context(), Settings(), ["rest.xlsx"])
     second = office.pay("second", "--period", office.day())
@@ -112,6 +112,6 @@ def test_more_than_is_due_reaches_no_file(office: Office, amount: str, problem: 
 
 
 def test_older_rules_begin_no_payout(office: Office) -> None:
-    office.cluster.do.machine.rules = Rules.BOOKS
+    office.cluster.machine.rules = Rules.BOOKS
     assert "0.11.0" in office.run("payout", "rest", *NOW).err
     assert "rest" not in office.ledger.payouts

@@ -24,14 +24,14 @@ from tests.support.cluster import ROOT
 @pytest.fixture
 def years(office: Office) -> tuple[str, str]:
     """The first year ends with open payments, a bonus and a debt."""
-    year = datetime.fromtimestamp(office.cluster.do.now_ms / 1000, UTC).year
+    year = datetime.fromtimestamp(office.cluster.now_ms / 1000, UTC).year
     office.pay("first", "--period", office.day())
     office.pay("first", "--paid")
     office.pay("second", "--period", office.day(), "--sepa", "second.xml")
     adjust(office, "ann", "-7.01", "fee")
     adjust(office, "bob", "1234.50", "bonus")
     office.cluster.ok("MONEY", "ADJUST", "bob", "1.000", "KWD", "another currency", "dinar")
-    office.cluster.do.now_ms = 1000 * int(datetime(year + 1, 1, 1, tzinfo=UTC).timestamp())
+    office.cluster.now_ms = 1000 * int(datetime(year + 1, 1, 1, tzinfo=UTC).timestamp())
     office.pay("second", "--paid")
     shown(office, "money", "return", payments(office, "second", "id")["bob"], "--reason", '=closed, "gone"')
     office.pay("rest", "--owed", "--currency", "EUR")
@@ -78,5 +78,5 @@ def test_all_formats_have_the_years_rows(
 
 def test_an_owners_login_gets_only_its_own_entries(office: Office) -> None:
     office.pay("first", "--period", office.day())
-    reply = office.cluster.do.machine.read(b"~FOR owner.ann owner:ann MONEY ENTRIES 0 bob".split(), 0)
+    reply = office.cluster.machine.read(b"~FOR owner.ann owner:ann MONEY ENTRIES 0 bob".split(), 0)
     assert b'"ann"' in reply and b"bob" not in reply

@@ -19,10 +19,10 @@ from super_node.ledger.money import booking
 from super_node.operations.payouts import period_payout
 from super_node.pay.record import verify
 from super_node.runtime.rules import Rules
-from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN
 from tests.cli.payouts.test_period_payout import POOL, Office, amounts
 from tests.cli.payouts.test_period_payout import office as office
 from tests.pay.test_statement import text_of
+from tests.support.local_cluster import IBAN, OTHER_IBAN
 
 NEW_IBAN, NOT_SEPA = "BE68539007547034", "TR330006100519786457841326"
 
@@ -74,11 +74,7 @@ def terminal(answer: str) -> Iterator[None]:
 
 @contextmanager
 def logged_in(office: Office, user: str) -> Iterator[None]:
-    do = office.cluster.do
-    with mock.patch.object(
-        office.cluster, "do", wraps=lambda *words: do("~BY", user, "admin", *words)
-    ) as wrapped:
-        wrapped.machine, wrapped.now_ms = do.machine, do.now_ms
+    with mock.patch.object(office.cluster, "user", user):
         yield
 
 
@@ -253,7 +249,7 @@ def test_fewer_decimals_leave_the_cents_in_the_books(office: Office) -> None:
 
 def test_the_totals_of_a_year_continue_those_of_the_year_before(office: Office) -> None:
     office.pay("first", "--period", office.day())
-    office.cluster.do.now_ms += 60 * DAY_MS  # from November to January
+    office.cluster.now_ms += 60 * DAY_MS  # from November to January
     office.pay("first", "--paid")
     adjust(office, "ann", "5")
     assert balances(office, "ann", "--year", "2023") == {"ann": ("100.00", "0.00", "100.00", "0.00")}
@@ -335,7 +331,7 @@ def test_a_weight_may_be_a_stake(office: Office) -> None:
 @pytest.mark.parametrize("misses", [6, 10])
 def test_an_excuse_never_lowers_the_pay(office: Office, misses: int) -> None:
     set_plan(office, "pool: 300")
-    begins_at, period = office.cluster.do.now_ms, office.day(a=misses)
+    begins_at, period = office.cluster.now_ms, office.day(a=misses)
     office.cluster.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault", "FOLLOWER", "a")
     assert office.amounts("first", "--period", period) == {"ann": "100.00", "bob": "200.00"}
 
@@ -345,7 +341,7 @@ def test_back_pay_draws_first_on_its_own_period(
     office: Office, pool: int, earned: str, cost: str | None
 ) -> None:
     set_plan(office, f"rate: 100, pool: {pool}, steps: {{90: 1}}")
-    begins_at = office.cluster.do.now_ms
+    begins_at = office.cluster.now_ms
     office.pay("first", "--period", office.day(a=2))
     office.cluster.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault")
     second = office.pay("second", "--period", office.day())
@@ -364,7 +360,7 @@ def test_a_second_user_approves_and_a_new_account_needs_approval_again(office: O
         1
     ] * 3
     assert office.run("money", "confirm", payments(office, "first", "id")["ann"]).code == 1
-    assert "approved" in office.cluster.do.machine.read([b"PERIOD", b"PAGE", b"first", b"0"], 0)
+    assert "approved" in office.cluster.machine.read([b"PERIOD", b"PAGE", b"first", b"0"], 0)
     for account in (NEW_IBAN, None):
         with logged_in(office, "treasurer"):
             assert not office.pay("first", "--approve")["needs_approval"]
@@ -418,7 +414,7 @@ def test_the_first_export_recomputes_the_amounts(office: Office, ann: str, bob: 
 
 def test_a_later_excuse_or_first_owner_does_not_block_the_export(office: Office) -> None:
     office.cluster.ok("FOLLOWER", "JOIN", "c", "1.0")
-    begins_at = office.cluster.do.now_ms
+    begins_at = office.cluster.now_ms
     office.pay("first", "--period", office.day(a=2))
     office.cluster.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault")
     office.cluster.ok("FOLLOWER", "SET", "c", "OWNER", "ann")
@@ -448,7 +444,7 @@ def test_a_large_payout_is_booked_in_pieces(office: Office, monkeypatch: pytest.
 
 
 def test_the_payouts_of_0_9_0_migrate_and_keep_their_files(office: Office) -> None:
-    machine = office.cluster.do.machine
+    machine = office.cluster.machine
     machine.rules = Rules.PERIODS
     office.plan(POOL.replace("pool: 300", "pool: 500, minimum: 150"))
     for name in "cd":
@@ -478,7 +474,7 @@ def test_the_payouts_of_0_9_0_migrate_and_keep_their_files(office: Office) -> No
 
 def test_odd_results_of_0_9_0_migrate_without_harm(office: Office) -> None:
     do = office.cluster.do
-    do.machine.rules = Rules.PERIODS
+    office.cluster.machine.rules = Rules.PERIODS
     office.cluster.ok("FOLLOWER", "JOIN", "c", "1.0")
     zero = dict.fromkeys(("budget", "carried_in", "back_pay", "total", "carried", "remainder"), "0.00")
     for name, copies in (("empty", 0), ("twice", 2)):

@@ -10,11 +10,11 @@ import pytest
 from super_node.machine.machine import Machine
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST, Rules
-from tests.cli.fleet.fleet_support import IBAN
 from tests.cli.payouts.test_books import NEW_IBAN, payments, set_plan, shown
 from tests.cli.payouts.test_books import in_the_folder as in_the_folder
 from tests.cli.payouts.test_period_payout import POOL, Office
 from tests.cli.payouts.test_period_payout import office as office
+from tests.support.local_cluster import IBAN
 
 STORED = """pool: 600, rate: 1.1250, cap: 500, steps: {0.5%: 0.125},
     budgets: {g: {pool: 7}, h: {rate: 2, steps: {9: 1}}}"""
@@ -100,7 +100,7 @@ def test_a_reader_gets_a_file_unless_it_lacks_approval(office: Office, needs_app
 
 def test_a_second_mark_covers_what_0_10_left_due_of_a_payout_of_0_9(office: Office) -> None:
     cluster = office.cluster
-    cluster.do.machine.rules = Rules.PERIODS
+    cluster.machine.rules = Rules.PERIODS
     cluster.ok("OWNER", "SET", "bob", "ACCOUNT", "bob@example.org")
     office.pay("first", "--period", office.day(), "--sepa", "a.xml")
     cluster.ok("~RULES", int(Rules.BOOKS))
@@ -110,7 +110,7 @@ def test_a_second_mark_covers_what_0_10_left_due_of_a_payout_of_0_9(office: Offi
     for state in ("due", "paid"):
         office.pay("first", "--paid")
         cluster.ok("~RULES", NEWEST)
-        cluster.do.machine = Machine.load("test", [*cluster.do.machine.dump()])
+        cluster.machine = Machine.load("test", [*cluster.machine.dump()])
         assert payments(office, "first") == {"ann": state, "bob": "paid"}
 
 

@@ -55,7 +55,7 @@ def test_the_memory_does_not_grow_with_the_lines_of_payouts(
 ) -> None:
     """MongoDB has nothing, so all rows also wait in the outbox."""
     monkeypatch.setattr(page_file, "WRITE_BYTES", 4096)
-    machine, services = office.cluster.do.machine, 256
+    machine, services = office.cluster.machine, 256
     for number in range(services):
         office.cluster.ok("FOLLOWER", "SET", f"service-{number}", "ENROLL", "OWNER", "ann")
     periods, sizes = [office.day() for _ in range(4)], []

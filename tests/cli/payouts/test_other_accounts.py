@@ -10,11 +10,11 @@ from super_node.clients.accounts import verify
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.owner_commands import abbreviated, parse_account
 from super_node.runtime.rules import Rules
-from tests.cli.fleet.fleet_support import IBAN
 from tests.cli.payouts.test_books import in_the_folder as in_the_folder
 from tests.cli.payouts.test_books import logged_in, payments, set_plan, shown, transfers
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office
+from tests.support.local_cluster import IBAN
 
 
 @pytest.mark.parametrize(

@@ -6,24 +6,26 @@ from __future__ import annotations
 import errno
 import json
 import re
+import signal
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 from unittest import mock
 
 import openpyxl
 import pytest
 
 import super_node
+from super_node.commands import Reply, Words
 from super_node.ledger.points import payouts
-from super_node.raft import RaftNode
 from super_node.raft.worker.requests import UNKNOWN_COMMAND
+from super_node.runtime.asking import fields
 from tests.support.cluster import ROOT, Cluster
 from tests.support.fake_nodes import FakeError, fake_cluster
-from tests.support.nodes import Nodes, through
-from tests.support.waiting import eventually
+from tests.support.local_cluster import Result
+from tests.support.local_network import LocalNetwork
 
 FOLLOWERS = 300
 
@@ -31,21 +33,14 @@ FOLLOWERS = 300
 class Fleet:
     """A cluster whose followers f-1 to f-300 have 1 to 300 points, and earn nothing more."""
 
-    def __init__(self, nodes: Nodes) -> None:
-        self.config = nodes.cluster.config
-        self.node: RaftNode = nodes.leader()
-        policy = lambda: through(self.node, ("FOLLOWER", "JOIN", "f-1", "1.0"))[0].startswith(b"OK")  # noqa: E731
-        eventually(policy, "a policy", 10)
-        names = [f"f-{n}" for n in range(1, FOLLOWERS + 1)]
-        through(self.node, *[("FOLLOWER", "JOIN", name, "1.0") for name in names])
-        through(
-            self.node,
-            *[("REWARD", "ADJUST", f"f-{n}", str(n), "a gift", "x") for n in range(1, FOLLOWERS + 1)],
-        )
+    def __init__(self, local: LocalNetwork) -> None:
+        self.config, self.cluster = local.config, local.cluster
+        for number in range(1, FOLLOWERS + 1):
+            self.cluster.ok("FOLLOWER", "JOIN", f"f-{number}", "1.0")
+            self.cluster.ok("REWARD", "ADJUST", f"f-{number}", number, "a gift", "x")
 
     def balance(self, number: int) -> int:
-        found: int = through(self.node, ("REWARD", "BALANCE", f"f-{number}"))[0]
-        return found
+        return int(self.cluster.ask("REWARD", "BALANCE", f"f-{number}"))
 
     def begin(self, name: str, *more: str) -> subprocess.Popen[str]:
         command = [sys.executable, "super_node.py", "payout", name, "--config", str(self.config), *more]
@@ -58,41 +53,20 @@ class Fleet:
         return json.loads(out)
 
 
-class Typed(NamedTuple):
-    """What a command has printed."""
-
-    code: int
-    out: str
-    errors: str
-
-    @property
-    def json(self) -> Any:
-        return json.loads(self.out)
-
-
-Type = Callable[..., Typed]
+Type = Callable[..., Result]
 
 
 @pytest.fixture
-def typed(fleet: Fleet, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Type:
+def typed(local: LocalNetwork, fleet: Fleet, monkeypatch: pytest.MonkeyPatch) -> Type:
     """Runs a command of super_node.py in this process."""
     monkeypatch.setattr(payouts, "PIECE", 100)
-
-    def run(*words: str) -> Typed:
-        return Typed(super_node.main([*words, "--config", str(fleet.config)]), *capsys.readouterr())
-
-    return run
+    return local.run
 
 
 @pytest.fixture
-def fleet(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Fleet]:
-    monkeypatch.setattr(payouts, "PIECE", 1)  # so that a payout takes a while
-    nodes = Nodes(tmp_path, 1, rewards={"interval_ms": 60_000})
-    nodes.start()
-    try:
-        yield Fleet(nodes)
-    finally:
-        nodes.stop()
+def fleet(local: LocalNetwork, monkeypatch: pytest.MonkeyPatch) -> Fleet:
+    monkeypatch.setattr(payouts, "PIECE", 1)  # so that a payout has many steps
+    return Fleet(local)
 
 
 DUE = [(f"f-{n}", n) for n in range(1, FOLLOWERS + 1)]
@@ -103,33 +77,40 @@ def listed(told: Any) -> list[tuple[str, int]]:
     return [(each["follower"], each["points"]) for each in told["claims"]]
 
 
+@pytest.mark.process
 def test_killed_in_the_middle_and_run_again_it_pays_every_point_once(fleet: Fleet) -> None:
-    process = fleet.begin("2026-11", "--json")
-    eventually(lambda: fleet.balance(1) == 0, "the first claim", 60)
-    process.kill()
-    process.communicate()
+    apply = fleet.cluster.apply
+
+    def kill_after_the_first_claim(commands: list[Words]) -> list[Reply]:
+        replies = apply(commands)
+        if fleet.cluster.machine.ledger.known("f-1").claimed:
+            process.kill()
+        return replies
+
+    with mock.patch.object(fleet.cluster, "apply", kill_after_the_first_claim):
+        process = fleet.begin("2026-11", "--json")
+        process.communicate()
+    assert process.returncode == -signal.SIGKILL
     assert fleet.balance(FOLLOWERS) == FOLLOWERS, "it was over before it was killed"
     second = fleet.finish(fleet.begin("2026-11", "--json"))
     assert listed(second) == DUE
     assert second["state"] == "continued" and 1 <= second["claimed_before"] < FOLLOWERS
     assert {fleet.balance(n) for n in (1, 150, FOLLOWERS)} == {0}
-    through(fleet.node, ("REWARD", "ADJUST", "f-1", "7", "a gift", "y"))
+    fleet.cluster.ok("REWARD", "ADJUST", "f-1", "7", "a gift", "y")
     third = fleet.finish(fleet.begin("2026-11", "--json"))
     assert listed(third) == DUE and third["state"] == "complete"
     assert fleet.balance(1) == 7
 
 
+@pytest.mark.process
 def test_two_at_the_same_time_pay_every_point_once_and_one_calls_it_new(fleet: Fleet) -> None:
     both = [
         fleet.finish(each) for each in [fleet.begin("2026-11", "--json"), fleet.begin("2026-11", "--json")]
     ]
     assert [listed(each) for each in both] == [DUE, DUE]
     assert [each["state"] for each in both].count("new") == 1
-    claims = through(fleet.node, *[("FOLLOWER", "INFO", f"f-{n}") for n in (1, 150, FOLLOWERS)])
-    found = [dict(zip(info[::2], info[1::2], strict=True)) for info in claims]
-    assert [(each[b"claimed"], each[b"balance"]) for each in found] == [
-        (1, 0), (150, 0), (FOLLOWERS, 0),
-    ]  # fmt: skip
+    infos = [fields(fleet.cluster.ask("FOLLOWER", "INFO", f"f-{n}")) for n in (1, 150, FOLLOWERS)]
+    assert [(info["claimed"], info["balance"]) for info in infos] == [(1, 0), (150, 0), (FOLLOWERS, 0)]
 
 
 def test_typed_again_it_says_since_when_it_is_complete_and_that_nothing_is_taken(typed: Type) -> None:
@@ -137,17 +118,17 @@ def test_typed_again_it_says_since_when_it_is_complete_and_that_nothing_is_taken
     assert first.out == "follower,points\nf-299,299\nf-300,300\n"
     said = re.compile(r"complete since \d{4}-\d\d-\d\d \d\d:\d\d UTC, nothing taken now")
     again = typed("payout", "2026-11", "--csv")
-    assert again.out == first.out and said.search(again.errors)
-    assert "the first run wanted it: --min 299, with the cluster's own nodes" in again.errors
+    assert again.out == first.out and said.search(again.err)
+    assert "the first run wanted it: --min 299, with the cluster's own nodes" in again.err
     table, told = typed("payout", "2026-11"), typed("payout", "2026-11", "--json").json
-    assert said.search(table.out) and said.search(table.errors) and said.search(told["note"])
+    assert said.search(table.out) and said.search(table.err) and said.search(told["note"])
     assert "--paid" in table.out and "--undo" in table.out
 
 
 def test_nothing_goes_to_standard_error_when_all_is_well(typed: Type) -> None:
     for words in ("a --dry-run --csv", "a --min 299 --csv", "a --undo", "b --min 299 --json", "b --paid"):
         done = typed("payout", *words.split())
-        assert (done.code, done.errors) == (0, ""), words
+        assert (done.code, done.err) == (0, ""), words
 
 
 def test_a_dry_run_shows_the_list_and_claims_nothing(fleet: Fleet, typed: Type) -> None:
@@ -165,12 +146,12 @@ def test_an_undone_payout_gives_the_points_back_once(fleet: Fleet, typed: Type) 
         assert (listed(undone), undone["state"]) == ([("f-299", 299), ("f-300", 300)], "undone")
         assert note in undone["note"]
         assert fleet.balance(300) == 300
-    assert "was undone: take another name" in typed("payout", "2026-11x").errors
+    assert "was undone: take another name" in typed("payout", "2026-11x").err
     assert typed("payouts", "--json").json["payouts"][0]["state"] == "undone"
 
 
 def test_a_paid_payout_says_so_and_stays(fleet: Fleet, typed: Type) -> None:
-    assert "never begun" in typed("payout", "2026-11", "--paid").errors
+    assert "never begun" in typed("payout", "2026-11", "--paid").err
     typed("payout", "2026-11", "--min", "299")
     (found,) = typed("payouts", "--json").json["payouts"]
     assert (found["state"], found["followers"], found["points"], found["min"]) == ("to pay", 2, 599, 299)
@@ -182,9 +163,8 @@ def test_a_paid_payout_says_so_and_stays(fleet: Fleet, typed: Type) -> None:
 
 
 def test_a_spreadsheet_names_its_payout(fleet: Fleet, typed: Type, tmp_path: Path) -> None:
-    through(
-        fleet.node, ("FOLLOWER", "JOIN", "0042", "1.0"), ("REWARD", "ADJUST", "0042", "500", "a gift", "x")
-    )
+    fleet.cluster.ok("FOLLOWER", "JOIN", "0042", "1.0")
+    fleet.cluster.ok("REWARD", "ADJUST", "0042", "500", "a gift", "x")
     file = tmp_path / "november.xlsx"
     for more, name in ((["--dry-run"], "dry run of payout"), ([], "payout")):
         assert typed("payout", "2026-11", "--min", "300", "--xlsx", str(file), *more).code == 0
@@ -252,9 +232,9 @@ def test_a_new_name_that_differs_only_in_case_or_spacing_gets_a_warning(typed: T
     typed("payout", "Nov 2026", "--min", "300")
     for words in (("nov 2026", "--dry-run"), ("Nov2026", "--dry-run"), ("NOV  2026 ", "--min", "299")):
         done = typed("payout", *words, "--csv")
-        assert done.code == 0 and "warning" in done.errors and "'Nov 2026'" in done.errors
+        assert done.code == 0 and "warning" in done.err and "'Nov 2026'" in done.err
     for name in ("Nov 2026", "NOV  2026 ", "Dec 2026"):
-        assert "warning" not in typed("payout", name, "--dry-run").errors
+        assert "warning" not in typed("payout", name, "--dry-run").err
 
 
 def test_nothing_is_claimed_if_the_spreadsheet_cannot_be_written(
@@ -264,15 +244,17 @@ def test_nothing_is_claimed_if_the_spreadsheet_cannot_be_written(
     full_disk.return_value.__enter__.return_value.write.side_effect = OSError(errno.ENOSPC, "No space left")
     monkeypatch.setattr("super_node.runtime.private_files.tempfile", mock.Mock(TemporaryFile=full_disk))
     done = typed("payout", "2026-11", "--xlsx", str(tmp_path / "list.xlsx"))
-    assert done.code == 1 and "list.xlsx" in done.errors and fleet.balance(300) == 300
+    assert done.code == 1 and "list.xlsx" in done.err and fleet.balance(300) == 300
 
 
 def test_payouts_lists_an_own_claim_until_it_is_marked_as_paid(
     fleet: Fleet, typed: Type, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("super_node.ledger.points.own_claims.CLAIMS_A_PAGE", 2)
-    through(fleet.node, ("OWNER", "SET", "ann"), ("FOLLOWER", "SET", "f-7", "OWNER", "ann"))
-    through(fleet.node, *[("REWARD", "CLAIM", f"f-{n}", str(n), "[/bill]") for n in (7, 8, 9)])
+    fleet.cluster.ok("OWNER", "SET", "ann")
+    fleet.cluster.ok("FOLLOWER", "SET", "f-7", "OWNER", "ann")
+    for number in (7, 8, 9):
+        fleet.cluster.ok("REWARD", "CLAIM", f"f-{number}", number, "[/bill]")
     shown = typed("payouts").out
     assert re.search(r"f-7 +ann +\[/bill\] +7 +\d{4}-", shown) and "payouts --paid FOLLOWER" in shown
     for _ in range(2):
@@ -282,4 +264,4 @@ def test_payouts_lists_an_own_claim_until_it_is_marked_as_paid(
             ("f-9", None, "[/bill]", 9),
         ]
     unknown = typed("payouts", "--paid", "f-7", "other")
-    assert unknown.code == 1 and "'other'" in unknown.errors
+    assert unknown.code == 1 and "'other'" in unknown.err

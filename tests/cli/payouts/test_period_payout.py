@@ -16,18 +16,14 @@ from unittest import mock
 import pytest
 
 import super_node
-from super_node.fleet.calendar import due_plan
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.money.period_commands import due_closing
 from super_node.operations.payouts.periods import period_name
 from super_node.remote.cluster import ClusterError
 from super_node.remote.link import LinkLost
 from super_node.runtime.rules import Rules
-from super_node.settings import PayoutSettings
-from tests.cli.fleet.fleet_support import IBAN, OTHER_IBAN, LocalCluster, Result
 from tests.pay.payments import ADDRESS, TOKEN
 from tests.support.cluster import ROOT
-from tests.support.policy import policy_json
+from tests.support.local_cluster import IBAN, OTHER_IBAN, LocalCluster, Result
 
 TURN_MS = DAY_MS // 10
 PAYER = f"payer_name: Net, payer_iban: {IBAN}"
@@ -37,13 +33,11 @@ POOL = "payouts: {period: day, currency: EUR, pool: 300, steps: {90: 1}, " + PAY
 class Office:
     """A cluster with daily periods of ten turns. Ann owns a and Bob owns b, which has the weight 2."""
 
-    def __init__(self, folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
-        self.folder, self._capsys = folder, capsys
-        self.policy = {"interval_ms": TURN_MS, "ban_threshold": 1000}
-        self.cluster = cluster = LocalCluster(**self.policy)
-        self.ledger = cluster.do.machine.ledger
-        cluster.do.now_ms += DAY_MS - cluster.do.now_ms % DAY_MS
-        cluster.ok(*due_plan(self.ledger.periods, PayoutSettings(period="day"), cluster.do.now_ms))
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.cluster = cluster = LocalCluster(interval_ms=TURN_MS, ban_threshold=1000)
+        self.ledger = cluster.machine.ledger
+        cluster.begin_periods()
         cluster.ok("OWNER", "SET", "ann", "NAME", "=Ann", "ACCOUNT", IBAN)
         cluster.ok("OWNER", "SET", "bob", "ACCOUNT", OTHER_IBAN)
         cluster.ok("FOLLOWER", "SET", "a", "ENROLL", "OWNER", "ann")
@@ -55,24 +49,10 @@ class Office:
 
     def day(self, **misses: int) -> str:
         """Live a day in which these followers miss their first turns. Return the period's name."""
-        cluster = self.cluster
-        for turn in range(10):
-            number = self.ledger.intervals.last + 1
-            cluster.ok("~OPEN", number, cluster.do.now_ms + TURN_MS, 1, policy_json(**self.policy))
-            for name in [each for each in self.ledger.intervals.open.turns if each != "node-1"]:
-                if turn >= misses.get(name, 0):
-                    cluster.ok("FOLLOWER", "REPORT", name, number, "")
-            cluster.do.now_ms += TURN_MS
-            cluster.ok("~CLOSE", number, 1, 0, "node-1")
-        while closing := due_closing(self.ledger, cluster.do.now_ms):
-            cluster.ok("~FINISH", closing.number)
-        return self.ledger.periods.in_order[self.ledger.periods.closed - 1].name
+        return self.cluster.close_period(misses)
 
     def run(self, *words: str | Path) -> Result:
-        module = "period_report" if words[0] == "rewards" else words[0]
-        with mock.patch(f"super_node.cli.payouts.{module}.connect", return_value=self.cluster):
-            code = super_node.main([*map(str, words), "--config", str(self.folder / "config.yaml")])
-        return Result(code, *self._capsys.readouterr())
+        return self.cluster.command(*words, config=self.folder / "config.yaml")
 
     def pay(self, name: str, *options: str | Path) -> dict[str, Any]:
         result = self.run("payout", name, "--json", *options)
@@ -88,8 +68,8 @@ def amounts(payout: dict[str, Any], field: str = "amount") -> dict[str, str]:
 
 
 @pytest.fixture
-def office(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Office:
-    return Office(tmp_path, capsys)
+def office(tmp_path: Path) -> Office:
+    return Office(tmp_path)
 
 
 def test_a_period_pays_the_same_whenever_it_is_typed_and_only_once(office: Office) -> None:
@@ -148,7 +128,7 @@ def test_small_amounts_and_those_without_an_account_or_owner_are_carried(office:
 
 
 def test_a_correction_to_a_paid_period_is_paid_once_with_the_next(office: Office) -> None:
-    begins_at = office.cluster.do.now_ms
+    begins_at = office.cluster.now_ms
     assert office.amounts("first", "--period", office.day(a=2)) == {"ann": "0.00", "bob": "300.00"}
     office.cluster.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault", "FOLLOWER", "a")
     assert office.amounts("first") == {"ann": "0.00", "bob": "300.00"}
@@ -160,7 +140,7 @@ def test_a_correction_to_a_paid_period_is_paid_once_with_the_next(office: Office
 
 
 def test_a_long_correction_and_a_later_first_owner_do_not_lose_the_back_pay(office: Office) -> None:
-    begins_at = office.cluster.do.now_ms
+    begins_at = office.cluster.now_ms
     office.cluster.ok("FOLLOWER", "JOIN", "c", "1.0")
     assert office.amounts("first", "--period", office.day(c=6))["bob"] == "200.00"
     office.cluster.ok("FOLLOWER", "SET", "c", "OWNER", "ann")
@@ -170,7 +150,7 @@ def test_a_long_correction_and_a_later_first_owner_do_not_lose_the_back_pay(offi
 
 
 def test_another_currency_pays_nothing_of_the_former_one(office: Office) -> None:
-    begins_at, first = office.cluster.do.now_ms, office.day(a=2)
+    begins_at, first = office.cluster.now_ms, office.day(a=2)
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", "")
     office.pay("first", "--period", first)
     office.cluster.ok("FLEET", "EXCUSE", "ticket", begins_at, "now", "our fault")
@@ -298,7 +278,7 @@ def test_an_older_payout_keeps_its_safe_file_with_a_warning(office: Office, answ
     safe, period = office.folder / "safe.csv", office.day()
     office.cluster.ok("OWNER", "SET", "bob", "ACCOUNT", ADDRESS)
     office.plan(POOL.replace("pool: 300", "pool: 300, token: native"))
-    office.cluster.do.machine.rules = Rules.PERIODS
+    office.cluster.machine.rules = Rules.PERIODS
     office.pay("old", "--period", period)
     office.cluster.ok("~RULES", int(Rules.PAYOUT_RULES))
     with (
@@ -363,10 +343,14 @@ def test_every_file_with_accounts_is_private(office: Office) -> None:
 def test_a_name_outside_the_terminal_s_encoding_stays_correct_data(office: Office, encoding: str) -> None:
     def printed(*options: str) -> bytes:
         out = io.TextIOWrapper(data := io.BytesIO(), encoding)
-        with redirect_stdout(out), redirect_stderr(io.TextIOWrapper(io.BytesIO(), encoding)):
-            assert office.run("payout", "first", "--period", period, "--dry-run", *options).code == 0
+        errors = io.TextIOWrapper(io.BytesIO(), encoding)
+        with office.cluster.connected(), redirect_stdout(out), redirect_stderr(errors):
+            assert (
+                super_node.main(["payout", "first", "--period", period, "--dry-run", *options, *config]) == 0
+            )
         return data.getvalue()
 
+    config = "--config", str(office.folder / "config.yaml")
     name, period = "Dvořák 🚀", office.day()
     office.cluster.ok("OWNER", "SET", "ann", "NAME", name)
     assert b"Dvo" in printed()

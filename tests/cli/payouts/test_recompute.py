@@ -7,7 +7,7 @@ from tests.cli.payouts.test_period_payout import office as office
 
 
 def test_a_later_excuse_of_another_service_does_not_block_the_export_of_back_pay(office: Office) -> None:
-    span = office.cluster.do.now_ms, "now"
+    span = office.cluster.now_ms, "now"
     office.pay("first", "--period", office.day(a=2, b=2))
     office.cluster.ok("FLEET", "EXCUSE", "one", *span, "our fault", "FOLLOWER", "a")
     office.plan((office.folder / "config.yaml").read_text().replace("pool: 300", "pool: 900"))

@@ -20,10 +20,10 @@ from super_node.machine.machine import Machine
 from super_node.operations.payouts.concerns.bank import overpayments, unsettled
 from super_node.pay.bank_replies import BankReply, Report
 from super_node.pay.books import read_journal
-from tests.cli.fleet.fleet_support import OTHER_IBAN
 from tests.cli.payouts.test_books import balances, payments, shown
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office
+from tests.support.local_cluster import OTHER_IBAN
 
 FILE, BOB = (identifier(ID_LENGTH, "first", each) for each in (1, "bob"))
 DEBIT_BOB = Report(outcome="debited", payment_id=BOB, amount="200.00", currency="EUR")
@@ -205,9 +205,9 @@ def test_a_return_less_a_fee_is_settled_by_hand(office: Office) -> None:
 
 
 def test_any_commands_keep_the_count_and_the_balance_equal(office: Office) -> None:
-    rng, snapshot = Random(1), [*office.cluster.do.machine.dump()]
+    rng, snapshot = Random(1), [*office.cluster.machine.dump()]
     for _ in range(40):
-        office.cluster.do.machine = Machine.load("test", snapshot)
+        office.cluster.machine = Machine.load("test", snapshot)
         for step in range(16):
             action: Any = rng.choice(("debit", "debit", "return", "return", "reject"))
             year = rng.randrange(4)
@@ -222,7 +222,7 @@ def test_any_commands_keep_the_count_and_the_balance_equal(office: Office) -> No
             line = encode([BankLine(action, "first", [BOB], booking, "bank", year * 366 * 86_400_000)])
             others = ("CONFIRM", BOB, "why"), ("RETURN", BOB, str(step)), ("RECONCILE", action, "why", BOB)
             office.cluster.ask("MONEY", *rng.choice([("BANK", line.decode())] * 7 + [*others]))
-            books = office.cluster.do.machine.ledger.books
+            books = office.cluster.machine.ledger.books
             payment = books.payouts["first"].payments["bob"]
             assert TransferCount(payment.events()).transfers == (payment.state == "paid") + len(
                 payment.overpaid
@@ -274,7 +274,7 @@ RENAMED = replace(LOST, payment_id=identifier(ID_LENGTH, "lost_1", "bob"))  # th
 
 
 def adjust(office: Office, owner: str, amount: str) -> None:
-    serial = str(len(office.cluster.do.machine.ledger.books.journal))
+    serial = str(len(office.cluster.machine.ledger.books.journal))
     shown(office, "money", "adjust", owner, amount, "--reason", "why", "--id", serial)
 
 
@@ -299,10 +299,10 @@ def test_a_lost_debit_is_in_the_review_until_it_is_deducted(
     office: Office, debit: Report, owners: list[str]
 ) -> None:
     assert differences(read(office, debit)) == [debit.amount]
-    office.cluster.do.machine = Machine.load("test", office.cluster.do.machine.dump())
-    journal = len(office.cluster.do.machine.ledger.books.journal)
+    office.cluster.machine = Machine.load("test", office.cluster.machine.dump())
+    journal = len(office.cluster.machine.ledger.books.journal)
     read(office, debit)
-    assert len(office.cluster.do.machine.ledger.books.journal) == journal
+    assert len(office.cluster.machine.ledger.books.journal) == journal
     adjust(office, "bob", "-150")
     assert in_review(office) == [owners]
     adjust(office, "bob", "-50")
@@ -339,6 +339,6 @@ def test_a_lost_payout_that_is_made_again_takes_its_debit(office: Office) -> Non
 def test_only_our_own_ids_are_kept_and_each_debit_counts(office: Office) -> None:
     read(office, *(replace(LOST, payment_id=each) for each in ("rent", "INV-2020010200000001")))
     read(office, replace(RENAMED, currency="USD"))
-    assert in_review(office) == [] and [*office.cluster.do.machine.ledger.books.decimals] == ["EUR"]
+    assert in_review(office) == [] and [*office.cluster.machine.ledger.books.decimals] == ["EUR"]
     read(office, LOST, replace(LOST, entry=1))
     assert in_review(office) == [["bob"], ["bob"]]

@@ -7,21 +7,23 @@ from itertools import chain, combinations
 from random import Random
 from typing import Any
 
+import pytest
 from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 
 from super_node.commands import Error
 from super_node.ledger.measurement.check_spelling import check_warnings
 from super_node.ledger.measurement.check_types import Check
-from super_node.operations.fleet.cells import COLUMNS
+from super_node.operations.fleet.cells import COLUMNS, decode
 from super_node.operations.fleet.export import export
 from super_node.operations.fleet.pairing import stored_checks
 from super_node.operations.fleet.plan import make_plan
-from super_node.operations.fleet.roster import Roster
+from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import SheetError, read_fleet_table, validate
 from super_node.tables.reader import Row, Table
-from tests.cli.fleet.fleet_support import HOST, IBAN, OTHER_IBAN, LocalCluster
+from tests.cli.fleet.fleet_support import HOST, plan_of
 from tests.support.examples import examples
+from tests.support.local_cluster import IBAN, OTHER_IBAN, LocalCluster
 
 _PIECES = [
     *"aA0 ,;:'\"=+-@#$\\{}é\u00a0\u200b\u200d\u2028\ufffd\uffff東😀",
@@ -115,8 +117,8 @@ def test_an_export_applies_without_a_change(owners: tuple[list[str], ...], comma
     for command in commands:
         cluster.do(*command)
     for suffix in (".csv", ".xlsx", ".yaml"):
-        content = export(cluster.roster(), suffix)
-        plan = cluster.plan(_read(content, suffix), prune=True)
+        content = export(read_roster(cluster), suffix)
+        plan = plan_of(cluster, _read(content, suffix), prune=True)
         assert (plan.errors, plan.changes, b"secret" in content) == ([], [], False), content
 
 
@@ -127,23 +129,23 @@ def test_an_export_applies_without_a_change(owners: tuple[list[str], ...], comma
 def test_exported_checks_can_be_sorted_and_deleted(endpoints: list[list[str]], random: Random) -> None:
     cluster = LocalCluster()
     assume(not isinstance(cluster.do("FOLLOWER", "CHECK", "a", *_and(endpoints)[1:]), Error))
-    before = [each[2:] for each in stored_checks(cluster.roster().followers["a"])]
-    misspelled = set(check_warnings(Check.from_shown(cluster.roster().followers["a"].check)))
+    before = [each[2:] for each in stored_checks(read_roster(cluster).followers["a"])]
+    misspelled = set(check_warnings(Check.from_shown(read_roster(cluster).followers["a"].check)))
     for suffix in (".csv", ".xlsx", ".yaml"):
-        content = export(cluster.roster(), suffix)
+        content = export(read_roster(cluster), suffix)
         table = _read(content, suffix)
         order = random.sample(range(len(before)), len(before))
         rows = [table.rows[at] for at in order]
-        plan = cluster.plan(table._replace(rows=rows))
+        plan = plan_of(cluster, table._replace(rows=rows))
         assert (plan.errors, plan.changes, b"secret" in content) == ([], [], False), content
         assert {each.message for each in plan.warnings} == misspelled, content
-    plan = cluster.plan(table._replace(rows=rows[1:]))
+    plan = plan_of(cluster, table._replace(rows=rows[1:]))
     if plan.errors:  # only rows that look alike cannot be told apart
         assert any(one.cells == other.cells for one, other in combinations(rows, 2))
     elif rows[1:]:
         cluster.ok(*plan.changes[0].command)
         del before[order[0]]
-        after = [each[2:] for each in stored_checks(cluster.roster().followers["a"])]
+        after = [each[2:] for each in stored_checks(read_roster(cluster).followers["a"])]
         assert sorted(after, key=repr) == sorted(before, key=repr)
 
 
@@ -189,11 +191,11 @@ def _sharing_a_url(*names: str) -> tuple[Table, bool]:
 def test_after_any_interruption_a_second_run_does_exactly_the_rest(runs: list[tuple[Table, bool]]) -> None:
     cluster = LocalCluster()
     for table, prune in runs:
-        plan = cluster.plan(table, prune=prune)
+        plan = plan_of(cluster, table, prune=prune)
         commands = [] if plan.errors else [each.command for each in plan.changes]
         for done, command in enumerate(commands, 1):
             cluster.ok(*command)
-            rest = cluster.plan(table, prune=prune)
+            rest = plan_of(cluster, table, prune=prune)
             assert rest.errors == []
             assert sorted(each.command for each in rest.changes) == sorted(commands[done:])
 
@@ -235,4 +237,10 @@ def test_any_cells_are_refused_or_accepted_by_the_ledger(rows: list[dict[str, An
     plan, cluster = make_plan(validate(table, {"X": "x\udcff"}), Roster()), LocalCluster()
     for change in [] if plan.errors else plan.changes:
         cluster.ok(*change.command)
-    assert plan.errors or len(cluster.roster().followers) == len(rows)
+    assert plan.errors or len(read_roster(cluster).followers) == len(rows)
+
+
+def test_a_cell_may_hold_a_json_string_and_without_variables_a_name_is_text() -> None:
+    assert decode("header", '${"a\\tb"}${NAME}') == "a\tb${NAME}"
+    with pytest.raises(ValueError, match="JSON string"):
+        decode("header", '${"\\x"}')

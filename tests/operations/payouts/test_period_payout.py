@@ -23,9 +23,9 @@ from super_node.pay.record import verify
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import settings_from
-from tests.cli.fleet.fleet_support import is_read
 from tests.machine.machine_support import Driver
 from tests.pay.payments import IBAN
+from tests.support.local_cluster import is_read
 from tests.support.policy import members_json, policy_json
 
 SETTINGS = settings_from(

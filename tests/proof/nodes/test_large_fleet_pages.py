@@ -14,9 +14,9 @@ from super_node.remote.cluster import connect
 from super_node.runtime.asking import fields
 from super_node.settings import load_settings
 from tests.support.cluster import Cluster, running
+from tests.support.visitors import Visitor
 from tests.support.waiting import eventually
 from tests.support.zones import node_ending_on_demand
-from tests.web.browsing import Visitor
 from tests.web.test_money_pages import IBAN, click, export, make
 
 pytestmark = [pytest.mark.process, pytest.mark.alone, pytest.mark.timeout(900)]

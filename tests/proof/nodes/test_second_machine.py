@@ -9,8 +9,8 @@ import pytest
 
 from tests.support.inboxes import MailServer, inbox
 from tests.support.machines import machines_in
+from tests.support.visitors import Visitor
 from tests.support.waiting import eventually
-from tests.web.browsing import Visitor
 
 pytestmark = pytest.mark.process
 

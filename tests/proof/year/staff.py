@@ -16,7 +16,7 @@ from tests.proof.year.office import Dispute, Office, Payments
 from tests.proof.year.post import Post
 from tests.proof.year.world import World
 from tests.support.inboxes import Got
-from tests.web.browsing import Document, Visitor
+from tests.support.visitors import Document, Visitor
 
 OPERATOR, TREASURER = "operator@example.org", "treasurer@example.org"
 _TASK = re.compile(r"^(.+?)\. .*\n(http://\S+)$", re.MULTILINE)

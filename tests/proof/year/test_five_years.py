@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 
 from super_node.commands import Error
-from super_node.fleet.calendar import due_plan
 from super_node.ledger import outbox, paged_list
 from super_node.ledger.enrollment import audit
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
@@ -28,9 +27,7 @@ from tests.cli.payouts.test_period_payout import PAYER, Office
 DAYS = 1826
 
 
-def test_five_years(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_five_years(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for module, name, value in (
         (audit, "MAX_AUDIT_ENTRIES", 500),
         (audit, "_DROPPED_AT_ONCE", 50),
@@ -40,7 +37,7 @@ def test_five_years(
         (paged_list, "new_pages", partial(PageFile, tmp_path)),
     ):
         monkeypatch.setattr(module, name, value)
-    office = Office(tmp_path, capsys)
+    office = Office(tmp_path)
     office.plan("payouts: {period: day, currency: EUR, rate: 100, " + PAYER + "}")
     cluster, ledger, settings = (
         office.cluster,
@@ -53,7 +50,6 @@ def test_five_years(
     office.pay("first", "--period", office.day())
     then, last_unpaid = statements(office, "first", tmp_path / "then"), []
     for day in range(1, DAYS):
-        cluster.ok(*due_plan(ledger.periods, settings, cluster.do.now_ms))
         cluster.ok("ONCE", f"session-{day}", 1, "INCR", "days")
         period = office.day(a=day % 4)
         if day % 9 == 0:
@@ -62,7 +58,7 @@ def test_five_years(
         else:
             last_unpaid = [*last_unpaid[-80:], (period, day % 4)]
 
-    machine, (period, misses) = cluster.do.machine, last_unpaid[0]
+    machine, (period, misses) = cluster.machine, last_unpaid[0]
     assert (
         ledger.outbox.dropped_rows
         and ledger.audit_trail.entries[0].serial > 1 < ledger.notices.kept[0].serial

@@ -45,6 +45,14 @@ def parse(path: Path) -> ast.Module:
     return ast.parse(path.read_text(encoding="utf-8"), str(path))
 
 
+def statements(tree: ast.AST) -> Iterator[ast.AST]:
+    """Walk the tree without its expressions, which are most of it."""
+    for node in ast.iter_child_nodes(tree):
+        if not isinstance(node, ast.expr):
+            yield node
+            yield from statements(node)
+
+
 def imports(tree: ast.AST, *, at_runtime: bool = False) -> Iterator[tuple[str, tuple[str, ...]]]:
     """(module, names) of each import, without "super_node."; at_runtime: not those under
     `if TYPE_CHECKING:` or in functions."""
@@ -60,7 +68,7 @@ def imports(tree: ast.AST, *, at_runtime: bool = False) -> Iterator[tuple[str, t
             or (isinstance(node, ast.If) and "TYPE_CHECKING" in ast.unparse(node.test))
         ):
             continue
-        else:
+        elif not isinstance(node, ast.expr):  # an expression holds no import
             yield from imports(node, at_runtime=at_runtime)
 
 
@@ -218,7 +226,7 @@ def test_every_module_and_public_class_says_what_it_is_for() -> None:
 def test_the_program_imports_its_modules_by_their_one_name() -> None:
     """In a checkout `from raft import …` would work too, but not in every installation."""
     for path in SOURCES:
-        for node in ast.walk(parse(path)):
+        for node in statements(parse(path)):
             imported = [alias.name for alias in node.names] if isinstance(node, ast.Import) else []
             imported += [str(node.module)] if isinstance(node, ast.ImportFrom) else []
             assert not {each.split(".")[0] for each in imported} & {*FOLDERS, "commands"}, name_of(path)
@@ -226,6 +234,8 @@ def test_the_program_imports_its_modules_by_their_one_name() -> None:
 
 def test_messages_name_the_program_as_it_was_typed() -> None:
     for path in SOURCES:
+        if "super_node.py" not in path.read_text(encoding="utf-8"):
+            continue
         name, tree = name_of(path), parse(path)
         docstrings = {node.value for node in ast.walk(tree) if isinstance(node, ast.Expr)}
         texts = [node for node in ast.walk(tree) if isinstance(node, ast.Constant) and node not in docstrings]

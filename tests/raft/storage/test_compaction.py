@@ -28,6 +28,7 @@ from tests.raft.storage.storage_helpers import (
     segment_path,
     take_snapshot,
 )
+from tests.support.examples import examples
 
 SMALL = 400  # bytes of a segment: about seven entries
 
@@ -280,7 +281,7 @@ def test_power_loss_at_every_operation(scenario: Callable[[Life], None], sector:
             finished = True
         except PowerLoss:
             finished = False
-        for after in disk.power_loss_choices(seed=point, limit=6):
+        for after in disk.power_loss_choices(seed=point, limit=examples(24)):
             check_and_go_on(after, life, rng)
         if finished:
             assert point > 20

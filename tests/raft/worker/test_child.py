@@ -21,6 +21,8 @@ from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker.child import ChildSnapshot, Outcome, Result, fork_result, take_snapshot
 from tests.support.waiting import eventually
 
+pytestmark = pytest.mark.process
+
 ROOT = Path(__file__).resolve().parents[3]
 OPEN = Path("/proc/self/fd")
 children: list[ChildSnapshot] = []

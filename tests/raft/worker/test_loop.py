@@ -386,8 +386,8 @@ def test_no_odd_message_ends_the_worker(role: str, message: PeerMessage) -> None
         bench.turn(after_ms=TIMEOUT_MAX + 1)
     waiters = [bench.submit(SET), bench.submit([b"GET", b"a"])]
     bench.turn((2, message), (3, message), (77, message))
-    for _ in range(300):
-        bench.turn(after_ms=10)
+    for _ in range(60):
+        bench.turn(after_ms=50)
     bench.router.requests.close()
     assert all(waiter.times == 1 for waiter in waiters)
 

@@ -17,6 +17,7 @@ from super_node.raft.worker.forwarding import RETRY_MS
 from super_node.raft.worker.requests import NOT_LEADER, STARTING_MS, UNKNOWN_COMMAND
 from super_node.raft.worker.writes import MAX_ENTRY_BYTES
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, Waiter, following, is_error, passed_on
+from tests.support.examples import examples
 
 
 def wait(bench: Bench, ms: float) -> None:
@@ -208,7 +209,7 @@ class Storm:
         assert refused or len(self.sent) < 30
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(examples(160)))
 def test_in_a_storm_everybody_is_answered_once_and_truthfully(seed: int) -> None:
     storm = Storm(seed)
     storm.run()

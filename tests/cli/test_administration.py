@@ -30,7 +30,6 @@ SATURDAY = datetime(2027, 1, 2, 12, tzinfo=BERLIN)
 
 @pytest.fixture
 def run(net: LocalNetwork) -> Run:
-    net.cluster.begin_periods()
     net.admin.ask("OWNER", "SET", "ann", "NAME", "Ann Müller")
     return lambda line: net.run(*shlex.split(line))
 

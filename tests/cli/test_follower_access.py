@@ -24,7 +24,6 @@ from super_node.security.authority import make_ca
 from super_node.settings import ConfigError
 from tests.support.asking import connect, pack, read_replies, word
 from tests.support.fake_nodes import FakeError, fake_cluster
-from tests.support.local_cluster import LocalCluster
 from tests.support.local_network import LocalNetwork, local_network
 
 Run = Callable[..., tuple[int, str, str]]
@@ -37,8 +36,7 @@ def net(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalNetwork]:
     login = {"user": "admin", "secret": secret}
     security = {"users_file": str(directory / "users.acl"), "login": login, "insecure": True}
     rewards = {"follower_version": ["2.0", "2.1"]}
-    cluster = LocalCluster(**rewards)
-    with local_network(directory, cluster, security=security, rewards=rewards) as made:
+    with local_network(directory, security=security, rewards=rewards) as made:
         yield made
 
 
@@ -127,8 +125,7 @@ def test_no_other_user_is_taken_for_a_followers(run: Run) -> None:
 
 @pytest.mark.parametrize("name", ["node-1", "default", "a@b", "w*", "..", "x" * 65])
 def test_a_name_that_no_follower_can_have_is_refused(run: Run, name: str) -> None:
-    with pytest.raises(SystemExit, match="2"):
-        run(name)
+    assert run(name)[0] == 2
 
 
 def test_many_at_once_each_in_a_file_of_its_own(net: LocalNetwork, run: Run, tmp_path: Path) -> None:

@@ -32,7 +32,7 @@ from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.points.rewards import FOUND
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.period_payout import pay_period
-from super_node.operations.plans import set_plan
+from super_node.operations.plans import find_plan, set_plan
 from super_node.remote.cluster import ClusterClient, try_nodes
 from super_node.remote.link import OPEN
 from super_node.runtime.rules import NEWEST, Rules
@@ -68,7 +68,10 @@ def run_program(*words: str | Path) -> Result:
     out, err = io.TextIOWrapper(io.BytesIO(), "utf-8"), io.StringIO()
     err.isatty = sys.stderr.isatty  # a test of a prompt patches this
     with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
-        code = super_node.main([str(word) for word in words])
+        try:
+            code = super_node.main([str(word) for word in words])
+        except SystemExit as stop:  # argparse has refused the arguments, or printed its help
+            code = stop.code
     out.seek(0)
     return Result(code, out.read(), err.getvalue())
 
@@ -203,8 +206,10 @@ class LocalCluster(ClusterClient):
 
     def run_interval(self, down: Collection[str] = ()) -> None:
         """Let one interval pass. The services in `down` fail their probes or send no report."""
-        self.open_interval()
         ledger = self.machine.ledger
+        for service in down:
+            ledger.known(service)  # raises for a mistyped id
+        self.open_interval()
         number = ledger.intervals.last
 
         probed = to_test(ledger, ledger.intervals.open)
@@ -230,12 +235,15 @@ class LocalCluster(ClusterClient):
     # --- builders
 
     def add_fleet(self) -> None:
-        """Enroll Ann's `roof` and Bob's `mill`, which are probed. They share 300 EUR a period, 1 to 2."""
+        """Enroll Ann's `roof` and Bob's `mill`, which are probed. They have the weights 1 and 2.
+
+        Unless there is a plan already, they share 300 EUR a period."""
         for owner, account, service, weight in (("ann", IBAN, "roof", 1), ("bob", OTHER_IBAN, "mill", 2)):
             email, url = f"{owner}@example.org", f"https://{service}.example/"
             self.ok("OWNER", "SET", owner, "NAME", owner.title(), "EMAIL", email, "ACCOUNT", account)
             self.ok("FOLLOWER", "SET", service, "ENROLL", "OWNER", owner, "WEIGHT", weight, "CHECK", url)
-        self.set_plan()
+        if find_plan(self, None).plan is None:
+            self.set_plan()
 
     def set_plan(self, period: str | None = None, **keys: Any) -> None:
         """Set a pool of 300 EUR from this period on. `keys` are those of `payouts` in config.yaml."""

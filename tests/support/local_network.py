@@ -20,12 +20,14 @@ from typing import Any, NamedTuple
 import msgspec
 import time_machine
 
+import super_node.raft.node  # noqa: F401 - defines the commands that only a node answers
 from super_node.clients.mailbox import Mailbox
 from super_node.clients.request import Request
 from super_node.clients.server import ClientServer
 from super_node.commands import Error
 from super_node.fleet.board import BoardScan
 from super_node.fleet.calendar import due_plan
+from super_node.fleet.intervals import policy
 from super_node.fleet.shared_settings import calendar_of, due_update, settings_file
 from super_node.fleet.summary import LedgerSummary
 from super_node.ledger.enrollment.terms import AwayRules
@@ -48,7 +50,7 @@ from super_node.runtime.sockets import Poller
 from super_node.security.users import Users
 from super_node.server.problems import ProblemList
 from super_node.settings import Settings, load_settings
-from super_node.status import NodeStatus
+from super_node.status import Figures, NodeStatus
 from super_node.status.meter import Meter
 from super_node.web.metrics import Metrics
 from super_node.web.server import HttpServer
@@ -84,11 +86,14 @@ class LocalNetwork(Network):
             return Visitor(self.ports[0])
         return _RegularVisitor(self.ports[0], self.cluster, partial(self.link, role, user=user, owner=owner))
 
-    def mails(self) -> list[Mail]:
-        """Let the notifier work for a few seconds of injected time, and return what it has sent.
+    def start_notifier(self) -> None:
+        """Begin to send mails about what happens from now on."""
+        self._post = _Post(self.cluster, self._node.current_settings)
+        self._post.step()
 
-        Like a new notifier, the first call sends nothing about the past."""
-        self._post = self._post or _Post(self.cluster, self._node.current_settings)
+    def mails(self) -> list[Mail]:
+        """Let the notifier work for a few seconds of injected time, and return its new mails."""
+        assert self._post is not None, "call start_notifier() before the events that cause the mails"
         return self._post.collect()
 
 
@@ -96,7 +101,13 @@ class LocalNetwork(Network):
 def local_network(
     directory: Path, cluster: LocalCluster | None = None, **sections: dict[str, Any]
 ) -> Iterator[LocalNetwork]:
-    """Serve a cluster, by default an empty one with three turns a day. sections: of config.yaml."""
+    """Serve an empty cluster. By default, a day has three turns and nobody is banned.
+
+    sections: of config.yaml. cluster: serve this one instead, with its own reward policy."""
+    if cluster is None:
+        sections["rewards"] = SLOW_POLICY | sections.get("rewards", {})
+    else:
+        assert "rewards" not in sections, "give the reward policy to the cluster's constructor"
     raft_port, client_port, http_port = free_ports(3)
     member = {"id": 1, "host": "127.0.0.1", "raft_port": raft_port}
     member |= {"client_port": client_port, "http_port": http_port}
@@ -106,7 +117,7 @@ def local_network(
     settings = load_settings(config, {})
 
     if cluster is None:
-        cluster = LocalCluster(**SLOW_POLICY)
+        cluster = LocalCluster(**json.loads(policy(settings).encode()))
         cluster.begin_periods(settings.payouts)
 
     with ExitStack() as stack:
@@ -246,6 +257,7 @@ class _Node:
             database_state="disabled",
             unmeasured=machine.ledger.notices.lasting_unmeasured(),
             log_time_ms=machine.at_ms,
+            figures=Figures(disk_free_bytes=2**40),
         )
 
     # --- the worker
@@ -322,22 +334,29 @@ class _Post(Executor):
 
     def __init__(self, cluster: LocalCluster, settings: Callable[[], Settings]) -> None:
         self._cluster = cluster
+        self._settings = settings
+        self._setup: NotifierSetup | None = None
         self._sent: list[Mail] = []
         marks, alerts = Marks(cluster.ask, self._now_s), AlertTracker(ALERT_AFTER_S)
         self._notifier = Notifier("", marks, alerts, self, self._send, print, self._now_s, self._now_s)
 
-        setup = NotifierSetup.of(settings(), settings().member(1))
-        self._notifier.settings = setup.notify
-        self._notifier.title = setup.title
-        self._notifier.site = setup.site
-        self._notifier.use(
-            Addresses().with_settings(setup.operators, "mailto://127.0.0.1?from=a@example.org")
-        )
+    def step(self) -> None:
+        """Follow the settings, and send what is due."""
+        settings, notifier = self._settings(), self._notifier
+        setup = NotifierSetup.of(settings, settings.member(1))
+        if setup != self._setup:
+            self._setup = setup
+            notifier.settings = setup.notify
+            notifier.title = setup.title
+            notifier.site = setup.site
+            notifier.network.contact = setup.contact
+            notifier.use(Addresses().with_settings(setup.operators, "mailto://127.0.0.1?from=a@example.org"))
+        notifier.step()
 
     def collect(self) -> list[Mail]:
         for _ in range(_NOTIFIER_S):
-            self._notifier.step()
             self._cluster.now_ms += 1000
+            self.step()
         sent, self._sent = self._sent, []
         return sent
 

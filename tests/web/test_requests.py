@@ -14,8 +14,6 @@ from playwright.sync_api import Page, expect
 
 from super_node.operations import own_maintenance, requests
 from super_node.operations.fleet.roster import read_roster
-from super_node.settings import PayoutSettings
-from tests.support.local_cluster import LocalCluster
 from tests.support.local_network import LocalNetwork, local_network
 from tests.support.visitors import Network
 from tests.support.waiting import eventually
@@ -41,12 +39,10 @@ def enroll(net: Network, ports: dict[str, int]) -> None:
 @pytest.fixture
 def net(tmp_path: Path) -> Iterator[LocalNetwork]:
     """Ann's service has been down for long enough to be banned, and Bob's is up."""
-    cluster = LocalCluster(interval_ms=60_000, ban_threshold=3)
-    cluster.begin_periods(PayoutSettings(timezone=BERLIN.key))
-    with local_network(tmp_path, cluster, **SETTINGS) as made:
+    with local_network(tmp_path, rewards={"interval_ms": 60_000, "ban_threshold": 3}, **SETTINGS) as made:
         enroll(made, {"ann": 9, "bob": made.ports[0]})
         for _ in range(4):
-            cluster.run_interval(down=["a"])
+            made.cluster.run_interval(down=["a"])
         yield made
 
 

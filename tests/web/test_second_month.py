@@ -90,10 +90,9 @@ class Town:
 
 @pytest.fixture
 def town(tmp_path: Path) -> Iterator[Town]:
-    cluster = LocalCluster(interval_ms=INTERVAL_MS, ban_threshold=1000, excuse_above_percent=100)
-    cluster.begin_periods()
+    rewards = {"interval_ms": INTERVAL_MS, "excuse_above_percent": 100}
     payouts = PLAN | {"payer_name": "Town Net", "payer_iban": PAYER}
-    with local_network(tmp_path, cluster, web={"public": True}, payouts=payouts) as net:
+    with local_network(tmp_path, rewards=rewards, web={"public": True}, payouts=payouts) as net:
         yield Town(net)
 
 

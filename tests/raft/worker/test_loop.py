@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -680,3 +681,15 @@ def test_a_transfer_ends_at_its_deadline_without_housekeeping() -> None:
     bench.clock.now += 1
     bench.node.iterate([])
     assert bench.state.transfer_target is None
+
+
+def test_another_thread_leaves_the_election_to_the_worker() -> None:
+    bench = Bench()
+    bench.clock.now += TIMEOUT_MAX + 1
+    bench.node.now = bench.clock.now  # as if the worker were in an iteration
+    caller = threading.Thread(target=bench.node.start_election)
+    caller.start()
+    caller.join()
+    assert bench.state.role is Role.FOLLOWER
+    bench.turn()
+    assert bench.state.role is Role.PRE_CANDIDATE

@@ -62,9 +62,9 @@ class Machine:
             self.process.wait()
 
     def run(self, command: str, *words: str) -> subprocess.CompletedProcess[str]:
-        """Run a command. Only one that may start a node gets a process, because its imports take longest."""
+        """Run a command. It gets a process only if it may start a node, or needs a preloaded library."""
         arguments = ["--config", str(self.config), command, *words]
-        if command not in ("--id", "replace"):
+        if command not in ("--id", "replace") and "LD_PRELOAD" not in os.environ:
             with chdir(self.root), mock.patch.dict(os.environ, self.environment):
                 return subprocess.CompletedProcess(arguments, *run_program(*arguments))
         return subprocess.run(

@@ -84,6 +84,9 @@ def test_a_returned_payment_goes_once_to_the_new_account(office: Office) -> None
     office.pay("first", "--paid")
     for _ in range(2):
         shown(office, "money", "return", payments(office, "first", "id")["bob"], "--reason", "closed")
+    booked = len(office.ledger.books.journal)
+    office.cluster.ok("MONEY", "RETURN", payments(office, "first", "id")["bob"], "in other words")
+    assert len(office.ledger.books.journal) == booked
     assert balances(office) == {
         "ann": ("100.00", "0.00", "0.00", "100.00"),
         "bob": ("200.00", "200.00", "0.00", "0.00"),

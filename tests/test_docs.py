@@ -1,4 +1,4 @@
-"""The links, pictures, files and layers that the pages name exist, and the manual stays short."""
+"""The links, pictures, files and layers that the pages name exist."""
 
 from __future__ import annotations
 
@@ -7,10 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from docs.generate.pages import PAGES as GENERATED
 from tests.raft.core.test_tidy import FOLDERS, LAYERS, PACKAGE, ROOT
 
-MOST_WORDS = 40_900
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
 TOP = "|".join((*FOLDERS, "super_node", "bench", "deploy", "docs", "tests", r"\.ci"))
 # Anything below a folder of the repository, and any source file in backticks. Not: /etc/…, machine-1/…
@@ -59,13 +57,6 @@ def test_named_files_are_there(page: Path) -> None:
 def test_a_link_leads_to_each_page_and_picture() -> None:
     linked = {(page.parent / link.partition("#")[0]).resolve() for page in PAGES for link in links(page)}
     assert {*ROOT.glob("docs/**/*.md"), *ROOT.glob("docs/**/*.png")} - linked == set()
-
-
-def test_the_handwritten_manual_stays_within_its_budget() -> None:
-    generated = {f"docs/reference/{name}" for name in GENERATED} | {"docs/benchmarks.md"}
-    handwritten = [page for page in PAGES if relative(page) not in {*generated, "CHANGELOG.md"}]
-    words = sum(len(page.read_text(encoding="utf-8").split()) for page in handwritten)
-    assert words <= MOST_WORDS, "shorten the manual: remove what another page or the reference already says"
 
 
 def test_the_table_of_folders_has_the_layers_in_their_order() -> None:

@@ -123,6 +123,11 @@ class Rules(IntEnum):
     FIRST_CALENDAR = 11  # before the first service and plan, a new calendar replaces the running period
     NODE_INVITATIONS = 11  # a machine joins with a token
 
+    CLUSTER_KEYS = 12  # the log holds each member's values of the keys that affect measurement and retention
+    SUCCESSORS = 12  # a cluster recognizes the cluster that was restored from its backup, and stops paying
+
+    FORMER_DOMAINS = 12  # pushes keep working at a former web.url
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

@@ -3170,7 +3170,7 @@ state in a snapshot 12:
   - changed_at int | None
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
-state in a snapshot 13:
+state in a snapshot 13: &id001
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -4086,3 +4086,4 @@ JSON in logged commands:
     configured: PlanFile
     values: dict[str, str]
     plan: PlanFile | None
+state in a snapshot 14: *id001

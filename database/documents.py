@@ -8,6 +8,7 @@ turn_documents.py.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from functools import cache
@@ -341,6 +342,16 @@ def ensure_indexes(database: Database[dict[str, Any]], intervals_ttl_days: int) 
         name, index = existing[tuple(TTL_KEY)]
         if index.get("expireAfterSeconds") != expire_s:
             _change_ttl(database, collection, name, expire_s)
+
+
+def retention_days(database: Database[dict[str, Any]]) -> int:
+    """Return the longest time for which the database keeps turns now; 0 if it has no TTL index."""
+    longest_s = 0
+    for collection in EXPIRING:
+        for index in database[collection].index_information().values():
+            if list(index["key"]) == list(TTL_KEY):
+                longest_s = max(longest_s, int(index.get("expireAfterSeconds", 0)))
+    return math.ceil(longest_s / _DAY_S)
 
 
 def _change_ttl(database: Database[dict[str, Any]], collection: str, name: str, expire_s: int) -> None:

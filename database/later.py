@@ -17,6 +17,7 @@ from super_node.database.client import DatabaseConfigError, Document, new_client
 from super_node.database.documents import (
     FORMAT,
     plain,
+    retention_days,
     spans_of,
     summary_document,
     to_date,
@@ -137,6 +138,15 @@ def read_later(
             what = f"has a document that this program did not write: {problem}"
             raise OtherLedgerError(f"MongoDB's database {settings.name} {what}") from problem
     raise InUseError(f"a cluster is writing to MongoDB's database {settings.name}: stop its nodes first")
+
+
+def stored_retention_days(settings: DatabaseSettings) -> int:
+    """Return for how many days the database keeps turns; 0 if it is unused, or MongoDB does not answer."""
+    try:
+        with new_client(settings.uri) as client:
+            return retention_days(client.get_database(settings.name, read_preference=Primary()))
+    except (DatabaseConfigError, PyMongoError):
+        return 0
 
 
 def _seconds_to_wait(checkpoint: Document, policy: Policy | None) -> float:

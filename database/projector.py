@@ -72,7 +72,7 @@ class ProjectionSource(Protocol):
 
 
 class Projector:
-    """One per node, started once. Any thread may call start() and stop(), and read `state`.
+    """One per node, started once. Any thread may call start() and stop(), and read the attributes.
 
     state: ok (also: not the writer) | away | refused (MongoDB takes no document of ours) | foreign |
     newer (a newer release has changed the documents' format: this one writes none) | disabled
@@ -126,6 +126,7 @@ class Projector:
         self._wall_ms = wall_ms
         self._monotonic_s = monotonic_s
 
+        self.successor_id = ""  # of the restored cluster that has taken the database over
         self._stopping = threading.Event()
         self._thread: threading.Thread | None = None
 
@@ -254,6 +255,8 @@ class Projector:
         ours = checkpoint is None or checkpoint.cluster_id in ("", cluster_id)
         # A restored cluster goes on in its predecessor's database, unless that one has written more since.
         inherited = checkpoint is not None and succeeds(cluster_id, checkpoint.cluster_id)
+        if checkpoint is not None and succeeds(checkpoint.cluster_id, cluster_id):
+            self.successor_id = checkpoint.cluster_id
         if checkpoint is not None and not ours and not (inherited and stored <= projected):
             raise ForeignDataError(
                 f"its checkpoint belongs to the cluster with the id {checkpoint.cluster_id}, not to "
@@ -269,7 +272,7 @@ class Projector:
         if self._checkpoint is None and checkpoint is not None and checkpoint.look_again:
             self._looks_s = list(LOOK_AGAIN_S)
             self._plan_look()
-        writer.ensure_indexes(self._ttl_days)
+        writer.ensure_indexes(self._ttl_days, is_inherited=inherited)
         wanted = max(projected, 0 if self._checkpoint is None else self._checkpoint.applied_index)
         if stored < wanted:
             if self._rewriting is None:
@@ -391,12 +394,16 @@ class Projector:
         remaining_s = self._suspected_since_s + self._foreign_confirm_s - now_s
         if remaining_s > 0:
             return min(remaining_s, LAST_RETRY_S)
+        fix = (
+            "set database.name to a new name on every node, or delete the old data (mongosh: "
+            f"db.getSiblingDB({self._database_name!r}).dropDatabase())"
+        )
+        if self.successor_id:
+            fix = "that cluster was restored from this one, so do not delete its data: see `status`"
         self._report(
             "foreign",
             f"MongoDB at {self._address}: database {self._database_name} holds the ledger of another or an "
-            f"earlier cluster: {problem}. Writes to MongoDB are paused; set "
-            "database.name to a new name on every node, or delete the old data (mongosh: "
-            f"db.getSiblingDB({self._database_name!r}).dropDatabase())",
+            f"earlier cluster: {problem}. Writes to MongoDB are paused; {fix}",
         )
         return self._back_off()
 

@@ -40,6 +40,7 @@ from super_node.database.documents import (
     ensure_indexes,
     pause_document,
     paused_day_document,
+    retention_days,
     row_document,
     summary_document,
 )
@@ -56,6 +57,7 @@ from super_node.ledger.money.tally import FiguresRow
 from super_node.ledger.outbox import IntervalRow, OutageRow, Pause, Row
 
 _Row = TypeVar("_Row")
+_IGNORED_TTL = "ignored_ttl_days"  # a field of the checkpoint
 STATEMENT_ROWS = 125  # documents in one update statement, each of which scans the statement's list
 # After the other collections, so a restore finds all shares of a closed period, all pages of a payout, and
 # the payout of each transaction.
@@ -123,9 +125,23 @@ class LedgerWriter:
         self._chunk_rows = chunk_rows
         self._keep_going = keep_going
 
-    def ensure_indexes(self, intervals_ttl_days: int) -> None:
-        """Create or correct the indexes of `intervals` and `summary`."""
+    def ensure_indexes(self, intervals_ttl_days: int, *, is_inherited: bool = False) -> None:
+        """Create or correct the indexes of `intervals` and `summary`.
+
+        is_inherited: a restored cluster is taking the database over. If its config.yaml would shorten the
+        retention, the checkpoint notes that value, and the retention stays until the key is changed."""
+        existing_days = retention_days(self._database)
+        checkpoint = {"_id": self._cluster_name}
+        if is_inherited and intervals_ttl_days < existing_days:
+            self._projection.update_one(checkpoint, {"$set": {_IGNORED_TTL: intervals_ttl_days}})
+
+        ignored_days = (self._projection.find_one(checkpoint) or {}).get(_IGNORED_TTL)
+        if ignored_days == intervals_ttl_days:
+            ensure_indexes(self._database, max(intervals_ttl_days, existing_days))
+            return
         ensure_indexes(self._database, intervals_ttl_days)
+        if ignored_days is not None:
+            self._projection.update_one(checkpoint, {"$unset": {_IGNORED_TTL: ""}})
 
     def read_checkpoint(self) -> Checkpoint | None:
         """How far the projection got; None when nothing was ever written (or all of it is gone).

@@ -8,6 +8,7 @@
     disk-watch          watch_disk            nothing, until the worker hangs on its disk: then the requests
     meter               measure               the node's metrics and their history; confirmed.json
     ingress             IngressWatch          the connection that tests web.url
+    successor           SuccessorWatch        the connection that looks for a successor; lineage.json
     heartbeat-url       HeartbeatUrl          the connection to notify.heartbeat_url
     notifier            NotifierSupervisor    the process that sends notifications; notifier.json
     backup              AutomaticBackups      the files of the automatic backups
@@ -172,6 +173,7 @@ class RaftNode:
         # A proxy, a resolver or a backup directory that hangs must not delay the node's exit.
         self._run("backup", partial(assembly.backups.run, self._stopping), joined=False)
         self._run("ingress", partial(assembly.ingress_watch.run, self._stopping), joined=False)
+        self._run("successor", partial(assembly.successor_watch.run, self._stopping), joined=False)
         self._run("heartbeat-url", partial(assembly.heartbeat_url.run, self._stopping), joined=False)
         assembly.notifier.start()
         assembly.projector.start()

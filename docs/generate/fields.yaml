@@ -1035,6 +1035,14 @@ commands:
       name: 1 to 40 characters in any script, such as `"Zürich 2"`.
     reply: OK
     errors: *invalid
+  NODE OVERRULE:
+    notes: >-
+      It ends the problem [`superseded`](../operating/backup.md#when-the-old-machines-come-back). Stop the restored
+      cluster first: this cluster knows nothing of its payments. The command is idempotent.
+    arguments:
+      successor-id: The restored cluster's id, which `status` shows.
+    reply: OK
+    errors: *invalid
   NODE SITES:
     reply: sites
     fields:
@@ -2518,6 +2526,9 @@ collections:
       look_again: >-
         (boolean) True for about a minute after the leader has found MongoDB restored to an older state. The leader
         then compares all balances again
+      ignored_ttl_days: >-
+        (int32) Only after a restore whose `database.intervals_ttl_days` would have shortened the retention: that value.
+        The longer retention stays until the key has another value
       cluster_id: >-
         (string) The id of the cluster that owns the database, as in `RAFT INFO`. Absent if a release before 0.3.0 wrote
         the checkpoint
@@ -2577,3 +2588,4 @@ since:
     SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]
+  0.12.0: [NODE OVERRULE]

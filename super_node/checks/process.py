@@ -66,7 +66,7 @@ class ChildTester:
     ) -> None:
         self.found: deque[tuple[int, dict[str, bytes]]] = deque(maxlen=MOST_FOUND)
         _check_references(settings.reference)
-        self._setup = Setup(settings, _read_ca(settings.ca), node, directory)
+        self._setup = Setup(settings, read_ca(settings.ca), node, directory)
         self._wake = wake
         self._orders: deque[Order] = deque(maxlen=1)
         self._trials: deque[Trial] = deque(maxlen=MOST_TRIALS)  # not sent yet; older ones have been given up
@@ -253,7 +253,8 @@ def _check_references(urls: tuple[str, ...]) -> None:
             raise ConfigError(f"checks.reference[{position}]", str(error).removeprefix("ERR ")) from None
 
 
-def _read_ca(file: str | None) -> str:
+def read_ca(file: str | None) -> str:
+    """Return the certificates of checks.ca as PEM. Raises UnfitFileError."""
     if not file:
         return ""
     from cryptography.hazmat.primitives.serialization import Encoding  # here: see security/pem.py

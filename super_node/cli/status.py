@@ -34,10 +34,11 @@ from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
 from super_node.runtime.formatting import duration, utc_minute
 from super_node.runtime.node_names import Sites, node_label
 from super_node.settings import DatabaseSettings, Settings, is_loopback
+from super_node.settings.managed import managed_machine
 from super_node.status.problems import Code
 
 _URGENT = (
-    *(Code.NO_LEADER, Code.NODE_UNREACHABLE, Code.NODE_REJECTED),
+    *(Code.SUPERSEDED, Code.NO_LEADER, Code.NODE_UNREACHABLE, Code.NODE_REJECTED),
     *(Code.DISK_FULL, Code.DATABASE_BLOCKED, Code.UNMEASURED),
 )
 _NOTES = (
@@ -269,7 +270,7 @@ def run(options: argparse.Namespace) -> int:
             settings.cluster.nodes,
             settings.security,
             if_leader=_SOME_FOLLOWERS,
-            is_managed=settings.cluster.managed,
+            managed=managed_machine(settings),
         )
         return cluster, missing(cluster, settings, options.config)
 

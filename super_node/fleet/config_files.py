@@ -6,14 +6,23 @@ send only their pay plans, and the calendar is the leader's, as that release exp
 
 from __future__ import annotations
 
+import hashlib
 import logging
 from contextlib import suppress
 
 import msgspec
+from msgspec.structs import replace
 
 from super_node.commands import Words
 from super_node.fleet.calendar import due_plan
-from super_node.fleet.shared_settings import calendar_of, due_update, present, settings_file
+from super_node.fleet.cluster_keys import with_cluster_keys
+from super_node.fleet.shared_settings import (
+    calendar_of,
+    certain_differences,
+    due_update,
+    present,
+    settings_file,
+)
 from super_node.ledger.arguments import member_name
 from super_node.ledger.money.plan_commands import is_news
 from super_node.ledger.money.plans import PlanFile
@@ -40,7 +49,9 @@ class ConfigFiles:
         self._name = member_name(self._state.node_id)
         self._payouts = settings.payouts
         self._is_restored = bool(parts.storage.identity.cluster_id)
-        self._own = settings_file(settings, parts.storage.identity.identity)
+        self._file_of_rules_11 = settings_file(settings, parts.storage.identity.identity)
+        self._file = with_cluster_keys(self._file_of_rules_11, settings)
+        self._rng = parts.rng
         self._own_plan: PlanFile | None = None
         if not self._is_restored:  # older rules would let a new file remove the restored plan
             with suppress(ConfigError):  # cli/node.py logs it
@@ -53,15 +64,19 @@ class ConfigFiles:
         self._plans: dict[str, PlanFile] = {}
         self._checked: object = None  # the state in which nothing was due
 
+    @property
+    def _own(self) -> SettingsFile:
+        return self._file if self._machine.rules >= Rules.CLUSTER_KEYS else self._file_of_rules_11
+
     def compare(self, now: float) -> None:
         """Send this node's file to the leader while the ledger has another one for it."""
-        ledger, leader = self._machine.ledger, self._state.leader_id
+        leader = self._state.leader_id
         if now < self._due_ms or self._machine.rules < Rules.BOOKS or leader is None:
             return
         self._due_ms = now + COMPARE_MS
         missing = self._missing_file()
         if missing is None:
-            self._warn(ledger.settings.differing(ledger.followers.members))
+            self._warn(certain_differences(self._machine.ledger, self._machine.rules))
         elif leader != self._state.node_id:
             self._network.send(leader, Configured(msgspec.json.encode(missing)))
 
@@ -70,9 +85,9 @@ class ConfigFiles:
         if self._machine.rules < Rules.SHARED_SETTINGS:
             return self._own_plan if self._own_plan and is_news(ledger, self._name, self._own_plan) else None
         known = ledger.settings.files.get(self._name)
-        return (
-            None if known and SettingsFile(known.identity, present(known.values)) == self._own else self._own
-        )
+        if known and replace(known, values=present(known.values)) == self._own:
+            return None
+        return self._own
 
     def _warn(self, differing: dict[str, list[str]]) -> None:
         """A difference must last for two comparisons, because the files of a new cluster arrive one by
@@ -89,7 +104,7 @@ class ConfigFiles:
             file = msgspec.json.decode(message.file, type=dict)
             if "identity" in file:
                 received = msgspec.convert(file, SettingsFile)
-                for value in received.values.values():
+                for value in (*received.values.values(), *received.cluster_values.values()):
                     msgspec.json.decode(value)
                 self._files[member_name(sender)] = received
             else:
@@ -130,7 +145,14 @@ class ConfigFiles:
         commands = [periods] if periods else []
         if update:
             commands.append([b"~SETTINGS", msgspec.json.encode(update)])
+        if self._machine.rules >= Rules.SUCCESSORS and not ledger.lineage.secret:
+            commands.append([b"~LINEAGE", self._new_secret()])
         return commands
+
+    def _new_secret(self) -> bytes:
+        """The identity is mixed in, because other values from this generator are public."""
+        random = self._rng.randbytes(32) + self._file.identity.encode()
+        return hashlib.sha256(random).hexdigest().encode()
 
     def _awaits_founders(self) -> bool:
         """The first period keeps its name, so it waits for a majority's calendar, or for all files."""

@@ -13,6 +13,8 @@ from collections import Counter
 from collections.abc import Mapping
 from contextlib import suppress
 
+from msgspec.structs import replace
+
 from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plan_commands import first_period
 from super_node.ledger.money.plans import PlanFile
@@ -21,6 +23,7 @@ from super_node.ledger.settings_commands import Update, version_of
 from super_node.ledger.state import Ledger
 from super_node.pay.plan import file_of
 from super_node.pay.plan_keys import changed_plan, plan_file, plan_values, with_plan, without_plan
+from super_node.runtime.rules import Rules
 from super_node.settings import ConfigError, PayoutSettings, Settings
 from super_node.settings.shared import DEFAULTS, SHARED_KEYS, shared_values, with_values
 
@@ -38,6 +41,19 @@ def settings_file(settings: Settings, identity: str) -> SettingsFile:
 def present(values: Values) -> Values:
     """Return the values without the removed keys."""
     return {key: value for key, value in values.items() if value != REMOVED}
+
+
+def certain_differences(ledger: Ledger, rules: int) -> dict[str, list[str]]:
+    """Return the keys in which each member's file differs, once the files have arrived.
+
+    After an upgrade from 0.10.0, the ledger has only the pay plan of a file that has yet to arrive."""
+    members = ledger.followers.members
+    if rules < Rules.CLUSTER_KEYS:
+        return ledger.settings.differing(members)
+    arrived = [member for member, file in ledger.settings.files.items() if file.cluster_values]
+    if 2 * len(arrived) <= len(members):
+        return {}
+    return ledger.settings.differing(set(arrived).intersection(members))
 
 
 def calendar_of(ledger: Ledger, changes: Values) -> PayoutSettings:
@@ -114,7 +130,7 @@ def _with_removals(file: SettingsFile, previous: SettingsFile | None, agreed: Va
     if previous is None or previous.identity != file.identity:
         return file
     removed = {key: REMOVED for key in previous.values if key in agreed}
-    return SettingsFile(file.identity, removed | file.values)
+    return replace(file, values=removed | file.values)
 
 
 def _agreed(before: Values, files: Mapping[str, SettingsFile], members: int) -> Values:

@@ -7,13 +7,14 @@ validates it. fleet/shared_settings.py decides when the members' files change a 
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.field_types import Time
 from super_node.ledger.money.plans import FROM_CONFIG, Plan, PlanFile
+from super_node.runtime.rules import Rules
 
 APPROVAL, PERIOD, TIMEZONE = "payouts.approval", "payouts.period", "payouts.timezone"
 PLAN_KEYS = tuple(f"payouts.{each}" for each in Plan.__struct_fields__)
@@ -43,12 +44,14 @@ class Setting(msgspec.Struct, frozen=True, gc=False):
     at: Time
 
 
-class SettingsFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class SettingsFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """The values in a member's config.yaml that are not defaults. identity: of the member's data directory,
-    which is new after a replacement or a restore."""
+    which is new after a replacement or a restore. cluster_values, tuned_keys: see fleet/cluster_keys.py."""
 
     identity: str
     values: Values
+    cluster_values: Annotated[Values, Rules.CLUSTER_KEYS] = {}
+    tuned_keys: Annotated[tuple[str, ...], Rules.CLUSTER_KEYS] = ()
 
 
 class SharedSettings:

@@ -28,6 +28,7 @@ from super_node.ledger.enrollment.requests import Request, Requests
 from super_node.ledger.enrollment.terms import AllTerms, AwayRules, Terms, Window, audited
 from super_node.ledger.events import Events
 from super_node.ledger.field_types import DAY_MS, Spans, day_of
+from super_node.ledger.lineage import Lineage
 from super_node.ledger.measurement.corrections import Correction
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.interruptions import note_interruption
@@ -179,6 +180,7 @@ REPLICATED: dict[str, Any] = {
     "settings.agreed": dict[str, str],
     "settings.configured": Annotated[PlanFile, Rules.SHARED_SETTINGS],
     "settings.revision": Annotated[int, Rules.SHARED_SETTINGS],
+    "lineage": Annotated[Lineage, Rules.SUCCESSORS],
     "sites": dict[int, str],
     "node_invitations": dict[str, NodeInvitation],
     "books.journal": list[Transaction],
@@ -267,6 +269,7 @@ class Ledger:
         self.pay_pages = PagedDict[PageRow](PageRow)  # by claims.key(page, payout), for ever
         self.plans = Plans(self.periods)
         self.settings = SharedSettings()
+        self.lineage = Lineage()
         self.sites: dict[int, str] = {}  # the names by node id, for ever
         self.node_invitations: dict[str, NodeInvitation] = {}  # by the hash of the secret
         self.books = Books()

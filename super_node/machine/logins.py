@@ -55,6 +55,7 @@ FROM_PAGES = (
     b"~PUSH",
     b"~PUSHDOWN",
     b"~INGRESS",
+    b"~SUPERSEDED",
     b"~NODEJOIN",
 )
 
@@ -168,6 +169,8 @@ class Directory(NamedTuple):
     @property
     def is_mailing(self) -> bool:
         """Whether a `notify` daemon is running that can mail links."""
+        if self.ledger.lineage.successor is not None:
+            return False
         lease, turn = self.ledger.notices.lease, self.ledger.notices.marks.get(notices.LINKS_MARK)
         return lease is not None and self.context.at_ms < lease.until and turn == str(lease.turn)
 

@@ -34,7 +34,7 @@ from super_node.commands import (
     lookup,
     size_of,
 )
-from super_node.ledger import node_invitation_commands, settings_commands, sites  # noqa: F401
+from super_node.ledger import lineage_commands, node_invitation_commands, settings_commands, sites  # noqa: F401
 from super_node.ledger.enrollment import audit_commands, owner_commands, request_commands, roster, services  # noqa: F401
 from super_node.ledger.measurement import away, correction_commands  # noqa: F401
 from super_node.ledger.measurement.pushes import Ingress

@@ -9,8 +9,10 @@ from super_node.status.problems import Code, Problem
 
 _UNMEASURED, _EXCUSED = "Services cannot be measured", "Too many followers miss their turns"
 MAIL_FAILING = "Messages wait for the mail server"
+SUPERSEDED = "This cluster is superseded"
 # Alert.name for each code, with {} for the subject. Any other problem is named by its headline.
 _NAMES: dict[str, str] = {
+    Code.SUPERSEDED: SUPERSEDED,
     Code.NO_LEADER: "No leader with a quorum",
     Code.NODE_UNREACHABLE: "Node {} is away",
     Code.NODE_REJECTED: "Node {} is refused",
@@ -127,7 +129,8 @@ class AlertTracker:
         changed = [name for name in seen | self.active if (name in seen) != (name in self.active)]
         self._changed_at = {name: self._changed_at.get(name, now_s) for name in changed}
         for name in changed:
-            if now_s - self._changed_at[name] >= self._delay_s:
+            is_certain = name == SUPERSEDED and name in seen
+            if is_certain or now_s - self._changed_at[name] >= self._delay_s:
                 del self._changed_at[name]
                 if self.active.pop(name, None) is None:
                     self.active[name] = seen[name]

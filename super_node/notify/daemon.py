@@ -26,6 +26,7 @@ from super_node.remote.reports import ClusterReport, ask_cluster
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.threads import DaemonThreads
 from super_node.settings import Member, Settings
+from super_node.settings.managed import managed_machine
 from super_node.settings.shared import with_values
 from super_node.status.problems import Code
 
@@ -87,7 +88,7 @@ def serve(
             ask_cluster,
             own.cluster.nodes,
             own.security,
-            is_managed=own.cluster.managed,
+            managed=managed_machine(own),
         )
         polling: Future[ClusterReport] | None = start_poll()
         while not ending.is_set():

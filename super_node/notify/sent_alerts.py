@@ -11,7 +11,7 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.field_types import DAY_MS
-from super_node.notify.alerts import Alert, AlertTracker, is_announced
+from super_node.notify.alerts import SUPERSEDED, Alert, AlertTracker, is_announced
 from super_node.notify.marks import Marks, key_of
 
 
@@ -45,6 +45,8 @@ class SentAlerts:
         if self._marks.may_send:
             received = self._with_announced(received)
             self.record(address, received)
+        if SUPERSEDED in alerts.active:
+            return None if only_endings else _last_news(alerts.active[SUPERSEDED], received)
         over = [name for name in received.names if alerts.is_resolved(name) and not is_announced(name)]
         left = [name for name in received.names if name not in over]
         active = {name: alert for name, alert in alerts.active.items() if name != stale}
@@ -86,3 +88,10 @@ class SentAlerts:
         names = msgspec.json.decode(values.get(f"troubles {key}", "[]"), type=list[str])
         reminded_at = int(values.get(f"reminded {key}", own.reminded_at))
         return Received([*dict.fromkeys([*names, *own.names])], reminded_at)
+
+
+def _last_news(alert: Alert, received: Received) -> AlertNews | None:
+    """A superseded cluster says so once, and nothing else: its mails look like those of its successor."""
+    if alert.name in received.names:
+        return None
+    return AlertNews([alert], [], [], [], received._replace(names=[*received.names, alert.name]))

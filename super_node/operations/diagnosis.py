@@ -14,21 +14,19 @@ from pathlib import Path
 import msgspec
 
 from super_node.ledger.field_types import LAST_MS
+from super_node.ledger.lineage import IN_MONGODB, Successor
 from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW
 from super_node.operations.unmeasured import explain_unmeasured, parse_unmeasured
 from super_node.runtime.formatting import duration, utc_minute
 from super_node.runtime.node_names import Sites, node_label, node_labels
 from super_node.runtime.program import PROGRAM
 from super_node.settings import Member, Settings
+from super_node.settings.managed import ManagedMachine, managed_machine
 from super_node.status import ENDS_SOON_DAYS, LOW_DISK_BYTES
 from super_node.status.problems import Code, Problem
 
 MAX_DATABASE_LAG = 50_000  # rows: more than one interval queues for MongoDB
 _CLOCK_TOLERANCE_S = 4
-_RESTORE = (
-    "If most of the voting machines are lost, stop the other nodes, and run "
-    "`sudo super-node setup --restore FILE` with the newest backup on a new machine"
-)
 _DATABASE_BLOCKED = {
     "refused": ("MongoDB rejects the leader's writes", "The leader's log has the cause"),
     "foreign": (
@@ -69,7 +67,7 @@ class ClusterFacts(msgspec.Struct, frozen=True, kw_only=True):
     log_time_held: bool
     clocks_ahead_s: Mapping[int, int]
     sites: Sites
-    is_managed: bool  # cluster.managed
+    managed: ManagedMachine | None
 
 
 def diagnose(cluster: ClusterFacts, now_s: float) -> list[Problem]:
@@ -81,6 +79,27 @@ def diagnose(cluster: ClusterFacts, now_s: float) -> list[Problem]:
     if cluster.no_leader is None:  # otherwise these facts are out of date
         found += [*_measurement(cluster), *_clocks(cluster), *_database(cluster)]
     return found
+
+
+def superseded(successor: Successor, since: int, settings: Settings) -> Problem:
+    """Return the problem of a cluster that has been restored elsewhere."""
+    machine = managed_machine(settings)
+    stop = "Stop the node on each machine of this old cluster, and keep it from starting again"
+    if machine is not None and machine.is_service:
+        stop += ": `sudo systemctl disable --now super-node@N`, with the node's id for N"
+    hosts = ", ".join(dict.fromkeys(member.host for member in settings.cluster.nodes))
+    words = ("cli", "NODE", "OVERRULE", successor.cluster_id)
+    overrule = machine.command(*words) if machine else " ".join((PROGRAM, *words))
+    place = "has taken over MongoDB" if successor.place == IN_MONGODB else "answers at web.url"
+    return Problem(
+        code=Code.SUPERSEDED,
+        since=since,
+        text="This cluster is superseded, and must be stopped",
+        detail=f"a cluster that was restored from its books {place}. So the old cluster, on {hosts}, makes "
+        "no more payouts, payment files, mails, heartbeats or backups. It deletes nothing",
+        fix=f"{stop}. Do not point the domain back at it. Only if the restored cluster was a mistake and has "
+        f"paid nobody, stop that one instead, and run `{overrule}` here",
+    )
 
 
 def rejected(sites: Sites, node: int, refusal: str, fix: str = "") -> Problem:
@@ -139,12 +158,11 @@ def expiring_certificates(settings: Settings, now_s: float) -> list[Problem]:
 def _availability(cluster: ClusterFacts) -> Iterator[Problem]:
     sites = cluster.sites
     if cluster.no_leader is not None:
-        fix = "Make sure that a majority of the nodes run and reach each other, and check their logs"
         yield Problem(
             code=Code.NO_LEADER,
             text="No leader with a quorum",
             detail=f"{cluster.no_leader}. Writes fail, and nothing is measured",
-            fix=f"{fix}. {_RESTORE}" if cluster.is_managed else fix,
+            fix=_fix_no_leader(cluster),
         )
     rejections = []
     for node in cluster.nodes:
@@ -175,13 +193,44 @@ def _availability(cluster: ClusterFacts) -> Iterator[Problem]:
         )
 
 
+def _fix_no_leader(cluster: ClusterFacts) -> str:
+    """A node without a quorum makes no backup, so its log is newer than every backup."""
+    fix = "Make sure that a majority of the nodes run and reach each other, and check their logs"
+    survivors = [node.id for node in cluster.nodes if not node.unreachable]
+    if not survivors:
+        fix = (
+            "No node responds: start the nodes, or check their logs. If a machine's address has changed, "
+            "correct `host` in its config.yaml, and restart its node"
+        )
+    machine = cluster.managed
+    if machine is None:
+        return (
+            f"{fix}. If most of the voting machines are lost for good, restore the data directory of a "
+            "surviving node, as docs/operating/backup.md describes"
+        )
+
+    data_dir = machine.data_dir.resolve()  # a service reaches it through a link
+    places = [f"{data_dir}/node-{node} on {node_label(cluster.sites, node)}" for node in survivors]
+    source = " or ".join(places) or f"{data_dir}/node-N"
+    if len(survivors) > 1:
+        source += ", whichever has the highest `commit` in `status`"
+    database = ("--database", "URI") if machine.has_database else ()
+    restore = machine.install_command("setup", "--restore", "COPY", *database)
+    return (
+        f"{fix}. If most of the voting machines are lost for good, restore the data directory of a surviving "
+        f"node: {source}. Stop the surviving nodes, copy that directory to a new machine, and run "
+        f"`{restore}` there. Use a backup, which is older, only if no data directory is left"
+    )
+
+
 def _fix_unreachable(cluster: ClusterFacts, node: int) -> str:
     fix = "Start the node, or check its log"
-    if not cluster.is_managed or cluster.no_leader is not None:  # a replacement requires a quorum
+    if cluster.managed is None or cluster.no_leader is not None:  # a replacement requires a quorum
         return fix
+    invite = cluster.managed.command("invite-node", "--replace", str(node))
     return (
-        f"{fix}. If its machine is lost, run `sudo super-node invite-node --replace {node}` on another "
-        "machine, and the `join` line that it prints on a new machine"
+        f"{fix}. If its machine is lost, run `{invite}` on another machine, and the `join` line that it "
+        "prints on a new machine"
     )
 
 

@@ -13,6 +13,7 @@ from typing import Any
 
 import hiredis
 
+from super_node.security.unverified import unverified_context
 from super_node.settings import SecuritySettings
 
 Address = tuple[str, int]
@@ -113,13 +114,6 @@ def client_files(security: SecuritySettings) -> dict[str, Path]:
         certificate = files["ssl_ca_certs"].with_name(f"client-{security.login.user}.pem")
         files |= {"ssl_certfile": certificate, "ssl_keyfile": certificate.with_suffix(".key")}
     return files
-
-
-def unverified_context() -> ssl.SSLContext:
-    """Return a context that accepts any server. Never send a secret with it."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    return context
 
 
 def shown_at(address: tuple[str, int], timeout_s: float) -> bytes:

@@ -31,6 +31,7 @@ from super_node.runtime.node_names import Sites, node_label
 from super_node.runtime.rules import FIRST
 from super_node.runtime.threads import DaemonThreads
 from super_node.settings import Member, SecuritySettings
+from super_node.settings.managed import ManagedMachine
 from super_node.status.problems import Code, Problem, distinct
 
 SILENT_S = 1.5  # how long to wait for a node that the other nodes do not hear either
@@ -99,8 +100,8 @@ class ClusterReport(msgspec.Struct, frozen=True):
 
     @property
     def sound(self) -> bool:
-        """Whether it is healthy, rejects none of its nodes and may write to MongoDB."""
-        return not self.having(Code.NO_LEADER, Code.NODE_REJECTED, Code.DATABASE_BLOCKED)
+        """Whether it is healthy and not superseded, rejects none of its nodes and may write to MongoDB."""
+        return not self.having(Code.SUPERSEDED, Code.NO_LEADER, Code.NODE_REJECTED, Code.DATABASE_BLOCKED)
 
     def having(self, *codes: Code) -> list[Problem]:
         """Return the problems with one of these codes."""
@@ -177,7 +178,7 @@ def ask_cluster(
     timeout_s: float = REPLY_TIMEOUT_S,
     if_leader: Sequence[str] = (),
     *,
-    is_managed: bool = False,
+    managed: ManagedMachine | None = None,
 ) -> ClusterReport:
     """Ask all nodes at once, as ask_node does, and judge whether they have a leader with a quorum.
 
@@ -192,7 +193,7 @@ def ask_cluster(
             each.result() if each in done else NodeReport(member, {}, NO_REPLY, Failure.UNREACHABLE)
             for each, member in asked.items()
         ),
-        is_managed=is_managed,
+        managed=managed,
     )
 
 
@@ -237,11 +238,11 @@ def ask_nearest(members: Sequence[Member], security: SecuritySettings) -> dict[s
 
 
 def judge(
-    reports: tuple[NodeReport, ...], now_s: float | None = None, *, is_managed: bool = False
+    reports: tuple[NodeReport, ...], now_s: float | None = None, *, managed: ManagedMachine | None = None
 ) -> ClusterReport:
     """Return the cluster's leader and problems. now_s: time.time() by default."""
     cluster = _find_leader(reports)
-    found = diagnose(_cluster_facts(cluster, is_managed=is_managed), time.time() if now_s is None else now_s)
+    found = diagnose(_cluster_facts(cluster, managed=managed), time.time() if now_s is None else now_s)
     since: dict[tuple[str, str], int] = {}
     for report in reports:
         # A node that is cut off has an outdated list.
@@ -277,7 +278,7 @@ def _find_leader(reports: tuple[NodeReport, ...]) -> ClusterReport:
     return ClusterReport(reports, leader.member.id, term, None)
 
 
-def _cluster_facts(cluster: ClusterReport, *, is_managed: bool) -> ClusterFacts:
+def _cluster_facts(cluster: ClusterReport, *, managed: ManagedMachine | None) -> ClusterFacts:
     info = cluster.leader_info
     nodes = {each.member.id: _node_facts(cluster, each) for each in cluster.nodes}
     failures = {each.member.id: each.problem for each in cluster.nodes if each.problem}
@@ -290,7 +291,7 @@ def _cluster_facts(cluster: ClusterReport, *, is_managed: bool) -> ClusterFacts:
         cut_off=_cut_off(cluster.nodes),
         no_leader=cluster.problem,
         sites=cluster.sites,
-        is_managed=is_managed,
+        managed=managed,
         rules=max((each.number("rules") or FIRST for each in cluster.nodes), default=FIRST),
         database_state=cluster.database_state,
         database_lag=whole_number(info.get("database_lag", "")) or 0,

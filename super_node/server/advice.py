@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Container
+from contextlib import suppress
 from ipaddress import ip_address
 
+from super_node.operations.joining import unreachable_ports
 from super_node.raft.core.configuration import Configuration
 from super_node.runtime.program import PROGRAM
+from super_node.runtime.sockets import try_port
 from super_node.settings import ClusterSettings, Member
 
 
@@ -32,6 +35,22 @@ def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> st
         where = listens_on if name == listens_on else f"{listens_on} (that is {name} here: see /etc/hosts)"
         return f"this node listens on {where}, where no other machine reaches it: {cure}, and restart it"
     return None
+
+
+def why_address_is_lost(cluster: ClusterSettings, me: Member) -> str | None:
+    """Why even this machine's commands may not reach its managed node. Asks DNS: not for the worker."""
+    if not cluster.managed:
+        return None
+    for address in _addresses(me.host):
+        with suppress(OSError):
+            try_port(address, 0)
+            return None
+    if not unreachable_ports(me):  # NAT leads back here
+        return None
+    return (
+        f"{me.host} does not lead to this machine, so commands and other nodes cannot reach this node. If "
+        "the machine's address has changed, correct `host` in config.yaml, and restart the node"
+    )
 
 
 def _addresses(host: str) -> list[str]:

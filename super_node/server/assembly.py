@@ -16,6 +16,7 @@ from super_node.clients.server import ClientServer
 from super_node.database.client import new_client
 from super_node.database.projector import Projector
 from super_node.database.report import Records
+from super_node.fleet.cluster_keys import config_problems
 from super_node.fleet.fleet import Fleet
 from super_node.ledger import paged_list
 from super_node.ledger.events import BanEvent
@@ -34,7 +35,7 @@ from super_node.raft.worker.prerelease import refuse_prerelease
 from super_node.raft.worker.startup import founding_configuration, servers_of
 from super_node.runtime.page_file import PageFile
 from super_node.runtime.sockets import Stream
-from super_node.server.advice import why_unreachable
+from super_node.server.advice import why_address_is_lost, why_unreachable
 from super_node.server.backups import AutomaticBackups
 from super_node.server.heartbeat_url import HeartbeatUrl
 from super_node.server.managed import ManagedFiles
@@ -42,10 +43,12 @@ from super_node.server.monitor import Monitor, alert_ban
 from super_node.server.notifier import NotifierSupervisor
 from super_node.server.problems import ProblemList
 from super_node.server.reload import CertificateWatch
+from super_node.server.successor_watch import SuccessorWatch
 from super_node.settings import Member, Settings
 from super_node.status.problems import Problem
 from super_node.web.ingress_watch import IngressWatch
 from super_node.web.metrics import Metrics
+from super_node.web.reader import WorkerAsker
 from super_node.web.server import HttpServer
 from super_node.web.site import Site
 
@@ -126,11 +129,18 @@ class Assembly:
             opened.callback(node.fleet.feed.close)
             opened.callback(records.close)
             self.backups = AutomaticBackups(node.parts, node.current_settings, node.submit)
-            self.problems = ProblemList(node.status, node.current_settings, self._mail_problems)
+            self.problems = ProblemList(node.status, node.current_settings, self._ledger_problems)
             self.web = self._new_http_server(records)
             opened.callback(self.clients.close)
             opened.callback(self.web.stop)
             self.heartbeat_url = HeartbeatUrl(node)
+            self.successor_watch = SuccessorWatch(
+                node,
+                self._directory,
+                WorkerAsker(node.submit),
+                lambda: self.ingress_watch.is_answered_by_another,
+                lambda: self.projector.successor_id,
+            )
             self.notifier = NotifierSupervisor(
                 node, self._directory, self.clients.asker_for, self.problems.current
             )
@@ -144,6 +154,7 @@ class Assembly:
                 self.problems,
                 self.ingress_watch,
                 self.heartbeat_url,
+                self.successor_watch,
                 self.backups,
                 ManagedFiles(node.current_settings),
             )
@@ -168,7 +179,8 @@ class Assembly:
 
     def check_address(self) -> None:
         """Log a warning if other nodes cannot reach the address that this node listens on. Queries DNS."""
-        reason = why_unreachable(self._node.settings.cluster, self._node.member, self.network.address[0])
+        cluster, me = self._node.settings.cluster, self._node.member
+        reason = why_unreachable(cluster, me, self.network.address[0]) or why_address_is_lost(cluster, me)
         if reason is not None:
             log.warning("%s", reason)
 
@@ -176,8 +188,9 @@ class Assembly:
         """Close everything. Idempotent."""
         self._opened.close()
 
-    def _mail_problems(self, now_ms: int) -> list[Problem]:
-        return mail_problems(self._node.parts.machine.ledger, self._node.current_settings(), now_ms)
+    def _ledger_problems(self, now_ms: int) -> list[Problem]:
+        ledger, settings = self._node.parts.machine.ledger, self._node.current_settings()
+        return [*config_problems(ledger, settings), *mail_problems(ledger, settings, now_ms)]
 
     def _publish(self, channel: str, payload: str) -> None:
         if isinstance(payload, BanEvent):
@@ -271,6 +284,7 @@ class Assembly:
             self.clients.asker_for,
             own_settings=node.settings,
             board=lambda: node.fleet.board.latest,
+            lineage=lambda: node.parts.machine.ledger.lineage,
             has_logins=lambda: node.parts.machine.ledger.logins.in_use,
             has_owner_logins=lambda: node.parts.machine.ledger.logins.has_owners(),
             problems=self.problems.current,

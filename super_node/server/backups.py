@@ -76,7 +76,8 @@ class AutomaticBackups:
 
     def step(self) -> float:
         """Make a backup if one is due. Return the seconds until the next step."""
-        if not self._settings().backup.keep:
+        # A superseded cluster's backup would look like the newest one, and would displace an older backup.
+        if not self._settings().backup.keep or self._parts.machine.ledger.lineage.successor is not None:
             self._enabled_s = self._failure = None
             return CHECK_S
         self._enabled_s = self._enabled_s or self._wall()

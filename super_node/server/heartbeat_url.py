@@ -52,7 +52,9 @@ class HeartbeatUrl:
         last_lease, self._lease = self._lease, machine.ledger.notices.lease
         if not url or status.role != "leader" or (url == self._url and now < self._due_at):
             return
-        if why_no_quorum(status) or not _is_measuring(machine.ledger, machine.at_ms):
+        if machine.ledger.lineage.successor is not None:  # the request would hide the successor's failure
+            outcome = "is not requested, because this cluster is superseded"
+        elif why_no_quorum(status) or not _is_measuring(machine.ledger, machine.at_ms):
             outcome = "is not requested, because the cluster does not measure"
         # Log time stands still while nothing can be written, so only a renewal proves that the lease holds.
         elif self._lease == last_lease or not can_send_mail(machine.ledger, machine.at_ms):

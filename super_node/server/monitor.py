@@ -18,6 +18,7 @@ from super_node.server.heartbeat_url import HeartbeatUrl
 from super_node.server.managed import ManagedFiles
 from super_node.server.problems import ProblemList
 from super_node.server.reload import CertificateWatch
+from super_node.server.successor_watch import SuccessorWatch
 from super_node.status import Figures, NodeStatus, why_no_quorum
 from super_node.status.meter import BAN, LOOK_S, NO_QUORUM, Meter
 from super_node.status.problems import Problem
@@ -42,6 +43,7 @@ class Monitor:
         problems: ProblemList,
         ingress: IngressWatch,
         heartbeat: HeartbeatUrl,
+        successors: SuccessorWatch,
         backups: AutomaticBackups,
         managed_files: ManagedFiles,
     ) -> None:
@@ -52,7 +54,7 @@ class Monitor:
         self._certificates = certificate_watch.certificates
         self._problems = problems
         self._certificate_watch = certificate_watch
-        self._watches = ingress, heartbeat, backups
+        self._watches = ingress, heartbeat, successors, backups
         self._backups = backups
         self._managed_files = managed_files
         self._expiring: list[Problem] = []

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from super_node.operations.diagnosis import ClusterFacts, NodeFacts, diagnose, rejected, removed
 from super_node.settings import Settings
+from super_node.settings.managed import managed_machine
 from super_node.status import Figures, NodeStatus, is_recovering, why_no_quorum
 from super_node.status.problems import Code, Problem, distinct
 
@@ -100,7 +101,7 @@ def _cluster_facts(status: NodeStatus, figures: dict[int, Figures], settings: Se
         log_time_held=status.log_time_held,
         clocks_ahead_s=dict(status.clocks_ahead_s),
         sites=status.sites,
-        is_managed=settings.cluster.managed,
+        managed=managed_machine(settings),
     )
 
 

@@ -6,19 +6,53 @@ storage.data_dir: a JSON array of objects like those of `cluster.nodes`.
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
-from super_node.settings.files import MAX_CONFIG_BYTES, read_limited
+from super_node.runtime.program import PROGRAM
+from super_node.settings.files import MAX_CONFIG_BYTES, SERVICE_CONFIG, read_limited
 from super_node.settings.keys import Member, Settings
 
 MEMBERS_FILE = "members.json"
 USERS_KEY = "security.users_file"
 # The keys that name a file which a joining machine receives, and that file's name there.
 COPIED_FILES = {USERS_KEY: "users.acl", "checks.ca": "checks-ca.pem"}
+
+
+class ManagedMachine(NamedTuple):
+    """What advice must know about a machine, so that its commands work as they are printed."""
+
+    data_dir: Path
+    has_database: bool = False
+
+    @property
+    def is_service(self) -> bool:
+        """Whether systemd runs the node. Otherwise it was installed with --dir."""
+        return self.data_dir.parent == SERVICE_CONFIG.parent
+
+    def command(self, *words: str) -> str:
+        """Return what a person types for a command that needs this machine's config.yaml."""
+        if self.is_service:
+            return shlex.join(("sudo", "super-node", *words))
+        config = self.data_dir.parent / SERVICE_CONFIG.name
+        return f"{PROGRAM} {shlex.join(('--config', str(config), *words))}"
+
+    def install_command(self, *words: str) -> str:
+        """Return what a person types for `setup` or `join` on a new machine like this one."""
+        if self.is_service:
+            return " ".join(("sudo", "super-node", *words))
+        return " ".join((PROGRAM, *words, "--dir", "DIR"))
+
+
+def managed_machine(settings: Settings) -> ManagedMachine | None:
+    """Return the machine that these loaded settings describe; None unless it is managed."""
+    if not settings.cluster.managed:
+        return None
+    return ManagedMachine(Path(settings.storage.data_dir), settings.database.enabled)
 
 
 def completed(settings: Settings, directory: Path) -> Settings:

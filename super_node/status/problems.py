@@ -11,6 +11,7 @@ import msgspec
 class Code(StrEnum):
     """The kinds of problems, in the order in which they are shown. The values are public."""
 
+    SUPERSEDED = auto()
     NO_LEADER = auto()
     NODE_UNREACHABLE = auto()
     NODE_REJECTED = auto()
@@ -22,6 +23,7 @@ class Code(StrEnum):
     NODE_CERTIFICATE = auto()
     CERTIFICATE_FILE = auto()
     USERS_DIFFER = auto()
+    CONFIG_DIFFERS = auto()
     UPGRADE_PENDING = auto()
     CLOCKS_DIFFER = auto()
     UNMEASURED = auto()
@@ -93,6 +95,8 @@ def distinct(problems: Iterable[Problem]) -> list[Problem]:
     for problem in problems:
         found.setdefault(problem.key, problem)
     for code, subject in list(found):
+        if code == Code.SUPERSEDED:  # the fix of any other problem would put the old books back in use
+            return [found[code, subject]]
         if code == Code.RENEWAL_FAILED:  # the cause of the expiry, with the right fix
             found.pop((Code.NODE_CERTIFICATE, subject), None)
     return sorted(found.values(), key=lambda each: _ORDER.get(each.code, len(_ORDER)))

@@ -75,6 +75,8 @@ SENTENCES = {
         "announcement": "{did} the announcement “{title}”",
         "site": "changed the site name of node {node}",
         "invite node": "invited a machine to join the cluster",
+        "superseded": "found that this cluster has been restored elsewhere, and stopped paying",
+        "overruled": "overruled the restored cluster, so that this cluster pays again",
     },
 }
 _TOPICS = {action: topic for topic, actions in SENTENCES.items() for action in actions}

@@ -49,6 +49,7 @@ class IngressWatch:
         self._validity: tuple[int, int] | None = None  # of the site's certificate, in epoch seconds
         self._good_s = time.monotonic()  # when a test last passed, or no push depended on this node's test
         self._pauses_left = 0
+        self.is_answered_by_another = False  # TEMP
 
     def run(self, stopping: threading.Event) -> None:
         """Test web.url while this node leads, until the node stops."""
@@ -79,6 +80,7 @@ class IngressWatch:
         elif self._last_fault and not fault:
             log.info("the test of web.url passes again")
         self._last_fault = fault
+        self.is_answered_by_another = bool(fault)  # TEMP
         self._pauses_left = 0 if fault and self._must_pass() else IDLE_PAUSES
         if fault and not self._must_pass():
             return

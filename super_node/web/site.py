@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from super_node.clients.asker import AskerFor, UserAsker
 from super_node.clients.request import Request
 from super_node.database.report import Records
+from super_node.ledger.lineage import Lineage
 from super_node.ledger.views.board import Board
 from super_node.pay.plan import thresholds
 from super_node.security.users import Users
@@ -55,6 +56,7 @@ class Site:
     has_owner_logins: Callable[[], bool] = lambda: False
     problems: Callable[[], tuple[Problem, ...]] = lambda: ()
     own_settings: Settings = field(default_factory=Settings)  # this node's config.yaml
+    lineage: Callable[[], Lineage] = Lineage
 
     def __post_init__(self) -> None:
         settings, status = self.settings, self.status

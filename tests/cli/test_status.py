@@ -19,6 +19,7 @@ from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster, ju
 from super_node.runtime.asking import parse_info
 from super_node.runtime.formatting import duration
 from super_node.settings import Member, Settings, load_settings, settings_from
+from super_node.settings.managed import ManagedMachine
 from tests.support.fake_nodes import FakeCluster, fake_cluster
 
 
@@ -313,13 +314,38 @@ def test_a_newer_nodes_problem_is_shown_and_an_invalid_list_is_ignored(listed: s
     assert cluster.sound and [each["code"] for each in to_tree(cluster)["problems"]] == codes
 
 
+SERVICE = ManagedMachine(Path("/etc/super-node/data"))
+
+
+def test_a_lost_majority_is_restored_from_a_survivor_before_any_backup() -> None:
+    survivor = info(3).replace("leader_id:1", "leader_id:") + '\r\nsites:{"3": "Sion"}'
+    fix = judge(reports(None, None, survivor), managed=SERVICE._replace(has_database=True)).problems[0].fix
+    assert fix.index("/etc/super-node/data/node-3 on Sion") < fix.index("backup")
+    assert "`sudo super-node setup --restore COPY --database URI`" in fix
+    assert "data directory of a surviving node" in judge(reports(None, None, survivor)).problems[0].fix
+
+
+def test_a_machine_that_does_not_respond_is_checked_before_it_is_restored() -> None:
+    fix = judge(reports(None, None, None), managed=SERVICE).problems[0].fix
+    assert fix.index("correct `host`") < fix.index("--restore")
+
+
+def test_the_advice_for_a_node_in_a_directory_names_that_directory() -> None:
+    machine = ManagedMachine(Path("/srv/my node/data"))
+    lost = judge(reports(info(1, "leader") + "\r\nsilent:3", info(2), None), managed=machine).problems[0]
+    assert "--config '/srv/my node/config.yaml' invite-node --replace 3" in lost.fix
+    no_leader = judge(reports(None, None, None), managed=machine).problems[0]
+    assert "--dir DIR" in no_leader.fix
+    assert "sudo" not in lost.fix + no_leader.fix
+
+
 def test_a_waiting_learner_is_no_problem_and_no_part_of_the_majority() -> None:
     more = '\r\nlearners:2\r\nwaiting:2\r\nsites:{"1": "Bern", "2": "Chur"}'
     voter, learner = info(1, "leader", voters="1") + more, info(2, "learner", voters="1") + more
-    both = judge(reports(voter, learner), is_managed=True)
+    both = judge(reports(voter, learner), managed=SERVICE)
     assert not both.problems and "waits for the next machine" in shown(both)
 
-    alone = judge(reports(None, learner), is_managed=True)
+    alone = judge(reports(None, learner), managed=SERVICE)
     no_leader, unreachable = alone.problems
     assert "setup --restore" in no_leader.fix
     assert "Bern (node 1)" in unreachable.text and "invite-node" not in unreachable.fix
@@ -328,5 +354,6 @@ def test_a_waiting_learner_is_no_problem_and_no_part_of_the_majority() -> None:
 
 @pytest.mark.parametrize("is_managed", [False, True])
 def test_only_a_managed_cluster_replaces_a_machine_by_invitation(is_managed: bool) -> None:
-    cluster = judge(reports(info(1, "leader") + "\r\nsilent:3", info(2), None), is_managed=is_managed)
+    managed = SERVICE if is_managed else None
+    cluster = judge(reports(info(1, "leader") + "\r\nsilent:3", info(2), None), managed=managed)
     assert ("invite-node --replace 3" in cluster.problems[0].fix) == is_managed

@@ -13,6 +13,7 @@ from pymongo import monitoring
 from pymongo.errors import AutoReconnect
 
 from super_node.database.client import new_client
+from super_node.database.documents import retention_days
 from super_node.database.successors import successor_of
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
@@ -500,11 +501,30 @@ def test_a_cluster_that_was_restored_from_the_database_goes_on_there(
     eventually(lambda: owner() == restored.cluster_id, "it has taken the database over")
     model.close_interval()  # the old cluster still runs
     eventually(lambda: projectors.made[0].state == "foreign", "the old cluster finds it foreign")
+    assert (projectors.made[0].successor_id, projector.successor_id) == (restored.cluster_id, "")
     restored.close_interval()
     eventually(lambda: caught_up(restored), "it goes on")
     assert stored(client[name]) == restored.documents()
     assert source.asked_full == []
     assert projector.state == "ok"
+
+
+def test_a_restored_cluster_keeps_the_retention_until_the_key_is_changed(
+    client: Any, server: Any, name: str, projectors: Projectors
+) -> None:
+    model = Model()
+
+    def retention_after_a_start_with(days: int) -> int:
+        model.close_interval()
+        projector = projectors(NodeSource(model), server.uri, name, intervals_ttl_days=days)
+        projector.start()
+        eventually(lambda: caught_up(model), "everything is projected")
+        projector.stop()
+        return retention_days(client[name])
+
+    assert retention_after_a_start_with(3650) == 3650
+    model.cluster_id = successor_of(model.cluster_id)
+    assert [retention_after_a_start_with(days) for days in (30, 30, 90, 30)] == [3650, 3650, 90, 30]
 
 
 @pytest.mark.parametrize(("taken_over", "state"), [(1, "foreign"), (3, "ok")])

@@ -10,7 +10,8 @@ import pytest
 
 from super_node.commands import Error
 from super_node.fleet.calendar import due_plan
-from super_node.fleet.shared_settings import calendar_of, due_update, settings_file
+from super_node.fleet.cluster_keys import with_cluster_keys
+from super_node.fleet.shared_settings import calendar_of, certain_differences, due_update, settings_file
 from super_node.machine.machine import Machine
 from super_node.operations import settings as shared
 from super_node.operations.plans import find_plan, set_plan
@@ -318,3 +319,20 @@ def test_an_invalid_key_or_value_is_named(key: str, text: str) -> None:
     with pytest.raises(ConfigError, match=key) as refused:
         typed_value(key, text)
     assert "hunter2" not in str(refused.value)
+
+
+def test_a_file_that_has_yet_to_arrive_after_an_upgrade_is_not_said_to_differ() -> None:
+    members = Members(Rules.BOOKS)
+    members.start("123", payouts=PLAN)
+    members.rules = NEWEST
+
+    def differences_after_the_file_of(node: str, down_after: int) -> dict[str, list[str]]:
+        settings = settings_from({"payouts": PLAN, "notify": {"down_after": down_after}})
+        file = with_cluster_keys(settings_file(settings, "first"), settings)
+        update = due_update(members.ledger, {node: file}, members.identities, members.at_ms)
+        members.ok("~SETTINGS", msgspec.json.encode(update))
+        return certain_differences(members.ledger, members.rules)
+
+    assert differences_after_the_file_of("node-1", 5) == {}
+    assert differences_after_the_file_of("node-2", 5) == {}
+    assert differences_after_the_file_of("node-3", 7) == {"node-3": ["notify.down_after"]}

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from super_node.ledger.lineage import IN_MONGODB, Lineage, Successor
 from super_node.ledger.measurement.unmeasured import DARK, Unmeasured
 from super_node.notify.addresses import OPERATOR, Addresses, Row
 from super_node.notify.alerts import alerts_of
@@ -274,7 +275,7 @@ def test_a_mail_server_is_tested_without_a_mail() -> None:
     assert server.got == []
 
 
-@pytest.mark.parametrize("fault", ["password", "notifier", "quorum", "role", "unmeasured"])
+@pytest.mark.parametrize("fault", ["password", "notifier", "quorum", "role", "unmeasured", "superseded"])
 def test_the_heartbeat_stops_at_a_fault(post: Post, fault: str, caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level("INFO")
     with inbox(Webhook) as hook:
@@ -305,6 +306,8 @@ def test_the_heartbeat_stops_at_a_fault(post: Post, fault: str, caplog: pytest.L
             post.runs.clear()
         elif fault == "role":
             status.role = "follower"
+        elif fault == "superseded":
+            post.machine.ledger.lineage = Lineage(successor=Successor("new", 0, IN_MONGODB))
         elif fault == "unmeasured":
             post.machine.ledger.notices.unmeasured[DARK] = Unmeasured(turns=3, services=9, probed=9)
         assert requests_in(180) == 0

@@ -12,7 +12,7 @@ from super_node.commands import Error
 from super_node.ledger.notification import notice_commands, notices
 from super_node.notify import notifier
 from super_node.notify.addresses import OPERATOR, Addresses, Row
-from super_node.notify.alerts import Alert, AlertTracker
+from super_node.notify.alerts import SUPERSEDED, Alert, AlertTracker
 from super_node.notify.delivery import AddressError, Message
 from super_node.notify.mail_servers import CONNECTIONS
 from super_node.notify.marks import LEASE_S, Marks
@@ -457,6 +457,23 @@ def test_a_trouble_is_told_once_when_it_has_lasted_and_once_when_it_is_over(worl
     world.restart()
     world.wait(130)
     assert world.take() == {"ops": ["Resolved: Long"]}
+
+
+@pytest.mark.parametrize("has_quorum", [True, False])
+def test_a_superseded_cluster_says_so_at_once_and_nothing_else(world: World, has_quorum: bool) -> None:
+    world.start()
+    world.troubles = ["No quorum: x"]
+    world.wait(70)
+    world.take()
+
+    world.quorum, world.troubles = has_quorum, [f"{SUPERSEDED}: stop it"]
+    world.wait(2)
+    assert world.take() == {"ops": [SUPERSEDED]}
+    world.quorum = True
+    world.wait(5)
+    world.restart()
+    world.wait(2 * 86_400, 600)
+    assert world.take() == {}
 
 
 @pytest.mark.parametrize("started", ["before", "meanwhile"])

@@ -69,6 +69,7 @@ SINCE = {
     **dict.fromkeys(("OwnClaim", "PaidClaim"), 9),
     "Verdict": 5,
     "Ingress": 11,
+    **dict.fromkeys(("Lineage", "Successor"), 12),
     **dict.fromkeys(("Amendment", "Values", "Withdrawal", "ledger.amendments.first_enrolled"), 11),
     "Proposal": 11,
     "Booking": 11,

@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from super_node.raft.core.configuration import Configuration, Server
-from super_node.server.advice import why_no_election, why_unreachable
+from super_node.server.advice import why_address_is_lost, why_no_election, why_unreachable
 from super_node.settings import ClusterSettings, Member
 
 NAMES = {"debian": "127.0.1.1", "localhost": "127.0.0.1", "a": "10.0.0.1", "b": "10.0.0.2"}
@@ -61,3 +61,17 @@ def test_a_late_founder(
     assert (
         (reason and "node 3 came" in reason and reason.endswith("start node 1")) if waits else reason is None
     )
+
+
+@pytest.mark.parametrize(
+    ("host", "closed_ports", "is_lost"),
+    [("127.0.0.1", [1], False), ("192.0.2.9", [], False), ("192.0.2.9", [1], True)],
+    ids=["own", "nat", "changed"],
+)
+def test_a_managed_node_notices_that_its_address_has_changed(
+    host: str, closed_ports: list[int], is_lost: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("super_node.server.advice.unreachable_ports", lambda _node: closed_ports)
+    me = Member(id=1, host=host, raft_port=1, client_port=2, http_port=3)
+    reason = why_address_is_lost(ClusterSettings(nodes=(me,), managed=True), me)
+    assert ("correct `host`" in (reason or "")) == is_lost

@@ -10,6 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from super_node.cli.backup.verify import load_file
+from super_node.ledger.lineage import IN_MONGODB, Lineage, Successor
 from super_node.ledger.money.journal import DEBIT, Transaction
 from super_node.ledger.state import Ledger
 from super_node.raft.storage.disk import Disk
@@ -182,3 +183,12 @@ def test_a_reconciliation_is_a_change_without_an_audit_entry() -> None:
     fields = {"serial": 1, "at": 0, "date": 0, "user": "", "currency": "EUR", "decimals": 2, "content": b""}
     ledger.books.journal.append(Transaction(action=DEBIT, applied_index=7, **fields))
     assert has_changed(ledger, 6) and not has_changed(ledger, 7)
+
+
+def test_a_superseded_cluster_adds_no_backup_and_deletes_none(world: World) -> None:
+    world.step()
+    before = world.files()
+    world.node.parts.machine.ledger.lineage = Lineage(successor=Successor("new", 0, IN_MONGODB))
+    for _ in range(3):
+        world.step(DAY_S)
+    assert world.files() == before

@@ -60,6 +60,7 @@ from tests.support.ports import free_ports
 from tests.support.visitors import Document, Network, Visitor
 
 _NEEDS_NODE = Error("ERR a local network has no Raft and no prober: test this command on a real node")
+CLUSTER_ID = "c1" * 16
 _NOTIFIER_S = 12  # the notifier collects what happens within a few seconds into one mail
 
 
@@ -192,6 +193,7 @@ class _Node:
             has_owner_logins=lambda: self.machine.ledger.logins.has_owners(),
             problems=ProblemList(self.status, self.current_settings).current,
             own_settings=settings,
+            lineage=lambda: self.machine.ledger.lineage,
         )
         self._web = HttpServer(site, member.host, member.http_port, self._on_fatal)
 
@@ -238,6 +240,7 @@ class _Node:
         return NodeStatus(
             node_id=1,
             cluster_name=machine.cluster_name,
+            cluster_id=CLUSTER_ID,
             run_id="ab" * 20,
             started_monotonic_s=time.monotonic(),
             role="leader",

@@ -54,7 +54,7 @@ ADMITTED = {
     "people.proposals people.decide": STAFF,
     "corrections.index": BOOKS,
     "corrections.new corrections.withdraw excuses.*": OPERATOR,
-    "push.test join.*": ALL,
+    "push.test monitoring.lineage join.*": ALL,
     "push.edit push.revoke": OPERATOR,
 }
 NAMES = {"owner": "ann", "typed": "ann", "follower": "roof", "request_id": "of-ann", "node": "1"}

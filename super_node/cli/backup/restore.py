@@ -18,36 +18,26 @@ import os
 import secrets
 import shlex
 import shutil
+import time
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
+from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
 
 import msgspec
-from rich.markup import escape
 
-from super_node.cli.backup.restored_settings import (
-    RestoredSettings,
-    describe_settings,
-    replacement_warning,
-    review_settings,
-)
-from super_node.cli.backup.roll_forward import (
-    RecoveredChanges,
-    RollForwardError,
-    describe_changes,
-    doubt_warnings,
-    roll_forward,
-    to_warning,
-)
-from super_node.cli.backup.survivor import ReplayedLog, describe_log, load_directory
+from super_node.cli.backup import report
+from super_node.cli.backup.restored import Restored, RestoredNode
+from super_node.cli.backup.restored_settings import review_settings
+from super_node.cli.backup.roll_forward import RecoveredChanges, RollForwardError, roll_forward
+from super_node.cli.backup.still_running import why_in_use
+from super_node.cli.backup.survivor import ReplayedLog, load_directory
 from super_node.cli.backup.verify import LoadedFile, load_file, verify
-from super_node.cli.options import add_config, add_json, command_line
+from super_node.cli.options import add_config, add_json
 from super_node.cli.output import (
     Advance,
     DoneSoFar,
     Stage,
-    console,
     ended_by_sigterm,
     failed,
     print_json,
@@ -56,6 +46,9 @@ from super_node.cli.output import (
 from super_node.database.documents import to_date
 from super_node.database.later import SupersededError
 from super_node.database.successors import successor_of
+from super_node.ledger.enrollment.followers import MEMBER
+from super_node.ledger.lineage import Lineage
+from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
 from super_node.machine.revocations import after_restore
 from super_node.machine.snapshot import SnapshotFormatError, row_count
@@ -66,58 +59,16 @@ from super_node.raft.storage.errors import CorruptFileError, DirectoryLockedErro
 from super_node.raft.storage.hard_state import HardStateFile
 from super_node.raft.storage.identity import new_identity
 from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.runtime.formatting import counted, duration
+from super_node.runtime.formatting import listed
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.rules import OtherReleaseError
 from super_node.settings import Settings, load_settings
 
 TEMPORARY = ".restore-"
-_STOP_OLD = (
-    "Stop all nodes of the old cluster. The new nodes reject them, but they would keep serving their own "
-    "clients."
-)
-_BESIDE_OLD = "Leave the real cluster running, and make sure that the drill's nodes have other addresses."
 
 
 class RestoreError(Exception):
     """Nothing was restored and nothing changed; the text names the file."""
-
-
-class RestoredNode(msgspec.Struct, frozen=True):
-    """One node's new directory."""
-
-    id: int
-    directory: str
-    identity: str
-
-
-class Restored(msgspec.Struct, frozen=True):
-    """A new cluster that is ready to start, with the state of `backup_of` at entry `index` and `backup_at`.
-
-    later: the changes recovered from after the backup, or None if recovery was skipped.
-    leftovers: directories of earlier, interrupted restores, which the operator should remove.
-    users, addresses: how many cluster users and FOLLOWER NOTIFY addresses the backup contains.
-    push_tokens: the followers whose push token from the backup is valid.
-    log: what was read from a data directory; None for a file.
-    """
-
-    file: str
-    cluster: str
-    backup_of: str
-    cluster_id: str
-    index: int
-    term: int
-    keys: int
-    followers: int
-    nodes: tuple[RestoredNode, ...]
-    leftovers: tuple[str, ...]
-    backup_at: datetime
-    later: RecoveredChanges | None
-    users: int = 0
-    addresses: int = 0
-    push_tokens: tuple[str, ...] = ()
-    log: ReplayedLog | None = None
-    settings: RestoredSettings = RestoredSettings()
 
 
 class _Recovered(NamedTuple):
@@ -128,6 +79,7 @@ class _Recovered(NamedTuple):
     backup_at: datetime
     later: RecoveredChanges | None
     audited: int  # the serial number of the backup's last audit entry
+    was_superseded: bool
 
 
 def restore(
@@ -146,9 +98,18 @@ def restore(
     data_dir = Path(settings.storage.data_dir)
     targets = _targets(file, settings, is_drill=is_drill)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{TEMPORARY}*")))
-    loaded, log, backup_at, later, audited = _recover(file, settings, paid, stage, advance)
-    reviewed = review_settings(loaded.machine, settings, audited, is_drill=is_drill)
+    loaded, log, backup_at, later, audited, was_superseded = _recover(file, settings, paid, stage, advance)
+    continues_database = later is not None and later.database == "continued"
+    # With long intervals, MongoDB does not show that the old cluster runs. Its database would be taken away.
+    if continues_database and (why := why_in_use(loaded)):
+        raise RestoreError(f"{why}. Nothing was restored")
+    reviewed = review_settings(
+        loaded.machine, settings, audited, is_drill=is_drill, continues_database=continues_database
+    )
+    reviewed = msgspec.structs.replace(reviewed, was_superseded=was_superseded)
     header, machine = loaded.header, loaded.machine
+    if is_drill:  # without the secret, it can never pass for a successor
+        machine.ledger.lineage = Lineage()
     backup_of, machine.cluster_name = machine.cluster_name, settings.cluster.name
     configuration = new_configuration(settings, later.predecessor if later else "")
     try:
@@ -158,6 +119,8 @@ def restore(
             keys, followers = len(machine.kv.values), len(machine.ledger.followers.in_order)
             users, addresses = len(machine.users.lines), len(machine.ledger.notices.addresses)
             push_tokens = tuple(sorted(machine.ledger.pushes.by_key.values()))
+            services = sum(each.kind != MEMBER for each in machine.ledger.followers.in_order)
+            owners = len(machine.ledger.owners)
             del machine, loaded  # the check loads what was written, and memory may be short
             _check_built(built, stage, advance)
             _move(built, targets)
@@ -184,6 +147,8 @@ def restore(
         push_tokens=push_tokens,
         log=log,
         settings=reviewed,
+        services=services,
+        owners=owners,
     )
 
 
@@ -212,6 +177,8 @@ def _recover(
     loaded, log = load_state(file, stage, advance, upto)
     backup_at = to_date(loaded.machine.at_ms)
     audited = loaded.machine.ledger.audit_trail.newest
+    was_superseded = loaded.machine.ledger.lineage.successor is not None
+    _take_over(loaded.machine.ledger, max(loaded.machine.at_ms, time.time_ns() // 1_000_000))
     try:
         later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
     except SupersededError:
@@ -220,7 +187,18 @@ def _recover(
     except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
     after_restore(loaded.machine.directory(), audited)
-    return _Recovered(loaded, log, backup_at, later, audited)
+    return _Recovered(loaded, log, backup_at, later, audited, was_superseded)
+
+
+def _take_over(ledger: Ledger, at_ms: int) -> None:
+    """Make the state that of a successor, which has sent no alert yet (notify/marks.py).
+
+    Otherwise it would report the old cluster's problems as resolved."""
+    if ledger.lineage.secret:
+        ledger.lineage = ledger.lineage.taken_over(at_ms)
+    for name in list(ledger.notices.marks):
+        if name.startswith(("troubles ", "reminded ")):
+            del ledger.notices.marks[name]
 
 
 def new_configuration(settings: Settings, predecessor: str = "") -> Configuration:
@@ -330,10 +308,10 @@ def _build(
 def _check_built(built: dict[int, Path], stage: Stage, advance: Advance) -> None:
     """Reads back what was written, as `verify` and a start do. Raises RestoreError."""
     for node_id, directory in built.items():
-        report = verify(directory, lambda total, n=node_id: stage(f"checking node {n}", total), advance)  # type: ignore[misc]
-        if not report.sound:
+        checked = verify(directory, lambda total, n=node_id: stage(f"checking node {n}", total), advance)  # type: ignore[misc]
+        if not checked.sound:
             raise RestoreError(
-                f"the written data fails verification, so nothing was restored: {report.problem}"
+                f"the written data fails verification, so nothing was restored: {checked.problem}"
             )
 
 
@@ -405,114 +383,51 @@ def run(options: argparse.Namespace) -> int:
     except RestoreError as error:
         return failed("restore", error)
     if restored.later is not None and restored.later.warning is not None:
-        failed("restore", f"warning: {to_warning(restored.later)}")
+        failed("restore", f"warning: {report.payout_warning(restored.later)}")
     if restored.settings.replaced:
-        failed("restore", f"warning: {replacement_warning(restored.settings)}")
+        failed("restore", f"warning: {report.replacement_warning(restored)}")
     if options.json:
-        for warning in doubt_warnings(restored.later) if restored.later else ():
+        for warning in report.doubt_warnings(restored.later) if restored.later else ():
             failed("restore", f"warning: {warning}")
         print_json(restored)
     else:
-        console().print("\n".join(to_lines(restored, settings, options.config, is_drill=options.drill)))
+        report.print_report(restored, _next_steps(restored, settings, options.config, is_drill=options.drill))
     return 0
 
 
-def summary_lines(restored: Restored) -> list[str]:
-    """Return what was restored, in rich's markup."""
-    renamed = ""
-    if restored.backup_of != restored.cluster:
-        renamed = f" (renamed from {escape(restored.backup_of)})"
-    age_s = (datetime.now(UTC) - restored.backup_at).total_seconds()
-    return [
-        f"[bold green]{escape(restored.cluster)}[/bold green]: restored from {escape(restored.file)}, as it "
-        f"was after entry {restored.index} of term {restored.term}{renamed}",
-        *(describe_log(restored.log) if restored.log else ()),
-        f"The backup is {duration(str(max(0.0, age_s)))} old, from {restored.backup_at:%Y-%m-%d %H:%M:%S} "
-        "UTC",
-        f"{counted(restored.keys, 'key')}, {counted(restored.followers, 'follower')}; "
-        f"cluster id {restored.cluster_id}",
-        *(f"node {node.id}: {escape(node.directory)}" for node in restored.nodes),
-        "",
-        *(escape(line) for line in describe_changes(restored.later)),
-    ]
-
-
-def to_lines(restored: Restored, settings: Settings, config: Path, *, is_drill: bool = False) -> list[str]:
-    """For people: what was made, and what to do next."""
-    file = escape(shlex.quote(str(config)))
-    return [
-        *summary_lines(restored),
-        *(escape(line) for line in describe_settings(restored.settings)),
-        "",
-        "Next:",
-        f"1. {_BESIDE_OLD if is_drill else _STOP_OLD}",
-        "2. Move each directory to its node's host, under storage.data_dir. Never use a directory on two "
-        "hosts.",
-        f"3. {escape(database_advice(restored, settings.database.name))}",
-        "4. Start all nodes:",
-        *(f"   {PROGRAM} --id {node.id} --config {file}" for node in restored.nodes),
-        *further_steps(restored, settings, config, 5),
-    ]
-
-
-def further_steps(restored: Restored, settings: Settings, config: Path, number: int) -> list[str]:
-    """Return what to repeat once the cluster runs, in rich's markup. number: of the first step."""
-    lines = []
-    if restored.users:
-        users = escape(command_line(config, "cli", "ACL", "USERS"))
-        lines.append(
-            f"{number}. {_users_advice(restored)} Earlier invitations no longer work: send them again on the "
-            f"People page. The names:\n   {users}"
+def _next_steps(restored: Restored, settings: Settings, config: Path, *, is_drill: bool) -> list[str]:
+    reviewed = restored.settings
+    if is_drill:
+        steps = ["Leave the real cluster running, and make sure that the drill's nodes have other addresses"]
+    else:
+        steps = ["Stop all nodes of the old cluster, which would keep serving their own clients"]
+    steps += report.money_steps(restored, "remove the new directories")
+    steps += report.config_steps(restored)
+    if reviewed.unknown:
+        steps.append(
+            "The backup lacks these keys, so make sure that config.yaml has the lost cluster's values: "
+            + ", ".join(reviewed.unknown)
         )
-    if restored.addresses:
-        listing = escape(command_line(config, "cli", "NOTICE", "FOLLOWERS", "0"))
-        lines.append(
-            f"{number + len(lines)}. The addresses of {counted(restored.addresses, 'follower')} are as "
-            "in the backup: messages would go to a former owner. Repeat each later FOLLOWER NOTIFY before "
-            f"you start notify. The addresses:\n   {listing}"
-        )
-    if restored.push_tokens and (restored.later is None or restored.later.warning):
-        lines.append(
-            "Warning: push tokens are as in the backup: revoked tokens work again, and newer tokens do not. "
-            "Repeat each later `fleet push`. These followers have a token: " + ", ".join(restored.push_tokens)
-        )
+    steps.append(report.database_advice(restored, settings.database.name))
+
+    directories = "".join(f"\n   node {node.id}: {node.directory}" for node in restored.nodes)
+    steps.append(f"Move each directory to its node's host. Never use a directory on two hosts:{directories}")
+    steps.append(_start_step(restored, config))
+    if is_drill:
+        return steps
+
+    if reviewed.web_url:
+        steps.append(f"Point {reviewed.web_url} at the new cluster, or run `settings set web.url URL`")
     if settings.security.users_file:
-        lines.append(
-            "The users file and the certificates are not restored. If they are new, add your own users to "
-            "the file again, and give all clients and follower programs the new CA."
-        )
-    if restored.leftovers:
-        lines += [
-            "",
-            f"An earlier restore was interrupted: remove {escape(', '.join(restored.leftovers))}",
-        ]
-    return lines
+        steps.append("If the users file and the CA are new, add your users again, and give clients the CA")
+    return steps + report.repeat_steps(restored, config)
 
 
-def _users_advice(restored: Restored) -> str:
-    later = restored.later
-    if later is not None and later.database == "continued" and not later.warning:
-        return (
-            "Revocations and changed permissions that MongoDB has recorded are in force. Newer users and "
-            "passwords are gone: create them again; `audit` lists them."
-        )
-    return (
-        f"The cluster's {restored.users:,} users are as in the backup: deleted users and old passwords work "
-        "again, replaced email addresses get login links, and newer users are gone. Repeat those changes."
-    )
-
-
-def database_advice(restored: Restored, name: str) -> str:
-    """What to do about MongoDB before the first start."""
-    database = restored.later.database if restored.later else "other"
-    if database == "continued":
-        return f"Leave database.name as it is ({name}): the new cluster continues in that database."
-    if database == "disabled":
-        return "MongoDB stays disabled. If you enable it later, database.name must be an empty database."
-    if database == "empty":
-        return f"Leave database.name as it is ({name}): the database is empty."
-    other = f"{name[:50]}_{restored.cluster_id[:6]}"
-    return (
-        f"Set database.name to a new name on every node, such as {other}: {name} does not belong to this "
-        "cluster."
-    )
+def _start_step(restored: Restored, config: Path) -> str:
+    lines = [f"Start the nodes of the new cluster (cluster id {restored.cluster_id}):"]
+    lines += [f"{PROGRAM} --id {node.id} --config {shlex.quote(str(config))}" for node in restored.nodes]
+    if sending := restored.settings.sending:
+        lines.append(f"They use {listed(sending)} at once. For a silent drill, restore with --drill")
+    if silenced := restored.settings.silenced:
+        lines.append(f"Turned off, so that a drill notifies nobody: {listed(silenced)}")
+    return "\n   ".join(lines)

@@ -1,4 +1,4 @@
-"""The shared settings that need attention after a restore."""
+"""The settings that need attention after a restore."""
 
 from __future__ import annotations
 
@@ -7,12 +7,15 @@ from typing import Any
 
 import msgspec
 
+from super_node.cli.backup.lost_config import read_lost_config
+from super_node.database.later import stored_retention_days
 from super_node.fleet.shared_settings import due_update, settings_file, values_of
 from super_node.ledger.settings import AUDITED, FROM_SET, PLAN_KEYS, is_hidden, without_secret
 from super_node.machine.machine import Machine
 from super_node.pay.plan_keys import plan_values
 from super_node.settings import Settings
-from super_node.settings.shared import DEFAULTS, to_json
+from super_node.settings.scopes import is_default
+from super_node.settings.shared import DEFAULTS
 
 _SILENT = {"notify.embedded": "false", "notify.heartbeat_url": "null"}
 
@@ -20,16 +23,28 @@ _SILENT = {"notify.embedded": "false", "notify.heartbeat_url": "null"}
 class RestoredSettings(msgspec.Struct, frozen=True):
     """sending: the keys with which the new cluster sends mail or heartbeats. silenced: such keys that were
     turned off for a drill. outdated: secrets that were changed after the backup, and have their old value.
-    replaced: the restored values that the new config.yaml will change, without secrets."""
+    replaced: the restored values that the new config.yaml will change, without secrets.
+
+    The other fields concern the keys that each node reads from its own file. changed, unknown, disputed,
+    tuned: see LostConfig. kept_retention_days: what MongoDB keeps although config.yaml is shorter, or 0.
+    was_superseded: the backup's cluster had found its successor."""
 
     sending: tuple[str, ...] = ()
     silenced: tuple[str, ...] = ()
     outdated: tuple[str, ...] = ()
     web_url: str | None = None
     replaced: dict[str, Any] = {}
+    changed: tuple[str, ...] = ()
+    unknown: tuple[str, ...] = ()
+    disputed: tuple[str, ...] = ()
+    tuned: tuple[str, ...] = ()
+    kept_retention_days: int = 0
+    was_superseded: bool = False
 
 
-def review_settings(machine: Machine, own: Settings, audited: int, *, is_drill: bool) -> RestoredSettings:
+def review_settings(
+    machine: Machine, own: Settings, audited: int, *, is_drill: bool, continues_database: bool
+) -> RestoredSettings:
     """Keep a drill from mailing real owners, and from hiding a failure of the real cluster with heartbeats.
 
     audited: the serial number of the backup's last audit entry."""
@@ -48,7 +63,20 @@ def review_settings(machine: Machine, own: Settings, audited: int, *, is_drill: 
         if entry.serial > audited and entry.action == AUDITED:
             changed.update(msgspec.json.decode(entry.new))
     outdated = tuple(key for key, value in changed.items() if is_hidden(key, value))
-    return RestoredSettings(sending=sending, outdated=outdated, web_url=web_url, replaced=replaced)
+    reviewed = RestoredSettings(sending=sending, outdated=outdated, web_url=web_url, replaced=replaced)
+    if is_drill:
+        return reviewed
+
+    lost = read_lost_config(ledger)
+    stored_days = stored_retention_days(own.database) if continues_database else 0
+    return msgspec.structs.replace(
+        reviewed,
+        changed=lost.changes(own),
+        unknown=lost.unknown,
+        disputed=lost.disputed,
+        tuned=tuple(key for key in lost.tuned if is_default(own, key)),
+        kept_retention_days=stored_days if stored_days > own.database.intervals_ttl_days else 0,
+    )
 
 
 def _replaced_values(machine: Machine, own: Settings) -> dict[str, Any]:
@@ -65,38 +93,3 @@ def _replaced_values(machine: Machine, own: Settings) -> dict[str, Any]:
         for key, value in changes.items()
         if before.get(key, value) != value
     }
-
-
-def replacement_warning(settings: RestoredSettings) -> str:
-    """Return the warning about the values that config.yaml will change."""
-    values = ", ".join(f"{key} {to_json(value)}" for key, value in settings.replaced.items())
-    return (
-        f"config.yaml will replace these restored settings: {values}. To keep them, remove these keys from "
-        "the nodes' config.yaml before the first start"
-    )
-
-
-def describe_settings(settings: RestoredSettings) -> list[str]:
-    """Return the lines for people."""
-    lines = []
-    if settings.sending:
-        lines.append(
-            f"In force from the first start: {', '.join(settings.sending)}. For a silent drill, "
-            "restore with --drill"
-        )
-    if settings.silenced:
-        lines.append(
-            f"Turned off, so that a drill notifies nobody: {', '.join(settings.silenced)}. If this cluster "
-            "replaces the old cluster, set them again with `settings set`"
-        )
-    if settings.outdated:
-        lines.append(
-            "Warning: MongoDB does not store secrets, and these have changed since the backup. Set them "
-            f"again with `settings set`: {', '.join(settings.outdated)}"
-        )
-    if settings.web_url:
-        lines.append(
-            f"Login links and pushes use {settings.web_url}, and the leader tests it. Point it at the new "
-            "cluster, or run `settings set web.url URL`"
-        )
-    return lines

@@ -34,9 +34,7 @@ from super_node.ledger.restore.roll_forward import Later, apply_history, audited
 from super_node.ledger.settings import AUDITED
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
 from super_node.ledger.versioned import rules_needed
-from super_node.pay.money import display
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
-from super_node.runtime.formatting import counted
 from super_node.runtime.rules import Rules
 from super_node.settings import DatabaseSettings, Settings
 
@@ -302,93 +300,3 @@ def _recovered(ledger: Ledger, name: str, points: Sequence[int]) -> RecoveredPay
         currency=totals.currency if totals else "",
         undone=record is not None and record.undone_at is not None,
     )
-
-
-# --- for people
-
-
-def to_warning(later: RecoveredChanges) -> str:
-    """What may go wrong, and what to do about it."""
-    with_mongodb = "" if later.database == "disabled" else "with MongoDB and its data running, or "
-    return (
-        f"{later.warning}. Payouts and claims since the backup that are not named here are unknown and would "
-        "be paid again. If there were any, remove the new directories and restore again: "
-        f"{with_mongodb}with each payout's list: --paid FILE. Without MongoDB's data, repeat later "
-        "erasures, corrections, withdrawals "
-        "and changes of accounts, checks, push tokens, weights, maintenance and the plan, and mark "
-        "own claims that were paid since as paid again. A list has the balances as of its payout: repeat "
-        "only the adjustments and returns that came after the last list"
-    )
-
-
-def doubt_warnings(later: RecoveredChanges) -> list[str]:
-    """Return a warning for each kind of doubt, with all of its owners."""
-    return [
-        f"{doubts.EXPLANATIONS[kind]}. This concerns: {', '.join(owners)}"
-        for kind, owners in later.doubts.items()
-    ]
-
-
-def _describe_payout(payout: RecoveredPayout) -> str:
-    figures = []
-    if payout.points or payout.followers or not payout.amount:
-        figures.append(f"{payout.points:,} points of {counted(payout.followers, 'follower')}")
-    if payout.amount:
-        figures.append(display(payout.amount, payout.currency))
-    line = f"payout {payout.payout}: {', '.join(figures)}"
-    if payout.undone:
-        return f"{line}: undone"
-    return line if payout.complete else f"{line}: interrupted, `payout {payout.payout}` resumes it"
-
-
-def describe_changes(later: RecoveredChanges | None) -> list[str]:
-    """What came after the backup."""
-    if later is None:
-        return [
-            "No changes after the backup were recovered. Use this cluster only for a drill, or to inspect "
-            "old data: payouts and claims made since would be paid again"
-        ]
-    lines = []
-    if later.known_until is not None:
-        lines.append(
-            f"Recovered from MongoDB, which is complete until {later.known_until:%Y-%m-%d %H:%M:%S} UTC: "
-            f"{later.earned:,} points earned, {later.joined:,} new followers, {later.claims:,} claims of "
-            f"{later.claimed:,} points, {later.adjustments:,} adjustments of {later.adjusted:,} points"
-        )
-    if later.money_adjustments:
-        lines.append(f"Recovered from MongoDB: {counted(later.money_adjustments, 'adjustment')} of money")
-    if later.terms:
-        lines.append(
-            f"Recovered from MongoDB: checks, weights or maintenance of {counted(later.terms, 'follower')}"
-        )
-    if later.secrets_lost:
-        lines.append(
-            "Warning: MongoDB does not store header values or passwords, and the backup does not have the "
-            "current ones. These followers are not probed until you repeat their FOLLOWER CHECK: "
-            + ", ".join(later.secrets_lost)
-        )
-    if later.tokens_lost:
-        lines.append(
-            "Warning: MongoDB does not store push tokens, and the backup has no current token for these "
-            "followers. They are unmeasured until you run `fleet push NAME`: " + ", ".join(later.tokens_lost)
-        )
-    lines += map(_describe_payout, later.payouts)
-    lines += [f"payout {each}: undone, because a listed payout has replaced it" for each in later.undone]
-    if later.accounts:
-        lines.append(
-            f"The lists have newer accounts for these owners, which now apply: {', '.join(later.accounts)}"
-        )
-    if later.open_payouts:
-        lines.append(
-            "These payouts have open payments. Ask the bank what it has received before you export them: "
-            + ", ".join(later.open_payouts)
-        )
-    lines += [f"Warning: {each}" for each in doubt_warnings(later)]
-    if later.known_until is not None and later.warning is None:
-        lines.append(
-            "If anybody was paid after that time, remove the new directories and restore again "
-            "with the lists of these payouts: --paid FILE"
-        )
-    if later.warning is not None:
-        lines.append(f"Warning: {to_warning(later)}")
-    return [*lines, "Keys are as in the backup: later writes are lost"]

@@ -95,22 +95,3 @@ def _replay(machine: Machine, log: LogStore, last: int, advance: Advance) -> byt
                 configuration = entry.data
         advance(len(entries))
     return configuration
-
-
-def describe_log(log: ReplayedLog) -> list[str]:
-    """Return what became of the log and its tail, for people."""
-    snapshot = f"its snapshot of entry {log.snapshot_index} and " if log.snapshot_index else ""
-    lines = [
-        f"Node {log.node_id} serves as the backup, with {snapshot}its log up to entry {log.applied_index}"
-    ]
-    tail = f"Entries {log.committed_index + 1} to {log.last_index} are not known to be committed"
-    if log.applied_index < log.last_index:
-        lines.append(
-            f"Entries {log.applied_index + 1} to {log.last_index} were left out: MongoDB shows that "
-            "the cluster continued under another leader, which may have replaced them"
-        )
-    elif log.committed_index < log.last_index:
-        lines.append(f"{tail}. They were applied, so a command that never got a reply may have taken effect")
-    if log.torn_tail:
-        lines.append("The log ends with an incomplete record, as after a crash. That record was left out")
-    return [*lines, "If this node was down or behind, it lacks later changes: check the time below"]

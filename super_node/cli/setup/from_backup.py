@@ -1,36 +1,42 @@
-"""The part of `setup --restore` that reads the backup. cli/backup/restore.py does the work."""
+"""The part of `setup --restore` that reads the backup, and brings the lost config.yaml back.
+
+cli/backup/restore.py creates the data directory.
+"""
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Sequence
-from contextlib import closing, suppress
-from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 from typing import NamedTuple
 
-from msgspec.structs import asdict
+from msgspec.structs import replace
 
-from super_node.cli.backup import restore
-from super_node.cli.backup.restored_settings import RestoredSettings, describe_settings, replacement_warning
-from super_node.cli.output import console, progress_bar
-from super_node.cli.setup.common import warn
+from super_node.cli.backup import report, restore
+from super_node.cli.backup.lost_config import LostConfig, read_lost_config
+from super_node.cli.backup.restored import Restored
+from super_node.cli.backup.still_running import why_in_use
+from super_node.cli.output import progress_bar
+from super_node.cli.setup.answers import Answers
+from super_node.cli.setup.common import typed_here, warn
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.installation import Installation
+from super_node.database.later import stored_retention_days
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.state import Ledger
-from super_node.operations.joining import DIAL_S
-from super_node.raft.core.configuration import (
-    Configuration,
-    ConfigurationFormatError,
-    Server,
-    decode_configuration,
+from super_node.settings import PREFIX, Settings
+from super_node.settings.managed import COPIED_FILES
+from super_node.settings.scopes import (
+    CA,
+    CLUSTER_NAME,
+    DATABASE_NAME,
+    NETWORKS,
+    RETENTION,
+    is_default,
+    value_of,
+    with_keys,
 )
-from super_node.remote.connection import unverified_context
-from super_node.runtime.formatting import listed
-from super_node.runtime.threads import DaemonThreads
-from super_node.settings import RewardSettings
-from super_node.web.ingress_watch import TEST_PATH
+from super_node.settings.shared import to_json
 
 
 class Backup(NamedTuple):
@@ -40,7 +46,7 @@ class Backup(NamedTuple):
     url: str | None
     has_database: bool
     sites: dict[int, str]
-    rewards: RewardSettings
+    config: LostConfig
     checks: dict[str, Check]  # by the service's name
 
     def node_id_for(self, site: str) -> int:
@@ -54,56 +60,82 @@ def read_backup(file: Path) -> Backup:
     try:
         with progress_bar() as (stage, advance):
             loaded, _ = restore.load_state(file, stage, advance)
+            stage("checking that the old cluster has stopped", None)
+            why = why_in_use(loaded)
     except restore.RestoreError as error:
         raise SetupError(str(error).replace(". Nothing was changed", "")) from None
-    with suppress(ConfigurationFormatError):  # the restore decides whether it needs the configuration
-        _require_stopped(decode_configuration(loaded.header.configuration))
+    if why is not None:
+        raise SetupError(why)
     machine, ledger = loaded.machine, loaded.machine.ledger
     return Backup(
         cluster_name=machine.cluster_name,
         url=ledger.settings.get("web.url"),
         has_database=not ledger.outbox.is_paused,
         sites=ledger.sites,
-        rewards=_rewards(ledger),
+        config=read_lost_config(ledger),
         checks={each.name or each.node: each.check for each in ledger.terms.latest.values() if each.check},
     )
 
 
-def _require_stopped(old: Configuration) -> None:
-    """Two clusters with the same books would both mail the owners, and could both pay them."""
-
-    def has_quorum(server: Server) -> bool:
-        connection = HTTPSConnection(
-            server.host, server.http_port, timeout=DIAL_S, context=unverified_context()
-        )
-        with suppress(OSError, HTTPException, UnicodeError), closing(connection):
-            connection.request("GET", TEST_PATH)
-            return connection.getresponse().read(100) == old.cluster_id.encode()
-        return False
-
-    asked = {each: DaemonThreads().submit(has_quorum, each) for each in old.servers}
-    if running := [each.host for each, reply in asked.items() if reply.result()]:
-        raise SetupError(
-            f"the backup's cluster still works on {listed(running)}: stop its nodes first. To replace one "
-            "machine, use `invite-node`. To test a backup, use `init` and `restore --drill` elsewhere"
-        )
+def _variable(key: str) -> str:
+    return PREFIX + key.upper().replace(".", "__")
 
 
-def _rewards(ledger: Ledger) -> RewardSettings:
-    """Return the `rewards` of the lost config.yaml, as its last leader logged them. They affect the pay."""
-    values = {}
-    for logged in filter(None, (ledger.policy, ledger.terms.away_rules)):
-        values.update(asdict(logged))
-    values.pop("outcomes", None)
-    return RewardSettings(**values)
+def _is_given(key: str, answers: Answers) -> bool:
+    """Whether an option or a variable sets the key, even if that is to its default."""
+    return _variable(key) in os.environ or (key == NETWORKS and answers.networks is not None)
+
+
+def with_lost_keys(settings: Settings, backup: Backup, answers: Answers) -> Settings:
+    """Return the settings with the lost cluster's keys, except those that the operator has given."""
+    lost = backup.config.usable()
+    if backup.config.certificates():
+        lost[CA] = COPIED_FILES[CA]
+    values = {key: value for key, value in lost.items() if not _is_given(key, answers)}
+    lost_name = values.pop(DATABASE_NAME, None)
+    values.pop(CLUSTER_NAME, None)
+    settings = with_keys(settings, values)
+    if not settings.database.enabled:
+        return settings
+
+    # The URI's database may be the one of the login, and not the one with the history.
+    stored_days = stored_retention_days(settings.database)
+    if not stored_days and lost_name and backup.has_database:
+        stored_days = stored_retention_days(replace(settings.database, name=lost_name))
+        if stored_days:
+            settings = with_keys(settings, {DATABASE_NAME: lost_name})
+
+    days = settings.database.intervals_ttl_days
+    if stored_days > days and _is_given(RETENTION, answers):
+        warn(f"{_variable(RETENTION)} is ignored: a restore never shortens the retention")
+    return with_keys(settings, {RETENTION: max(days, stored_days)})
+
+
+def name_unknown_keys(backup: Backup, settings: Settings, answers: Answers, *, may_ask: bool) -> None:
+    """Name the keys that a backup from before 0.12.0 lacks. Raises SetupError and EOFError."""
+    unknown = [key for key in backup.config.unknown if not _is_given(key, answers)]
+    if not settings.database.enabled:
+        unknown = [key for key in unknown if not key.startswith("database.")]
+    if not unknown:
+        return
+    lines = [
+        "the backup lacks these keys of config.yaml. If the lost cluster had other values, healthy services "
+        "may be fined or not measured. To set a key, put its variable before this command, after `sudo`. "
+        "The node starts with:"
+    ]
+    lines += [f"  {key}: {to_json(value_of(settings, key))}  ({_variable(key)}=…)" for key in unknown]
+    warn("\n".join(lines))
+    if may_ask and input("Continue with these values? [y/N] ").strip().lower() not in ("y", "yes"):
+        raise SetupError("repeat this command with the variables that you need")
 
 
 def _print_stage(what: str, _total: int | None) -> None:
     """A container's log has no progress bar, and the check of MongoDB can take minutes."""
-    print(f"{what}…", file=sys.stderr, flush=True)
+    if "MongoDB" in what:
+        print(f"{what}…", file=sys.stderr, flush=True)
 
 
-def restore_node(installation: Installation, file: Path, paid: Sequence[str]) -> None:
+def restore_node(installation: Installation, file: Path, paid: Sequence[str], backup: Backup) -> None:
     """Create the node's data directory, and print what was recovered. Raises SetupError."""
     settings = installation.settings()
     try:
@@ -112,22 +144,30 @@ def restore_node(installation: Installation, file: Path, paid: Sequence[str]) ->
             restored = restore.restore(file, settings, shown, advance, paid)
     except restore.RestoreError as error:
         raise SetupError(str(error)) from None
-    outdated = RestoredSettings(outdated=restored.settings.outdated)
-    lines = [
-        *restore.summary_lines(restored),
-        *describe_settings(outdated),
-        "",
-        "Next:",
-        "1. Stop the old machines, which would still send mail. Add new machines with `invite-node`.",
-        *restore.further_steps(restored, settings, installation.config, 2),
-    ]
-    console().print("\n".join(lines))
-    if restored.later and restored.later.warning:
-        warn(
-            f"the backup has every payout until {restored.backup_at:%Y-%m-%d %H:%M} UTC. If there was a "
-            f"later payout that is not named above, restore again: {installation.how_to_vacate()}"
-        )
+
+    keys = [key for key in backup.config.values if key != CLUSTER_NAME and not is_default(settings, key)]
+    in_config = [f"In config.yaml: {', '.join(keys)}"] if keys else []
+    report.print_report(restored, _next_steps(restored, installation, settings), in_config)
     if restored.settings.replaced.keys() - {"database.enabled"}:  # that is what --database asks for
-        warn(replacement_warning(restored.settings))
+        warn(report.replacement_warning(restored))
     if settings.database.enabled and restored.later and restored.later.database == "other":
-        warn(restore.database_advice(restored, settings.database.name))
+        warn(report.database_advice(restored, settings.database.name))
+
+
+def _next_steps(restored: Restored, installation: Installation, settings: Settings) -> list[str]:
+    steps = []
+    stop = "Stop the nodes of the old machines, now or as soon as they come back"
+    if url := restored.settings.web_url:
+        steps.append(f"Point the DNS record of {url} at this machine")
+        stop += ". They stop paying by themselves only if they find this cluster there or in MongoDB"
+    elif not settings.database.enabled:
+        stop += ". Without a domain or MongoDB they cannot find this cluster, and could pay a second time"
+    steps.append(stop)
+    steps += report.money_steps(restored, installation.how_to_vacate())
+    steps += report.config_steps(restored)
+    steps += report.repeat_steps(restored, installation.config)
+    steps.append(
+        f"Add machines with `{typed_here(installation, 'invite-node')}`. Give programs that connect to the "
+        "nodes new access files, because the CA is new"
+    )
+    return steps

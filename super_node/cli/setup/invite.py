@@ -24,11 +24,12 @@ from super_node.runtime.formatting import short_duration
 from super_node.runtime.program import PROGRAM
 from super_node.security.pem import first_in_der
 from super_node.settings import Settings
+from super_node.settings.managed import ManagedMachine
 
 _COMMAND = "invite-node"
 VALID_S = 1800
 _RETRY_S = 10.0
-_NO_QUORUM = "Start the nodes that are down. If a majority is lost, use `setup --restore`"
+_NO_QUORUM = "Start the nodes that are down. If a majority is lost, `status` says how to restore the cluster"
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -94,6 +95,8 @@ def _invite(cluster: Asker, settings: Settings, options: argparse.Namespace) -> 
         f"Run this line on the new machine. It works once, within {valid}; keep it secret.", file=sys.stderr
     )
     print(line, flush=True)
+    if not ManagedMachine(Path(settings.storage.data_dir)).is_service:
+        print("To run the node in a directory, as here, omit `sudo` and add --dir DIR.", file=sys.stderr)
     if replaces:
         print(
             f"The new machine replaces {sites[replaces]}, which is unreachable. To keep that node, run "

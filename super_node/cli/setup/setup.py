@@ -23,12 +23,19 @@ from super_node.cli.setup import common, machine_checks
 from super_node.cli.setup.answers import Answers, ask_for_missing, from_options
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.first_start import FirstStart
-from super_node.cli.setup.from_backup import Backup, read_backup, restore_node
+from super_node.cli.setup.from_backup import (
+    Backup,
+    name_unknown_keys,
+    read_backup,
+    restore_node,
+    with_lost_keys,
+)
 from super_node.cli.setup.installation import Installation, Progress
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.security.authority import make_ca
 from super_node.settings import ConfigError, DatabaseSettings, Settings, load_settings
-from super_node.settings.managed import USERS_KEY, without_defaults
+from super_node.settings.managed import USERS_KEY
+from super_node.settings.scopes import CA
 
 CA_DAYS = 40_200  # proxies and followers have copies of the CA, which no node could renew
 _CA_AGE = timedelta(days=3650)  # the CA must stay valid if a clock that was ahead is corrected
@@ -92,10 +99,14 @@ def _prepare(installation: Installation, answers: Answers, options: argparse.Nam
     try:
         backup = read_backup(options.restore) if options.restore else None
         settings = _new_settings(answers, backup)
+        if backup:
+            settings = with_lost_keys(settings, backup, answers)
         _check(settings, answers, backup)
         first_start.check(
             answers.url or (backup and backup.url) or None, answers.mail, is_restore=bool(backup)
         )
+        if backup:
+            name_unknown_keys(backup, settings, answers, may_ask=bool(is_terminal))
     except SetupError as error:
         raise SetupError(f"{error}. Nothing was changed") from None
 
@@ -103,10 +114,13 @@ def _prepare(installation: Installation, answers: Answers, options: argparse.Nam
     with installation.creating(Progress(node.id, backup=source)):
         installation.make_directories()
         make_ca(installation.certs, settings.cluster.name, datetime.now(UTC) - _CA_AGE, days=CA_DAYS)
-        installation.write(settings, {USERS_KEY: OPERATOR_ONLY.encode()})
+        files = {USERS_KEY: OPERATOR_ONLY.encode()}
+        if backup and backup.config.certificates():
+            files[CA] = backup.config.certificates().encode()
+        installation.write(settings, files)
         tell_step(f"the configuration, certificates and users are in {installation.directory}")
         if backup:
-            restore_node(installation, options.restore, options.paid)
+            restore_node(installation, options.restore, options.paid, backup)
             for warning in address_warnings(backup.checks, settings.checks.networks):
                 common.warn(warning)
         else:
@@ -146,8 +160,6 @@ def _new_settings(answers: Answers, backup: Backup | None) -> Settings:
     if backup:
         node = replace(node, id=backup.node_id_for(answers.site or ""))
         name = backup.cluster_name
-        given = without_defaults(base).get("rewards", {})
-        base = replace(base, rewards=replace(backup.rewards, **given))
     protected = new_settings((node,), name, answers.database or DatabaseSettings().uri)
     database = replace(base.database, uri=protected.database.uri, enabled=bool(answers.database))
     if answers.database and database.name == DatabaseSettings().name:

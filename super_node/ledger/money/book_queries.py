@@ -156,6 +156,7 @@ def show_payout(ledger: Ledger, context: Context, words: Words) -> Reply:
             **approval.described(ledger, context, book),
             "exports": [each.head() | {"pages": pages} for each, pages in book.exports],
             **({"has_unrecorded_files": True} if is_of_0_9 else {}),
+            **({"is_superseded": True} if ledger.lineage.successor else {}),
         }
     )
 

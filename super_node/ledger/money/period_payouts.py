@@ -188,6 +188,7 @@ def commit(ledger: Ledger, context: Context, words: Words) -> Reply:
     )
     name = record.name
     if record.complete_at is None:
+        ledger.lineage.require_not_superseded()
         if ledger.payouts[name].done < ledger.payouts[name].total:
             raise RefusedError(f"ERR payout '{name}' has not claimed all points yet")
         checked = [

@@ -58,6 +58,7 @@ def claim(ledger: Ledger, context: Context, words: Words) -> Reply:
     reserved = context.rules >= Rules.PAYOUT_RECORDS and claim_id.endswith(PAYOUTS_OWN)
     if first is not None or reserved or claim_id in ledger.payouts:  # whose list is the same for ever
         raise RefusedError(f"ERR claim-id '{claim_id}' belongs to a payout: take another")
+    ledger.lineage.require_not_superseded()
     owner = ledger.terms.of(follower_id).owner if context.rules >= Rules.PERIODS else None
     if context.rules >= Rules.OWN_POINTS:
         owner = claimant(ledger, context, follower, amount)

@@ -76,6 +76,7 @@ def payout(ledger: Ledger, context: Context, words: Words) -> Reply:
         check_not_undone(record)
     end = min(begin + _piece(record), payout.total)
     if end > payout.done or (record is not None and record.complete_at is None):
+        ledger.lineage.require_not_superseded()
         claim_until(ledger, context, name, payout, end)
     return [end, payout.total, _claims(ledger, name, begin, end)]
 
@@ -316,6 +317,7 @@ def begin_payout(
     of_period: OfPeriod | None = None,
 ) -> Payout:
     """Add a payout that has not claimed anything yet. Raises RefusedError."""
+    ledger.lineage.require_not_superseded()
     if context.rules >= Rules.PAYOUT_RECORDS:
         if name.endswith(PAYOUTS_OWN):
             raise RefusedError(f"ERR invalid payout id '{name}': it must not end with{OF_PAYOUT} or{UNDONE}")

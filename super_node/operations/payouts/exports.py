@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from super_node.ledger import lineage
 from super_node.ledger.money.book_commands import Recipient
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, EXPORTED, PAID, RETURNED, SETTLE, PaymentFile
 from super_node.operations.payouts import approvals, money_list, payment_files
@@ -69,6 +70,8 @@ def draft_files(
     """Assemble the files of a complete payout. Raises ClusterError, PlanError and PaymentFileError."""
     books, recorded = payout.books, payout.recorded
     assert recorded is not None
+    if books is not None and books.is_superseded:  # the ledger cannot refuse the repeat of a recorded file
+        raise PaymentFileError(lineage.REFUSAL)
     order = request.order(
         payout.name, payout.period.name, payout.plan.currency, recorded.begun_at or 0, settings
     )

@@ -5,10 +5,12 @@ from __future__ import annotations
 import time
 from contextlib import suppress
 
+import msgspec
 from flask import request
 
 from super_node.commands import RefusedError
-from super_node.web.pages import NOT_FOUND, Page, answer, refusal
+from super_node.operations.lineage import PROOF_PATH, introduce
+from super_node.web.pages import JSON, NOT_FOUND, Page, answer, refusal
 from super_node.web.routes import PUBLIC, WHOLE_FLEET, Needs, Routes
 from super_node.web.views.dashboard import frame
 from super_node.web.visit import visit
@@ -27,6 +29,15 @@ def cluster() -> Page:
 @pages.get("/health/<path:probe>", PUBLIC)
 def health(probe: str) -> Page:
     return answer(f"/health/{probe}", visit.site.status(), time.monotonic())
+
+
+@pages.get(PROOF_PATH, PUBLIC, csrf=False)
+def lineage() -> Page:
+    own, cluster_id = visit.site.lineage(), visit.site.status().cluster_id
+    if not own.secret or not cluster_id:
+        return NOT_FOUND
+    relative = introduce(own, cluster_id, request.args.get("challenge", ""))
+    return Page(200, JSON, msgspec.json.encode(relative))
 
 
 @pages.get("/status", _INFO)

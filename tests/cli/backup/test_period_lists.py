@@ -14,7 +14,8 @@ import msgspec
 import pytest
 
 from super_node.cli.backup.paid_lists import Known, PaidListError, read_paid_list
-from super_node.cli.backup.roll_forward import _add_lists, describe_changes, roll_forward
+from super_node.cli.backup.report import recovered_changes
+from super_node.cli.backup.roll_forward import _add_lists, roll_forward
 from super_node.cli.payouts import payout
 from super_node.commands import Error, RefusedError
 from super_node.ledger.restore.listed_payouts import PeriodList
@@ -180,7 +181,7 @@ def test_a_listed_payout_without_claims_is_named(tmp_path: Path, suffix: str) ->
     )
     with mock.patch("super_node.cli.backup.roll_forward._ask_mongodb", return_value=(None, "disabled", "")):
         later = roll_forward(mock.Mock(machine=machine), SETTINGS, [listed], mock.Mock(), mock.Mock())
-    assert [it for it in describe_changes(later) if it.startswith("payout")] == ["payout late: 1,000.10 EUR"]
+    assert recovered_changes(later) == ["Payout late: 1,000.10 EUR"]
 
 
 @pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])

@@ -18,6 +18,7 @@ import pytest
 import super_node
 import super_node.cli.backup.restore
 from super_node.cli.backup.restore import Restored, RestoreError, restore
+from super_node.ledger.lineage import Lineage
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import decode_configuration
 from super_node.raft.core.effects import HardState
@@ -25,6 +26,7 @@ from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.storage.snapshot_format import SnapshotEncoder, SnapshotHeader
 from super_node.raft.storage.snapshots import SnapshotFile, SnapshotStore
+from super_node.runtime.rules import NEWEST
 from super_node.settings import Settings, settings_from
 from tests.cli.backup.backup_support import TERM, FilledMachine, write_snapshot
 from tests.support.cluster import ROOT
@@ -381,3 +383,19 @@ def test_killed_it_leaves_no_node_and_terminated_nothing(
         left = left_in(settings)
         assert not [name for name in left if name.startswith("node-")]
         assert bool(left) is (number is signal.SIGKILL)
+
+
+def test_the_new_cluster_is_the_successor_and_resolves_no_alert_of_the_old_one(
+    tmp_path: Path, data: FilledMachine, settings: Settings
+) -> None:
+    data("~RULES", NEWEST)
+    data("~LINEAGE", "secret")
+    data("~SUPERSEDED", json.dumps({"cluster_id": "other", "restored_at": 2**45, "place": "web.url"}))
+    data.machine.ledger.notices.marks = {"troubles ops": '["Node 1 is away"]', "place": "3"}
+    (tmp_path / "node").mkdir()
+    restored = run(write_snapshot(SnapshotStore.open(tmp_path / "node", "old"), data.machine), settings)
+    assert restored.settings.was_superseded
+    storage, machine = opened(settings, 1)
+    storage.close()
+    assert machine.ledger.lineage == Lineage("secret", restored_at=2**45 + 1)
+    assert machine.ledger.notices.marks == {"place": "3"}

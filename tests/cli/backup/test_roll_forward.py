@@ -10,8 +10,8 @@ import msgspec
 import pytest
 
 import super_node
+from super_node.cli.backup.report import lost_secrets, recovered_changes, what_is_back
 from super_node.cli.backup.restore import Restored, RestoreError, restore
-from super_node.cli.backup.roll_forward import describe_changes
 from super_node.database.client import new_client
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
@@ -22,6 +22,7 @@ from super_node.settings.shared import with_values
 from tests.cli.backup.backup_support import FilledMachine, write_snapshot
 from tests.cli.backup.test_restore import config_of, opened, run, settings_of
 from tests.support.ports import absent_mongodb
+from tests.support.services import page, service
 
 
 class Lost:
@@ -99,7 +100,7 @@ def test_a_backup_under_older_rules_gets_the_terms_that_came_with_newer_ones(los
     lost.project()
     later = lost.restore().later
     assert later is not None and (later.terms, later.joined) == (2, 1)
-    assert any("maintenance of 2 followers" in line for line in describe_changes(later))
+    assert any("2 changed services" in line for line in recovered_changes(later))
     storage, machine = opened(lost.settings, 2)
     storage.close()
     assert machine.rules == 8 and machine.ledger.terms.latest == lost.data.machine.ledger.terms.latest
@@ -128,7 +129,7 @@ def test_secrets_come_from_the_backup_unless_they_have_changed(lost: Lost, tmp_p
     assert len(documents) == 6 and "hunter" not in str(documents)
     later = lost.restore().later
     assert later is not None and later.secrets_lost == ("header", "new", "password")
-    assert any(line.endswith("FOLLOWER CHECK: header, new, password") for line in describe_changes(later))
+    assert any(line.endswith("FOLLOWER CHECK: header, new, password") for line in lost_secrets(later))
     storage, machine = opened(lost.settings, 2)
     storage.close()
     for name, terms in lost.data.machine.ledger.terms.latest.items():
@@ -296,3 +297,24 @@ def test_a_drill_is_silent_and_an_outdated_secret_is_named(lost: Lost, is_drill:
         (keys, ()) if is_drill else ((), keys[1:])
     )
     assert "ping.example" not in repr(restored)
+
+
+def test_the_database_of_a_quiet_cluster_that_answers_at_its_domain_is_not_taken_away(lost: Lost) -> None:
+    cluster_id = "ab" * 16
+    with service(page(cluster_id.encode())) as domain:
+        lost.data("~RULES", NEWEST)
+        lost.data("SETTINGS", "SET", "web.url", json.dumps(domain.url()))
+        store = SnapshotStore.open(lost.file.parent / "node", "old")
+        lost.file = write_snapshot(store, lost.data.machine, cluster_id)
+        lost.project()
+        with pytest.raises(RestoreError, match="still works"):
+            lost.restore()
+        domain.answer = page(b"a stranger")
+        assert lost.restore().later.database == "continued"
+
+
+def test_a_shorter_retention_in_the_new_file_is_reported(lost: Lost) -> None:
+    lost.project()
+    with new_client(lost.settings.database.uri) as client:
+        LedgerWriter(client, lost.settings.database.name, "old", 1).ensure_indexes(3650)
+    assert any("3,650 days" in line for line in what_is_back(lost.restore()))

@@ -59,7 +59,7 @@ def test_one_command_leaves_a_login_mail_and_a_backup_that_restores(
         assert second.launch("setup", "--restore", backup, "--paid", "missing.csv").wait(60) == 1
         assert "has not finished" in refused(second, "setup")
         assert "never overwrites" in refused(first, "setup", "--restore", backup)
-        assert "has every payout until" in second.start("setup", "--restore", backup)
+        assert "would be paid again" in second.start("setup", "--restore", backup)
         assert shared(second) == settings
         assert yaml.safe_load(second.config.read_text())["rewards"] == {"reward": 7, "away_budget_s": 60}
         assert '{"1":"Bern","2":"Chur"}' in second.run("cli", "NODE", "SITES").stdout
@@ -192,4 +192,5 @@ def test_a_restore_names_the_services_that_it_would_not_probe(machines: Machines
     first.run("cli", "FOLLOWER", "CHECK", "roof", f"tcp://{first.host}")
     first.json("backup", "old.backup")
     first.kill()
-    assert "will not probe 'roof'" in machines["Chur"].start("setup", "--restore", "old.backup")
+    printed = machines["Chur"].start("setup", "--restore", "old.backup", "--networks", "10.0.0.0/8")
+    assert "will not probe 'roof'" in printed

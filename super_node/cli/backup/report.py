@@ -1,0 +1,256 @@
+"""The report of a restore, for people: what is back, what may be missing, and what to do."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+
+from super_node.cli.backup.restored import Restored
+from super_node.cli.backup.roll_forward import RecoveredChanges, RecoveredPayout
+from super_node.cli.backup.survivor import ReplayedLog
+from super_node.cli.options import command_line
+from super_node.cli.output import printable
+from super_node.ledger.money import doubts
+from super_node.pay.money import display
+from super_node.runtime.formatting import counted, duration
+from super_node.settings.scopes import RETENTION
+from super_node.settings.shared import to_json
+
+_TIME = "%Y-%m-%d %H:%M:%S UTC"
+
+
+def print_report(restored: Restored, steps: Sequence[str], more_back: Sequence[str] = ()) -> None:
+    """steps: what to do next. more_back: what the caller has brought back."""
+    age_s = max(0.0, (datetime.now(UTC) - restored.backup_at).total_seconds())
+    name = restored.cluster
+    if restored.backup_of != name:
+        name += f" (renamed from {restored.backup_of})"
+    lines = [
+        f"{name} is restored from {restored.file}, which is {duration(str(age_s))} old.",
+        "",
+        "Back:",
+        *(f"- {line}" for line in (*what_is_back(restored), *more_back)),
+        "",
+        "May be missing:",
+        *(f"- {line}" for line in what_may_be_missing(restored)),
+        "",
+        "Next:",
+        *(f"{number}. {step}" for number, step in enumerate(steps, 1)),
+    ]
+    for line in "\n".join(lines).splitlines():
+        print(printable(line), flush=True)
+
+
+# --- What is back
+
+
+def what_is_back(restored: Restored) -> list[str]:
+    """Return a line for the backup, and one for each later source."""
+    fleet = f"{counted(restored.services, 'service')}, {counted(restored.owners, 'owner')}"
+    lines = [f"{fleet}, the books and the shared settings, as of {restored.backup_at:{_TIME}}"]
+    if restored.later is not None:
+        lines += recovered_changes(restored.later)
+    if days := restored.settings.kept_retention_days:
+        lines.append(f"MongoDB's retention of {days:,} days, although {RETENTION} is shorter")
+    return lines
+
+
+def recovered_changes(later: RecoveredChanges) -> list[str]:
+    """Return what MongoDB and the lists have added to the backup."""
+    counts = (
+        (later.joined, "new service"),
+        (later.terms, "changed service"),
+        (later.claims, "claim"),
+        (later.adjustments + later.money_adjustments, "adjustment"),
+    )
+    changes = [counted(number, thing) for number, thing in counts if number]
+    lines = []
+    if later.known_until is not None:
+        changes.insert(0, f"the measurements until {later.known_until:{_TIME}}")
+    if changes:
+        lines.append(f"From MongoDB: {', '.join(changes)}")
+    lines += map(_describe_payout, later.payouts)
+    lines += [f"Payout {name}: undone, because a listed payout has replaced it" for name in later.undone]
+    if later.accounts:
+        lines.append(f"From the lists: newer accounts of {', '.join(later.accounts)}")
+    return lines
+
+
+def _describe_payout(payout: RecoveredPayout) -> str:
+    figures = []
+    if payout.points or payout.followers or not payout.amount:
+        figures.append(f"{payout.points:,} points of {counted(payout.followers, 'service')}")
+    if payout.amount:
+        figures.append(display(payout.amount, payout.currency))
+    line = f"Payout {payout.payout}: {', '.join(figures)}"
+    if payout.undone:
+        return f"{line}: undone"
+    return line if payout.complete else f"{line}: interrupted, `payout {payout.payout}` resumes it"
+
+
+# --- What may be missing
+
+
+def what_may_be_missing(restored: Restored) -> list[str]:
+    """Return the gaps, those that cost money first."""
+    later, settings = restored.later, restored.settings
+    lines = []
+    if settings.was_superseded:
+        lines.append("All that the successor has paid: this backup is from a superseded cluster")
+    if later is None:
+        lines.append(
+            "Everything after the backup. Use this cluster only for a drill, or to inspect old data: payouts "
+            "and claims made since would be paid again"
+        )
+    else:
+        lines.append(_later_payouts(restored, later))
+        lines += [warning[0].upper() + warning[1:] for warning in doubt_warnings(later)]
+        lines += lost_secrets(later)
+    if restored.log is not None:
+        lines += describe_log(restored.log)
+    if settings.outdated:
+        lines.append(f"These secrets have changed since. Use `settings set`: {', '.join(settings.outdated)}")
+    if restored.keys:
+        lines.append("Later writes to the key-value store")
+    return lines
+
+
+def _later_payouts(restored: Restored, later: RecoveredChanges) -> str:
+    if later.warning is not None:
+        return (
+            f"Everything after {restored.backup_at:{_TIME}} that is not named above: {later.warning}. "
+            "A later payout or claim would be paid again"
+        )
+    return f"Anything after {later.known_until or restored.backup_at:{_TIME}} that had not reached MongoDB"
+
+
+def payout_warning(later: RecoveredChanges) -> str:
+    """Return the warning for programs and logs about a restore that may lack payouts."""
+    return (
+        f"{later.warning}. Payouts and claims since the backup would be paid again, unless their lists were "
+        "given with --paid FILE"
+    )
+
+
+def doubt_warnings(later: RecoveredChanges) -> list[str]:
+    """Return a warning for each kind of doubt, with all of its owners."""
+    return [
+        f"{doubts.EXPLANATIONS[kind]}. This concerns: {', '.join(owners)}"
+        for kind, owners in later.doubts.items()
+    ]
+
+
+def lost_secrets(later: RecoveredChanges) -> list[str]:
+    """Return the services whose secrets are newer than the backup. MongoDB stores no secret."""
+    lines = []
+    if later.secrets_lost:
+        lines.append(
+            "Header values and passwords. These services are not probed until you apply the fleet file "
+            f"again, or repeat their FOLLOWER CHECK: {', '.join(later.secrets_lost)}"
+        )
+    if later.tokens_lost:
+        lines.append(
+            "Push tokens. These services are unmeasured until you run `fleet push NAME`: "
+            + ", ".join(later.tokens_lost)
+        )
+    return lines
+
+
+def describe_log(log: ReplayedLog) -> list[str]:
+    """Return what a surviving node's log may lack."""
+    lines = [f"Changes that node {log.node_id} did not receive, if it was down or behind"]
+    if log.applied_index < log.last_index:
+        lines.append(
+            f"Its log entries {log.applied_index + 1} to {log.last_index}, which were left out: MongoDB "
+            "shows that the cluster continued under another leader, which may have replaced them"
+        )
+    elif log.committed_index < log.last_index:
+        lines[0] += ". Its whole log was applied, so a command that never got a reply may have taken effect"
+    if log.torn_tail:
+        lines.append("The last record of its log, which is incomplete, as after a crash")
+    return lines
+
+
+# --- What to do
+
+
+def money_steps(restored: Restored, start_over: str) -> list[str]:
+    """Return how to avoid a second payment. start_over: how to make room for another restore."""
+    later = restored.later
+    if later is None:
+        return []
+    sources = "each one's list: --paid FILE"
+    if later.warning is not None and later.database != "disabled":
+        sources = f"MongoDB and its data running, or with {sources}"
+    steps = [f"If a later payout is not named above, {start_over}. Then restore again with {sources}"]
+    if later.open_payouts:
+        names = ", ".join(later.open_payouts)
+        steps.append(f"Ask the bank what it has received before you export these payouts: {names}")
+    return steps
+
+
+def repeat_steps(restored: Restored, config: Path) -> list[str]:
+    """Return what to repeat once the cluster runs."""
+    later = restored.later
+    steps = []
+    if later is not None and later.warning is None and later.database == "continued":
+        if restored.users:
+            steps.append("Invite the people again who were invited after the backup: `audit` lists them")
+    else:
+        step = "Repeat your changes since the backup to services, accounts, the plan and the books"
+        if restored.users:
+            step += ". Revoked users and old passwords work again"
+        if restored.push_tokens:
+            step += f". So do the revoked push tokens of: {', '.join(restored.push_tokens)}"
+        steps.append(f"{step}. docs/operating/backup.md has the list")
+    if restored.addresses:
+        listing = command_line(config, "cli", "NOTICE", "FOLLOWERS", "0")
+        steps.append(
+            f"The addresses of {counted(restored.addresses, 'follower')} are as in the backup: repeat each "
+            f"later FOLLOWER NOTIFY. To list them: {listing}"
+        )
+    if restored.leftovers:
+        steps.append(f"An earlier restore was interrupted: remove {', '.join(restored.leftovers)}")
+    return steps
+
+
+def config_steps(restored: Restored) -> list[str]:
+    """Return what to do about the keys that are not as on the lost machines."""
+    settings = restored.settings
+    steps = []
+    if settings.changed:
+        steps.append(
+            "Check config.yaml, which measures or pays differently than the lost cluster did: "
+            + ", ".join(settings.changed)
+        )
+    if settings.disputed:
+        steps.append(f"Check these keys, on which the lost nodes differed: {', '.join(settings.disputed)}")
+    if settings.tuned:
+        steps.append(f"If this machine needs them too, set these keys again: {', '.join(settings.tuned)}")
+    return steps
+
+
+def replacement_warning(restored: Restored) -> str:
+    """Return the warning about the shared settings that config.yaml will change."""
+    values = ", ".join(f"{key} {to_json(value)}" for key, value in restored.settings.replaced.items())
+    return (
+        f"config.yaml will replace these restored settings: {values}. To keep them, remove these keys from "
+        "the nodes' config.yaml before the first start"
+    )
+
+
+def database_advice(restored: Restored, name: str) -> str:
+    """Return what to do about MongoDB before the first start."""
+    database = restored.later.database if restored.later else "other"
+    if database == "continued":
+        return f"Leave database.name as it is ({name}): the new cluster continues in that database"
+    if database == "disabled":
+        return "MongoDB stays disabled. If you enable it later, database.name must be an empty database"
+    if database == "empty":
+        return f"Leave database.name as it is ({name}): the database is empty"
+    other = f"{name[:50]}_{restored.cluster_id[:6]}"
+    return (
+        f"Set database.name to a new name on every node, such as {other}: {name} does not belong to this "
+        "cluster"
+    )

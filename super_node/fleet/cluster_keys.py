@@ -1,0 +1,89 @@
+"""The log's copy of each member's CLUSTER_KEYS (settings/scopes.py), and the problem of copies that differ.
+
+A node never takes a value from this copy. Otherwise another machine could widen its checks.networks.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Iterable
+
+import msgspec
+
+from super_node.checks.process import read_ca
+from super_node.ledger.settings import SettingsFile, Values
+from super_node.ledger.sites import site_of
+from super_node.ledger.state import Ledger
+from super_node.settings import Settings
+from super_node.settings.scopes import CA, CLUSTER_KEYS, TUNED_KEYS, is_default, value_of
+from super_node.settings.shared import to_json
+from super_node.status.problems import Code, Problem
+
+MAX_CA_BYTES = 256 << 10  # more than a system's bundle of CAs
+DIGEST = "sha256:"  # begins the value of a larger checks.ca
+_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n")
+
+
+def cluster_values(settings: Settings) -> Values:
+    """Return all CLUSTER_KEYS. For checks.ca, that is the file's certificates. Raises UnfitFileError."""
+    values = {key: to_json(value_of(settings, key)) for key in CLUSTER_KEYS}
+    if settings.checks.ca:
+        certificates = "".join(sorted(set(_CERTIFICATE.findall(read_ca(settings.checks.ca)))))
+        if len(certificates) > MAX_CA_BYTES:
+            certificates = DIGEST + hashlib.sha256(certificates.encode()).hexdigest()
+        values[CA] = to_json(certificates)
+    return values
+
+
+def with_cluster_keys(file: SettingsFile, settings: Settings) -> SettingsFile:
+    """Return a member's file as it is reported from Rules.CLUSTER_KEYS on. Raises UnfitFileError."""
+    tuned = tuple(key for key in TUNED_KEYS if not is_default(settings, key))
+    return msgspec.structs.replace(file, cluster_values=cluster_values(settings), tuned_keys=tuned)
+
+
+def comparable(value: str) -> str:
+    """Return a value in a form in which the order of a list does not count."""
+    decoded = msgspec.json.decode(value)
+    items = decoded if isinstance(decoded, list) else [decoded]
+    return to_json(sorted({to_json(item) for item in items}))
+
+
+def recorded_values(ledger: Ledger) -> dict[str, Values]:
+    """Return the values of each member that has reported them. Any thread."""
+    files = ledger.settings.files
+    return {member: files[member].cluster_values for member in sorted(files) if files[member].cluster_values}
+
+
+def disagreements(ledger: Ledger, keys: Iterable[str]) -> dict[str, list[list[str]]]:
+    """Return the keys on which the members differ, each with the groups of members that agree. Any thread."""
+    recorded = recorded_values(ledger)
+    differing = {}
+    for key in keys:
+        if len({values.get(key) for values in recorded.values()}) < 2:
+            continue
+        groups: dict[str, list[str]] = {}
+        for member, values in recorded.items():
+            if key in values:
+                groups.setdefault(comparable(values[key]), []).append(member)
+        if len(groups) > 1:
+            differing[key] = list(groups.values())
+    return differing
+
+
+def config_problems(ledger: Ledger, settings: Settings) -> list[Problem]:
+    """Return a problem if the members differ. It has no values, because a URL may hold a secret."""
+    keys = [key for key in CLUSTER_KEYS if settings.database.enabled or not key.startswith("database.")]
+    details = []
+    for key, groups in disagreements(ledger, keys).items():
+        names = [", ".join(site_of(ledger, member) or member for member in group) for group in groups]
+        details.append(f"{key} ({' / '.join(names)})")
+    if not details:
+        return []
+    problem = Problem(
+        code=Code.CONFIG_DIFFERS,
+        text="config.yaml differs between the nodes",
+        detail="; ".join(details),
+        fix="Give these keys the same value on every node, and restart each node that you have changed",
+    )
+    return [problem]

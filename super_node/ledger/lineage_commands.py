@@ -1,0 +1,59 @@
+"""Records and overrules a successor. See ledger/lineage.py."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from msgspec.structs import replace
+
+from super_node.commands import OK, WRITE, RefusedError, Reply, Words, command
+from super_node.ledger import arguments
+from super_node.ledger.lineage import OVERRULED, SUPERSEDED, Successor
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
+
+_ID_BYTES = 64
+
+_lineage = partial(command, kind=WRITE, on=Ledger, rules=Rules.SUCCESSORS)
+
+
+@_lineage("~LINEAGE secret", words=2, group="internal", help="Sets the secret that a successor proves")
+def set_secret(ledger: Ledger, _context: Context, words: Words) -> Reply:
+    """The first secret stays, because backups may have it."""
+    if not ledger.lineage.secret:
+        ledger.lineage = replace(ledger.lineage, secret=arguments.line(words[1], "secret", _ID_BYTES))
+    return OK
+
+
+@_lineage("~SUPERSEDED successor_json", words=2, group="internal", help="A node has found a successor")
+def supersede(ledger: Ledger, context: Context, words: Words) -> Reply:
+    successor = arguments.json(words[1], Successor, "successor")
+    lineage = ledger.lineage
+    if lineage.successor is None and successor.cluster_id not in lineage.overruled:
+        ledger.lineage = replace(lineage, successor=successor, superseded_at=context.at_ms)
+        found = {"successor": successor.cluster_id, "place": successor.place}
+        ledger.audit(context.by("(cluster)"), SUPERSEDED, None, found)
+    return OK
+
+
+@_lineage(
+    "NODE OVERRULE successor-id",
+    words=3,
+    group="cluster",
+    admin=True,
+    help="Lets a superseded cluster pay and notify again, instead of the cluster with this id",
+)
+def overrule(ledger: Ledger, context: Context, words: Words) -> Reply:
+    """A retry changes nothing."""
+    cluster_id = arguments.line(words[2], "successor-id", _ID_BYTES)
+    lineage = ledger.lineage
+    if cluster_id in lineage.overruled:
+        return OK
+    if lineage.successor is None:
+        raise RefusedError("ERR this cluster is not superseded")
+    if cluster_id != lineage.successor.cluster_id:
+        raise RefusedError("ERR the successor has another id, which `status` shows")
+
+    ledger.lineage = replace(lineage.taken_over(context.at_ms), overruled=(*lineage.overruled, cluster_id))
+    ledger.audit(context, OVERRULED, None, {"successor": cluster_id})
+    return OK

@@ -1,0 +1,151 @@
+"""Looks for this cluster's successor (ledger/lineage.py) at web.url and in MongoDB, and logs what it finds.
+
+A node without a leader looks too, or else it would advise a second restore. After a restart, such a node
+cannot apply its log. So lineage.json has web.url and the lineage, and counts until the log has caught up.
+"""
+
+from __future__ import annotations
+
+import logging
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from super_node.commands import RefusedError
+from super_node.ledger.lineage import AT_WEB_URL, IN_MONGODB, Lineage, Successor
+from super_node.operations.diagnosis import superseded
+from super_node.operations.lineage import find_relative
+from super_node.raft.storage.disk import Disk, replace_file
+from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.runtime.asking import Asker
+from super_node.runtime.rules import Rules
+from super_node.security.quiet_log import QuietLog
+from super_node.server.notifier import MailingNode
+from super_node.status import why_no_quorum
+from super_node.status.problems import Problem
+
+log = logging.getLogger(__name__)
+
+CACHE = "lineage.json"
+POLL_S = 0.5
+PAUSE_S = 20.0  # between two requests to web.url
+
+
+class _Known(msgspec.Struct, frozen=True):
+    """What the node knows after the entry `index`."""
+
+    index: int
+    cluster_id: str
+    url: str | None
+    lineage: Lineage
+
+
+class SuccessorWatch:
+    """The body of the successor thread. Any thread may call problems().
+
+    is_answered_by_another(): whether the leader's test of web.url has reached another server.
+    in_mongodb(): the id of the successor that has taken the database over, or ""."""
+
+    def __init__(
+        self,
+        node: MailingNode,
+        directory: Path,
+        cluster: Asker,
+        is_answered_by_another: Callable[[], bool],
+        in_mongodb: Callable[[], str],
+    ) -> None:
+        self._node = node
+        self._file = directory / CACHE
+        self._cluster = cluster
+        self._is_answered_by_another = is_answered_by_another
+        self._in_mongodb = in_mongodb
+        self._cached: _Known | None = None
+        with suppress(OSError, ValueError):
+            self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Known)
+        self._found: Successor | None = None  # by this node
+        self._ask_at = 0.0
+        self._warnings = QuietLog(log, interval_s=600)
+
+    def run(self, stopping: threading.Event) -> None:
+        """Look until the node stops. The first look precedes the election, and so any mail or payout."""
+        while True:
+            self.step(time.monotonic())
+            if stopping.wait(POLL_S):
+                return
+
+    def step(self, now: float) -> None:
+        """Look for a successor if there is a reason to, and log one that the ledger lacks."""
+        known = self._known()
+        self._save(known)
+        if known.lineage.successor is not None:
+            self._found = None
+            return
+
+        if self._found is None or self._found.cluster_id in known.lineage.overruled:
+            self._found = self._look(known, now)
+            if self._found is not None:
+                log.error("%s", self._problem(self._found, 0).sentence())
+
+        status = self._node.status()
+        if self._found is not None and status.rules >= Rules.SUCCESSORS and not why_no_quorum(status):
+            with suppress(RefusedError):  # the next step repeats it
+                self._cluster.ask("~SUPERSEDED", msgspec.json.encode(self._found).decode())
+
+    def problems(self) -> list[Problem]:
+        """Return the problem `superseded` if the ledger or this node knows of a successor."""
+        lineage = self._known().lineage
+        successor = lineage.successor or self._found
+        if successor is None or successor.cluster_id in lineage.overruled:
+            return []
+        return [self._problem(successor, lineage.superseded_at)]
+
+    def _problem(self, successor: Successor, since: int) -> Problem:
+        return superseded(successor, since, self._node.current_settings())
+
+    def _look(self, known: _Known, now: float) -> Successor | None:
+        cluster_id = self._in_mongodb()
+        if cluster_id and cluster_id not in known.lineage.overruled:
+            return Successor(cluster_id, 0, IN_MONGODB)
+
+        if not known.url or not known.lineage.secret:
+            return None
+        if not self._is_answered_by_another() and not why_no_quorum(self._node.status()):
+            return None
+        if now < self._ask_at:
+            return None
+        self._ask_at = now + PAUSE_S
+        try:
+            relative = find_relative(known.url, known.lineage.secret)
+        except OSError:
+            return None
+
+        if relative is None or relative.cluster_id in (known.cluster_id, *known.lineage.overruled):
+            return None
+        if relative.restored_at <= known.lineage.restored_at:
+            return None
+        return Successor(relative.cluster_id, relative.restored_at, AT_WEB_URL)
+
+    def _known(self) -> _Known:
+        machine = self._node.parts.machine
+        index, cached = machine.applied_index, self._cached
+        if cached is not None and index < cached.index:
+            return cached
+        url = self._node.current_settings().web.url
+        return _Known(index, self._node.status().cluster_id, url, machine.ledger.lineage)
+
+    def _save(self, known: _Known) -> None:
+        if self._cached is None:
+            is_outdated = bool(known.url or known.lineage.successor)
+        else:
+            is_outdated = msgspec.structs.replace(self._cached, index=known.index) != known
+        if not is_outdated:
+            return
+        try:
+            replace_file(Disk(), self._file, msgspec.json.encode(known))
+            self._cached = known
+        except (DiskFullError, StorageError) as error:
+            self._warnings.warning("cache", "lineage", str(error))

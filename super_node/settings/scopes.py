@@ -1,0 +1,98 @@
+"""Whom each key of config.yaml belongs to. A test requires every key to be in exactly one of three lists.
+
+SHARED_KEYS (shared.py): the log has the value in force.
+CLUSTER_KEYS: they affect measurement, pay or retention. Each node uses its own file's value, but the log has
+a copy. So a restore can bring the value back, and nodes that disagree are a problem.
+MACHINE_KEYS: they describe one machine's addresses, files, capacity or credentials. They do not come back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from operator import attrgetter
+from typing import Any
+
+from msgspec.structs import replace
+
+from super_node.settings.keys import Settings
+
+CA, NETWORKS, RETENTION = "checks.ca", "checks.networks", "database.intervals_ttl_days"
+CLUSTER_NAME, DATABASE_NAME = "cluster.name", "database.name"
+
+CLUSTER_KEYS = (
+    CLUSTER_NAME,
+    DATABASE_NAME,
+    RETENTION,
+    "database.outcomes",
+    "rewards.interval_ms",
+    "rewards.reward",
+    "rewards.penalty",
+    "rewards.ban_threshold",
+    "rewards.ban_cooldown_s",
+    "rewards.max_spam",
+    "rewards.follower_version",
+    "rewards.excuse_above_percent",
+    "rewards.turn_every",
+    "rewards.away_budget_s",
+    "rewards.away_budget_per",
+    "rewards.away_notice_s",
+    NETWORKS,
+    "checks.at_once",
+    CA,
+    "checks.reference",
+)
+
+# `setup` chooses these itself.
+_INSTALLED_KEYS = (
+    "cluster.listen",
+    "cluster.nodes",
+    "cluster.managed",
+    "storage.data_dir",
+    "database.uri",
+    "security.insecure",
+    "security.tls.cert",
+    "security.tls.key",
+    "security.tls.ca",
+    "security.tls.migrating",
+    "security.client_tls",
+    "security.users_file",
+    "security.login.user",
+    "security.login.secret",
+)
+# The operator chooses these, so a restore names those that a lost machine had set.
+TUNED_KEYS = (
+    "raft.election_timeout_ms",
+    "raft.heartbeat_interval_ms",
+    "raft.ping_interval_ms",
+    "raft.lease_reads",
+    "raft.digest_interval_s",
+    "storage.fsync",
+    "storage.segment_bytes",
+    "storage.snapshot_every_entries",
+    "web.logo",
+    "limits.max_clients",
+    "limits.max_request_bytes",
+    "limits.max_pending_requests",
+    "logging.level",
+    "logging.format",
+    "backup.dir",
+)
+MACHINE_KEYS = (*_INSTALLED_KEYS, *TUNED_KEYS)
+
+
+def value_of(settings: Settings, key: str) -> Any:
+    """Return the value of a key such as checks.ca."""
+    return attrgetter(key)(settings)
+
+
+def is_default(settings: Settings, key: str) -> bool:
+    """Whether a key has its default value."""
+    return bool(value_of(settings, key) == value_of(Settings(), key))
+
+
+def with_keys(settings: Settings, values: Mapping[str, Any]) -> Settings:
+    """Return the settings with these valid values, whose keys have two levels."""
+    for key, value in values.items():
+        section, name = key.split(".")
+        settings = replace(settings, **{section: replace(getattr(settings, section), **{name: value})})
+    return settings

@@ -1,0 +1,161 @@
+"""`setup --restore` with real nodes: the lost config.yaml, the old cluster, and a drill beside production."""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+import subprocess
+from contextlib import chdir
+from pathlib import Path
+
+import pytest
+import yaml
+
+from super_node.cli.backup.verify import load_file
+from super_node.cli.setup.answers import Answers
+from super_node.cli.setup.errors import SetupError
+from super_node.cli.setup.from_backup import name_unknown_keys, read_backup
+from super_node.database.client import new_client
+from super_node.database.documents import retention_days
+from super_node.demo.mongodb import EmbeddedServer
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.runtime.program import ROOT, START
+from super_node.settings import Settings
+from tests.cli.backup.backup_support import FilledMachine, write_snapshot
+from tests.cli.setup.conftest import Refused
+from tests.support.certificates import Authority
+from tests.support.local_cluster import run_program
+from tests.support.machines import Machine, Machines
+from tests.support.ports import free_client_port
+from tests.support.waiting import eventually
+
+pytestmark = pytest.mark.process
+
+
+def codes(machine: Machine) -> list[str]:
+    return [problem["code"] for problem in json.loads(machine.run("status", "--json").stdout)["problems"]]
+
+
+def secret_in(backup: Path) -> str:
+    return load_file(backup, lambda _more: None).machine.ledger.lineage.secret
+
+
+def pages_of(machine: Machine) -> str:
+    host, port = machine.host.split(":")
+    return f"https://{host}:{int(port) + 100}"
+
+
+def test_the_clusters_keys_come_back_and_the_old_cluster_finds_its_successor_in_mongodb(
+    machines: Machines, server: EmbeddedServer, tmp_path: Path
+) -> None:
+    old, new = machines["Bern"], machines["Chur"]
+    Authority(tmp_path)
+    old.environment = {
+        "SUPER_NODE_CHECKS__CA": str(tmp_path / "ca.pem"),
+        "SUPER_NODE_CHECKS__REFERENCE": "[tcp://127.0.0.1:9]",
+        "SUPER_NODE_DATABASE__NAME": "restored_keys",
+        "SUPER_NODE_DATABASE__INTERVALS_TTL_DAYS": "3650",
+        "SUPER_NODE_REWARDS__INTERVAL_MS": "500",
+        "SUPER_NODE_REWARDS__REWARD": "7",
+        "SUPER_NODE_LIMITS__MAX_CLIENTS": "99",
+    }
+    old.start("setup", "--database", server.uri, "--networks", "127.0.0.1")
+    with new_client(server.uri) as client:
+        database = client["restored_keys"]
+        eventually(lambda: database["summary"].find_one(), "an interval in MongoDB")
+        old.json("backup", "old.backup")
+        old.kill()
+
+        new.environment = {"SUPER_NODE_REWARDS__REWARD": "10", "SUPER_NODE_DATABASE__INTERVALS_TTL_DAYS": "9"}
+        printed = new.start("setup", "--restore", "old.backup", "--database", server.uri)
+        new_id = new.json("status")["nodes"][0]["info"]["cluster_id"]
+        eventually(lambda: database["projection"].find_one()["cluster_id"] == new_id, "the takeover")
+        assert retention_days(database) == 3650
+
+    before, after = (yaml.safe_load(each.config.read_text()) for each in (old, new))
+    assert after["database"] == before["database"]
+    assert after["checks"] == before["checks"] | {"ca": "checks-ca.pem"}
+    assert (new.directory / "checks-ca.pem").read_text() == (tmp_path / "ca.pem").read_text()
+    assert after["rewards"] == {"interval_ms": 500}
+    for named in ("rewards.reward (was 7, is 10)", "limits.max_clients", "never shortens"):
+        assert named in printed
+
+    old.start("setup")
+    eventually(lambda: codes(old) == ["superseded"], "the old cluster's problem")
+    eventually(lambda: "superseded" in old.run("payout", "again").stderr, "the refusal")
+    assert old.run("status").returncode == 1
+    assert "superseded" not in codes(new)
+
+
+def test_a_restore_asks_the_domain_for_the_old_cluster_and_for_a_successor(
+    machines: Machines, refused: Refused, tmp_path: Path
+) -> None:
+    old, new, third = machines["Bern"], machines["Chur"], machines["Sion"]
+    old.start("setup")
+    old.json("settings", "set", "web.url", pages_of(new))
+    old.json("backup", "old.backup")
+    old.kill()
+    new.start("setup", "--restore", "old.backup")
+    assert "restored before" in refused(third, "setup", "--restore", str(tmp_path / "old.backup"))
+
+    old.start("setup")
+    eventually(lambda: codes(old) == ["superseded"], "the old cluster's problem")
+    (problem,) = json.loads(old.run("status", "--json").stdout)["problems"]
+    overrule = shlex.split(re.findall(r"`(.*? OVERRULE .*?)`", problem["fix"])[0])
+    new.kill()
+    eventually(lambda: run_program(*overrule[1:]).code == 0, "the overrule")
+    eventually(lambda: "superseded" not in codes(old), "the end of the problem")
+    assert old.run("payout", "again").returncode == 0
+
+
+def test_the_keys_that_an_older_backup_lacks_are_named_and_a_terminal_asks(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    data = FilledMachine()
+    data("~RULES", 11)
+    backup = read_backup(write_snapshot(SnapshotStore.open(tmp_path, "old"), data.machine))
+    name_unknown_keys(backup, Settings(), Answers(networks=("public",)), may_ask=False)
+    warning = capsys.readouterr().err
+    assert "SUPER_NODE_CHECKS__CA" in warning
+    assert "database.intervals_ttl_days: 30" in warning
+    assert "checks.networks" not in warning
+
+    monkeypatch.setattr("builtins.input", lambda _prompt: "")
+    with pytest.raises(SetupError):
+        name_unknown_keys(backup, Settings(), Answers(), may_ask=True)
+
+
+def test_the_manuals_drill_leaves_production_alone(machines: Machines, tmp_path: Path) -> None:
+    production = machines["Bern"]
+    production.start("setup")
+    production.json("settings", "set", "web.url", pages_of(production))
+    production.json("settings", "set", "notify.heartbeat_url", "http://127.0.0.1:9/beat")
+    production.run("cli", "FOLLOWER", "JOIN", "roof", "1.0")
+    production.json("backup", "nightly.backup")
+
+    section = (ROOT / "docs/operating/backup.md").read_text().partition("## Rehearse a restore")[2]
+    section = section.replace("/path/to", str(tmp_path)).replace("8201", str(free_client_port()))
+    init, restore, start, *comparisons = map(shlex.split, re.findall(r"(?m)^super-node (.*)", section))
+    (tmp_path / "laptop").mkdir()
+    with chdir(tmp_path / "laptop"):
+        for words in (init, restore):
+            done = run_program(*words)
+            assert done.code == 0, done.err
+        with subprocess.Popen([*START, *start], stderr=subprocess.DEVNULL) as drill:
+            try:
+                eventually(lambda: run_program("status").code == 0, "the drill")
+                assert "roof" in run_program(*comparisons[0]).out
+                assert all(run_program(*words).code == 0 for words in comparisons)
+                shown = run_program("settings", "show", "notify", "--json").json["settings"]
+                assert not [
+                    row for row in shown if row["key"].endswith(("embedded", "_url")) and row["value"]
+                ]
+                assert run_program("backup", "drill.backup").code == 0
+            finally:
+                drill.kill()
+
+    # So the drill could not supersede production even if the domain led to it.
+    assert secret_in(tmp_path / "laptop/drill.backup") != secret_in(tmp_path / "nightly.backup")
+    assert "superseded" not in codes(production)
+    assert production.run("payout", "real").returncode == 0

@@ -1,0 +1,146 @@
+"""Who can supersede a cluster. The other cluster is the fixture `local`, which answers at web.url."""
+
+from __future__ import annotations
+
+import urllib.request
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from super_node.ledger.lineage import Lineage
+from super_node.machine.machine import Machine
+from super_node.operations.lineage import PROOF_PATH
+from super_node.server.successor_watch import PAUSE_S, SuccessorWatch
+from super_node.settings import Settings, settings_from
+from super_node.status.problems import Code, Problem, distinct
+from tests.support.local_cluster import LocalCluster
+from tests.support.local_network import CLUSTER_ID, LocalNetwork
+from tests.support.services import page, service
+
+SECRET = "5e" * 32
+
+
+class OldNode:
+    """A node of a cluster that took its books over at the time 1000."""
+
+    def __init__(self, directory: Path, url: str) -> None:
+        self.directory = directory
+        self.cluster = LocalCluster()
+        self.cluster.machine.ledger.lineage = Lineage(SECRET, restored_at=1000)
+        self.parts = SimpleNamespace(machine=self.cluster.machine)
+        self.settings = settings_from({"web": {"url": url}})
+        self.cluster_id = "01" * 16
+        self.has_quorum = True
+        self.is_answered_by_another = True
+        self.in_mongodb = ""
+        self.now = 0.0
+        self.start()
+
+    def start(self) -> None:
+        node: Any = self
+        asker: Any = SimpleNamespace(ask=self.cluster.ok)
+        self.watch = SuccessorWatch(
+            node, self.directory, asker, lambda: self.is_answered_by_another, lambda: self.in_mongodb
+        )
+
+    def current_settings(self) -> Settings:
+        return self.settings
+
+    def status(self) -> Any:
+        return SimpleNamespace(
+            cluster_id=self.cluster_id,
+            rules=self.parts.machine.rules,
+            role="leader",
+            leader_id=1,
+            node_id=1,
+            term=1,
+            has_quorum=self.has_quorum,
+            label=str,
+        )
+
+    def look(self) -> list[str]:
+        self.now += PAUSE_S
+        self.watch.step(self.now)
+        return [problem.code for problem in self.watch.problems()]
+
+
+@pytest.fixture
+def old(local: LocalNetwork, tmp_path: Path) -> OldNode:
+    local.cluster.machine.ledger.lineage = Lineage(SECRET, restored_at=2000)
+    return OldNode(tmp_path, f"http://127.0.0.1:{local.ports[0]}")
+
+
+def test_a_successor_at_the_domain_is_logged_until_it_is_overruled(old: OldNode) -> None:
+    assert old.look() == ["superseded"]
+    assert f"cli NODE OVERRULE {CLUSTER_ID}" in old.watch.problems()[0].fix
+    old.settings = settings_from({})
+    assert old.look() == ["superseded"]
+
+    old.cluster.ok("NODE", "OVERRULE", CLUSTER_ID)
+    assert old.look() == []
+
+
+@pytest.mark.parametrize(
+    "other",
+    [
+        Lineage("another secret", restored_at=2000),
+        Lineage(restored_at=2000),
+        Lineage(SECRET, restored_at=999),
+    ],
+    ids=["stranger", "drill", "predecessor"],
+)
+def test_no_other_cluster_supersedes_it(local: LocalNetwork, old: OldNode, other: Lineage) -> None:
+    local.cluster.machine.ledger.lineage = other
+    assert old.look() == []
+
+
+def test_a_node_that_is_behind_is_not_superseded_by_its_own_cluster(old: OldNode) -> None:
+    old.cluster_id = CLUSTER_ID
+    assert old.look() == []
+
+
+def test_a_stranger_cannot_repeat_a_successors_reply_or_break_the_watch(old: OldNode) -> None:
+    with urllib.request.urlopen(f"{old.settings.web.url}{PROOF_PATH}?challenge=1") as response:
+        recorded = response.read()
+    odd_proof = '{"cluster_id": "a", "restored_at": 5000, "proof": "ü"}'.encode()
+    for answer in (page(recorded), page(odd_proof), page(b"[" * 5000), page(b"\xff"), b"no HTTP", b""):
+        with service(answer) as stranger:
+            old.settings = settings_from({"web": {"url": stranger.url()}})
+            assert old.look() == []
+            assert stranger.requests
+
+
+def test_a_cluster_that_answers_at_its_own_domain_asks_nobody(old: OldNode) -> None:
+    old.is_answered_by_another = False
+    assert old.look() == []
+
+
+def test_a_successor_in_mongodb_counts_without_a_domain(old: OldNode) -> None:
+    old.settings = settings_from({})
+    old.in_mongodb = "02" * 16
+    assert old.look() == ["superseded"]
+    old.cluster.ok("NODE", "OVERRULE", old.in_mongodb)
+    assert old.look() == old.look() == []
+
+
+def test_a_node_that_restarts_without_a_quorum_finds_the_successor(old: OldNode) -> None:
+    old.is_answered_by_another = False
+    assert old.look() == []
+
+    old.parts.machine = Machine("unapplied")
+    old.settings = settings_from({})
+    old.has_quorum = False
+    old.start()
+    assert old.look() == ["superseded"]
+    assert old.cluster.machine.ledger.lineage.successor is None
+
+
+def test_no_other_problem_gives_advice_beside_it(old: OldNode) -> None:
+    old.look()
+    (superseded,) = old.watch.problems()
+    others = [replace(superseded, code=code) for code in (Code.NO_LEADER, Code.SITE_DOWN)]
+    problems: list[Problem] = [*others, superseded]
+    assert distinct(problems) == [superseded]

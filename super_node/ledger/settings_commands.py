@@ -153,6 +153,7 @@ def _described(ledger: Ledger, *, with_secrets: bool) -> bytes:
             "settings": rows,
             "differing": [{"member": member, "keys": keys} for member, keys in differing.items()],
             "calendar_pending": _is_calendar_pending(ledger),
+            "upgraded": bool(ledger.upgraded_at),
         }
     )
 

@@ -62,6 +62,19 @@ def choose_plan(
             f"this is the plan of config.yaml; period {planned.period} has another: see `plan show`"
         )
         return Chosen(plan_of(settings, pool), settings.period, warnings)
+    variables, ignored = effective_variables(planned, settings, pool, variables)
+    if ignored and not _keeps_jobs_of_0_10(planned, variables):
+        problem = (
+            "repeats config.yaml, whose plan `plan set` has replaced: unset it to pay the period's plan, or "
+            "give --pool to pay another amount"
+        )
+        raise ConfigError(ignored, problem, "environment")
+    if ignored:
+        warnings.append(
+            f"the environment ({ignored}) only repeats config.yaml, so it does not change the plan of period "
+            f"{planned.period}: unset it. To pay other amounts, give --pool or use `plan set`"
+        )
+
     chosen, unit = variables.apply(plan, settings, pool), planned.change.unit
     may_be_outdated = planned.is_set_by_command and variables.configure_nodes(settings, planned.configured)
     if may_be_outdated and chosen != with_pool(plan, pool):
@@ -91,6 +104,33 @@ def choose_plan(
             )
         )
     return Chosen(chosen, unit, warnings)
+
+
+def effective_variables(
+    planned: PeriodPlan, settings: PayoutSettings, pool: str | None, variables: PlanVariables
+) -> tuple[PlanVariables, str]:
+    """Return the variables that count for a period, and the names of the others if they contradict its plan.
+
+    A variable that repeats config.yaml usually comes from an environment file that the nodes read too, so it
+    is as outdated as config.yaml. Raises ConfigError."""
+    may_be_outdated = planned.is_set_by_command or _keeps_jobs_of_0_10(planned, variables)
+    if not (variables.repeated and may_be_outdated) or (plan := planned.plan) is None:
+        return variables, ""
+
+    effective = variables.without_repeated()
+    chosen = effective.apply(plan, settings, pool)
+    try:
+        is_same = variables.apply(plan, settings, pool) == chosen
+    except ConfigError:
+        is_same = False
+    if is_same:
+        return variables, ""
+    return effective, PlanVariables(variables.keys - effective.keys).names
+
+
+def _keeps_jobs_of_0_10(planned: PeriodPlan, variables: PlanVariables) -> bool:
+    """Whether the cluster may have jobs from 0.10.0, which always paid the period's plan."""
+    return variables.is_upgraded or not planned.has_rules_11
 
 
 def differing_files(planned: PeriodPlan) -> list[str]:

@@ -1,10 +1,16 @@
 """Shows and changes the shared settings, and combines them with a node's or a command's own config.yaml.
 
+A default in a file usually means "no choice", because the shipped config.yaml writes every key. But up to
+0.10.0, each node and command used only its own file. In a cluster that was upgraded from such a release, a
+written default therefore still applies for the keys in _RESTRICTING and _OF_COMMANDS, until `settings set`
+sets the key. For the other keys, the default is the absence of a value, or the ledger has always decided.
+
 The operations raise ClusterError.
 """
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -12,7 +18,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.ledger.money.periods import unit_of
-from super_node.ledger.money.plans import PlanFile, read_plan
+from super_node.ledger.money.plans import FROM_CONFIG, PlanFile, read_plan
 from super_node.ledger.settings import (
     APPROVAL,
     FROM_EXPORT,
@@ -38,13 +44,37 @@ from super_node.pay.transfers import PayerError
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError, ask_json
 from super_node.runtime.wording import worded
 from super_node.settings import ConfigError, Settings
-from super_node.settings.shared import DEFAULTS, SHARED_KEYS, shared_values, to_json, valid_value, with_values
+from super_node.settings.shared import (
+    DEFAULTS,
+    SHARED_KEYS,
+    shared_values,
+    to_json,
+    valid_value,
+    with_values,
+    written_defaults,
+)
+from super_node.settings.written import is_written
+
+log = logging.getLogger(__name__)
 
 DEFAULT = "default"  # the source of a value that was never set
 CALENDAR_WAIT_S = 10.0
 _POLL_S = 0.05
 _CURRENCY, _TOKEN = "payouts.currency", "payouts.token"
 _NEVER_LOCAL = (TIMEZONE, "database.enabled")  # a node would contradict the ledger with its own value
+_RESTRICTING = ("web.public", "web.embed")  # the defaults hide the status page
+DECIMAL_COMMA = "payouts.paypal_decimal_comma"
+OF_NOTIFIER = ("notify.down_after", "notify.bans")
+_OF_COMMANDS = (DECIMAL_COMMA, *OF_NOTIFIER)
+# A file with all of these keys is a copy of a config.yaml that was shipped with shared settings.
+_NEW_IN_0_11 = (
+    "notify.embedded",
+    "notify.alerts",
+    "notify.heartbeat_url",
+    "notify.pending_work",
+    "backup.keep",
+    "database.enabled",
+)
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -63,11 +93,12 @@ class _Differing(msgspec.Struct, frozen=True):
 
 
 class Shared(msgspec.Struct, frozen=True):
-    """A reply to SETTINGS SHOW or SETTINGS SECRETS."""
+    """A reply to SETTINGS SHOW or SETTINGS SECRETS. upgraded: the cluster began before 0.11.0."""
 
     settings: list[Row] = []
     differing: list[_Differing] = []
     calendar_pending: bool = False
+    upgraded: bool = False
 
     @property
     def values(self) -> Values:
@@ -85,7 +116,7 @@ class Shared(msgspec.Struct, frozen=True):
         """Return the values that a command takes. Its own file's values stay unless `settings set` has
         replaced them, and those of the keys in `keep` always stay."""
         given, by_command = shared_values(own), self.set_by_command
-        kept = set(given)
+        kept = set(given) | self._kept_defaults(own)
         if _CURRENCY in given:
             kept.update(PLAN_KEYS)
         values, iban = _usable(self.values, own), given.get(PAYER_IBAN)
@@ -102,10 +133,33 @@ class Shared(msgspec.Struct, frozen=True):
         kept.update(keep)
         return {key: value for key, value in values.items() if key not in kept}
 
-    def inherited(self, taken: Values) -> set[str]:
-        """Return the taken keys that nobody has set in order to correct a payment file."""
+    def _contradicted_defaults(self, own: Settings) -> dict[str, str]:
+        """Return the nodes' values that contradict a default which a command used under 0.10.0."""
+        if not self.upgraded:
+            return {}
+        written = written_defaults(own, _OF_COMMANDS)
+        configured = {row.key: to_json(row.value) for row in self.settings if row.source == FROM_CONFIG}
+        return {key: value for key, value in configured.items() if key in written and value != DEFAULTS[key]}
+
+    def _kept_defaults(self, own: Settings) -> set[str]:
+        is_shipped_copy = all(is_written(own, key) for key in _NEW_IN_0_11)
+        return set() if is_shipped_copy else set(self._contradicted_defaults(own))
+
+    def default_conflicts(self, own: Settings, keys: Collection[str]) -> Iterator[str]:
+        """Yield a warning for each of these keys for which 0.10.0 and 0.11.0 used different values."""
+        kept = self._kept_defaults(own)
+        for key, value in self._contradicted_defaults(own).items():
+            if key in keys:
+                conflict = _conflict(key, value, DEFAULTS[key], uses_own=key in kept)
+                yield f"{conflict}. To choose one value for all, use `settings set {key}`"
+
+    def inherited(self, own: Settings, keep: Collection[str] = ()) -> set[str]:
+        """Return the keys whose values for a command nobody has set in order to correct a payment file."""
         by_command = self.set_by_command
-        return taken.keys() - by_command.union(PAYER_KEYS if by_command.intersection(PAYER_KEYS) else ())
+        if by_command.intersection(PAYER_KEYS):
+            by_command.update(PAYER_KEYS)
+        kept_defaults = self._kept_defaults(own).difference(keep)
+        return (self.taken_by(own, keep).keys() | kept_defaults) - by_command
 
     def payer_conflicts(self, own: Settings, taken: Values) -> Iterator[str]:
         """Yield a warning for each detail of the payer that a command's own file contradicts."""
@@ -113,11 +167,17 @@ class Shared(msgspec.Struct, frozen=True):
         for each in self.settings:
             is_detail = each.key in (*PAYER_KEYS, _TOKEN) and each.source != FROM_EXPORT and each.value
             if is_detail and given.get(each.key) not in (None, to_json(each.value)):
-                used = "the cluster's" if each.key in taken else "its own"
-                yield (
-                    f"{each.key} is {to_json(each.value)} in the cluster, but {given[each.key]} in this "
-                    f"command's settings; the command uses {used} value"
+                yield _conflict(
+                    each.key, to_json(each.value), given[each.key], uses_own=each.key not in taken
                 )
+
+
+def _conflict(key: str, shared: str, own: str, *, uses_own: bool) -> str:
+    used = "its own" if uses_own else "the cluster's"
+    return (
+        f"{key} is {shared} in the cluster, but {own} in this command's settings; "
+        f"the command uses {used} value"
+    )
 
 
 def _usable(values: Values, own: Settings) -> Values:
@@ -154,6 +214,8 @@ class NodeSettings:
     def __init__(self, own: Settings) -> None:
         self._own = own
         self._latest: tuple[dict[str, Setting], bool, Settings] = {}, False, own
+        self._restricted = written_defaults(own, _RESTRICTING)
+        self._warned: set[str] = set()
 
     def current(self, ledger: Ledger) -> Settings:
         """Any thread may call it. The result is the same object until a setting changes."""
@@ -165,6 +227,8 @@ class NodeSettings:
             for key, each in shared.items():
                 if not self._keeps_own(key, each, ledger):
                     values[key] = each.value
+                elif key in self._restricted and each.value != DEFAULTS[key]:
+                    self._warn_once(key, each.value)
             latest = self._latest = shared, has_majority, with_values(self._own, _usable(values, self._own))
         return latest[2]
 
@@ -173,7 +237,19 @@ class NodeSettings:
             return bool(self._own.payouts.payer_iban)
         # Under 0.10.0, each node could serve the pages at an address of its own.
         may_differ = bool(ledger.upgraded_at) and key.startswith("web.") and shared.source != FROM_SET
-        return may_differ and key in shared_values(self._own)
+        return may_differ and (key in self._restricted or key in shared_values(self._own))
+
+    def _warn_once(self, key: str, shared: str) -> None:
+        if key not in self._warned:
+            self._warned.add(key)
+            log.warning(
+                "%s is %s in the cluster, but this node keeps the value %s of its own configuration. To use "
+                "the cluster's value, remove the key from this node's config.yaml, or use `settings set %s`",
+                key,
+                shared,
+                DEFAULTS[key],
+                key,
+            )
 
 
 def differing_file(member: str, keys: Sequence[str]) -> str:
@@ -195,7 +271,15 @@ def show(cluster: Asker, keys: Sequence[str] = SHARED_KEYS) -> tuple[list[Row], 
         for key in (*PLAN_KEYS, APPROVAL):
             if values[key] != to_json(rows[key].value):
                 rows[key] = Row(key, msgspec.json.decode(values[key]), change.source, change.user, change.at)
-    return [rows[key] for key in keys], [differing_file(each.member, each.keys) for each in shared.differing]
+    return [rows[key] for key in keys], [_differing_warning(shared, each) for each in shared.differing]
+
+
+def _differing_warning(shared: Shared, differing: _Differing) -> str:
+    warning = differing_file(differing.member, differing.keys)
+    own_keys = [key for key in differing.keys if key.startswith("web.") and key not in shared.set_by_command]
+    if shared.upgraded and own_keys:
+        warning += f", but {differing.member} may serve its pages with its own {', '.join(own_keys)}"
+    return warning
 
 
 def _edited_plan(cluster: Asker, shared: Shared) -> PeriodPlan:

@@ -15,19 +15,31 @@ from super_node.settings import PREFIX, ConfigError, PayoutSettings, load_settin
 
 _SECTION = f"{PREFIX}PAYOUTS__"
 _AMOUNTS = frozenset(("pool", "rate", "minimum", "cap", "budgets"))
+_UNITS = frozenset(("currency", "decimals", "period"))
 _PLAN_KEYS = frozenset(Plan.__struct_fields__)
 
 
 class PlanVariables(NamedTuple):
-    """The keys of the plan that variables set. change_file: config.yaml alone gives other settings."""
+    """The keys of the plan that variables set. change_file: config.yaml alone gives other settings.
+
+    repeated: the keys that only repeat config.yaml. is_upgraded: the cluster began before 0.11.0."""
 
     keys: frozenset[str] = frozenset()
     change_file: bool = False
+    repeated: frozenset[str] = frozenset()
+    is_upgraded: bool = False
 
     @property
     def names(self) -> str:
         """The variables' names, for messages."""
         return ", ".join(_SECTION + each.upper() for each in sorted(self.keys))
+
+    def without_repeated(self) -> PlanVariables:
+        """Return the variables that say more than config.yaml, with the units of their amounts."""
+        keys = self.keys - self.repeated
+        if keys & _AMOUNTS:
+            keys |= self.keys & _UNITS
+        return self._replace(keys=keys, repeated=frozenset())
 
     def configure_nodes(self, settings: PayoutSettings, configured: PlanFile) -> bool:
         """Whether they only complete the nodes' own configuration, as in a shell in a node's container."""
@@ -56,15 +68,28 @@ class PlanVariables(NamedTuple):
 NO_VARIABLES = PlanVariables()
 
 
-def read_variables(config: Path, settings: PayoutSettings) -> PlanVariables:
+def read_variables(config: Path, settings: PayoutSettings, *, is_upgraded: bool) -> PlanVariables:
     """Return what this process's environment has contributed to the plan in the settings."""
     given = {name: name.removeprefix(_SECTION).lower() for name in os.environ if name.startswith(_SECTION)}
     keys = {name: key for name, key in given.items() if key in (*_PLAN_KEYS, "period", "approval")}
     if not keys:
         return NO_VARIABLES
     others = {name: value for name, value in os.environ.items() if name not in keys}
+    variables = PlanVariables(frozenset(keys.values()), change_file=True, is_upgraded=is_upgraded)
     try:
-        change_file = load_settings(config, others, check_security=False).payouts != settings
+        in_file = load_settings(config, others, check_security=False).payouts
     except ConfigError:
-        change_file = True
-    return PlanVariables(frozenset(keys.values()), change_file)
+        return variables
+
+    repeated = _repeated(variables.keys - {"approval"}, settings, in_file)
+    return variables._replace(change_file=in_file != settings, repeated=repeated)
+
+
+def _repeated(keys: frozenset[str], settings: PayoutSettings, in_file: PayoutSettings) -> frozenset[str]:
+    """The shipped file writes every default, so a variable such as CAP=null may well be meant to lift the
+    plan's cap. It counts as a repetition only in an environment that is altogether a copy of the file."""
+    defaults = PayoutSettings()
+    same = frozenset(key for key in keys if getattr(settings, key) == getattr(in_file, key))
+    not_defaults = frozenset(key for key in same if getattr(settings, key) != getattr(defaults, key))
+    is_copy = same == keys and bool(not_defaults - _UNITS)
+    return same if is_copy else not_defaults

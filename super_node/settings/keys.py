@@ -332,7 +332,7 @@ class LoggingSettings(Section, frozen=True):
     format: Literal["text", "json"] = "text"
 
 
-class Settings(Section, frozen=True):
+class Settings(Section, frozen=True, dict=True):  # settings/written.py uses the dict
     """Everything in config.yaml; `Settings()` is the shipped file."""
 
     cluster: ClusterSettings = ClusterSettings()

@@ -20,6 +20,7 @@ from super_node.settings.files import parse_yaml, read_yaml
 from super_node.settings.keys import ConfigError, Settings
 from super_node.settings.managed import completed
 from super_node.settings.values import WRONG, Reading, all_keys, bare, choices, meant_key, scalar, shown
+from super_node.settings.written import record_omitted
 
 logger = logging.getLogger(__name__)
 
@@ -61,7 +62,9 @@ def load_settings(
     _add_environment(tree, os.environ if environ is None else environ, reading)
     _take_out_old_keys(tree, reading)
     settings = _checked(tree, reading, check_security)
-    return completed(settings, Path(path).absolute().parent) if settings.cluster.managed else settings
+    if settings.cluster.managed:
+        settings = completed(settings, Path(path).absolute().parent)
+    return record_omitted(settings, tree)
 
 
 def settings_from(
@@ -69,7 +72,7 @@ def settings_from(
 ) -> Settings:
     """Checks a mapping shaped as config.yaml; what it leaves out has its default. Raises ConfigError, which
     names `source`."""
-    return _checked(tree, Reading(source, Path()), check_security)
+    return record_omitted(_checked(tree, Reading(source, Path()), check_security), tree)
 
 
 def _checked(tree: Mapping[str, Any], reading: Reading, check_security: bool) -> Settings:

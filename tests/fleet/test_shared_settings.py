@@ -18,7 +18,7 @@ from super_node.operations.plans import find_plan, set_plan
 from super_node.pay.plan import file_of
 from super_node.runtime.asking import cluster_error
 from super_node.runtime.rules import NEWEST, Rules
-from super_node.settings import ConfigError, Settings, settings_from
+from super_node.settings import ConfigError, Settings, load_settings, settings_from, shipped_file
 from super_node.settings.shared import typed_value
 from tests.ledger.ledger_driver import Driver
 
@@ -301,6 +301,89 @@ def test_a_node_uses_its_own_file_only_for_keys_that_were_never_set(members: Mem
     current = node.current(members.ledger)
     assert (current.web.public, current.web.title) == (True, "New")
     assert node.current(members.ledger) is current
+
+
+NODES_FILE = {
+    "payouts": {"payer_iban": IBAN, "paypal_decimal_comma": True},
+    "web": {"public": True, "embed": ["*"], "url": "https://fleet.example.org"},
+    "notify": {"down_after": 5, "bans": True},
+}
+
+
+def cluster_since(rules: int) -> Members:
+    """Return a cluster that began with these rules, and whose nodes have NODES_FILE."""
+    members = Members(rules)
+    members.start("123", **NODES_FILE)
+    members.rules = NEWEST
+    members.start("123", **NODES_FILE)
+    members.ledger.upgraded_at = members.at_ms if rules < Rules.SHARED_SETTINGS else 0
+    return members
+
+
+def shipped() -> Settings:
+    return load_settings(shipped_file(), {})
+
+
+@pytest.mark.parametrize(
+    ("rules", "own", "is_private"),
+    [
+        (Rules.BOOKS, settings_from({"web": {"public": False, "embed": [], "url": None}}), True),
+        (Rules.BOOKS, shipped(), True),
+        (Rules.BOOKS, msgspec.structs.replace(shipped()), True),
+        (Rules.BOOKS, settings_from({}), False),
+        (NEWEST, shipped(), False),
+    ],
+)
+def test_an_upgraded_node_keeps_a_written_default_that_hides_the_status_page(
+    rules: int, own: Settings, is_private: bool, caplog: pytest.LogCaptureFixture
+) -> None:
+    members, node = cluster_since(rules), shared.NodeSettings(own)
+    web = node.current(members.ledger).web
+    assert (web.public, web.embed) == ((False, ()) if is_private else (True, ("*",)))
+    assert web.url == "https://fleet.example.org"
+
+    members.set("web.public", "true")
+    assert node.current(members.ledger).web.public
+    warned = sorted(each.getMessage().split()[0] for each in caplog.records if each.levelname == "WARNING")
+    assert warned == (["web.embed", "web.public"] if is_private else [])
+
+
+WRITTEN = {
+    "payouts": {"paypal_decimal_comma": False, "payer_iban": None},
+    "notify": {"down_after": 2, "bans": None},
+}
+
+
+@pytest.mark.parametrize(
+    ("rules", "own", "keeps_defaults", "warns"),
+    [
+        (Rules.BOOKS, settings_from(WRITTEN), True, True),
+        (Rules.BOOKS, shipped(), False, True),
+        (Rules.BOOKS, settings_from({}), False, False),
+        (NEWEST, settings_from(WRITTEN), False, False),
+        (NEWEST, shipped(), False, False),
+    ],
+)
+def test_a_command_of_an_upgraded_cluster_keeps_the_defaults_that_its_file_chooses(
+    rules: int, own: Settings, keeps_defaults: bool, warns: bool
+) -> None:
+    members, keys = cluster_since(rules), [shared.DECIMAL_COMMA, *shared.OF_NOTIFIER]
+    used = shared.in_force(members, own)
+    values = used.payouts.paypal_decimal_comma, used.notify.down_after, used.notify.bans
+    assert values == ((False, 2, None) if keeps_defaults else (True, 5, True))
+    assert (used.payouts.payer_iban, used.web.url) == (IBAN, "https://fleet.example.org")
+    reply = shared.read_shared(members)
+    assert {each.split()[0] for each in reply.default_conflicts(own, keys)} == set(keys if warns else ())
+    assert shared.DECIMAL_COMMA in reply.inherited(own)  # a repeated export stays the same file
+
+    members.set(shared.DECIMAL_COMMA, "true")
+    assert shared.in_force(members, own).payouts.paypal_decimal_comma
+    assert not [*shared.read_shared(members).default_conflicts(own, [shared.DECIMAL_COMMA])]
+
+
+def test_written_and_omitted_defaults_give_equal_settings() -> None:
+    forms = [settings_from(WRITTEN), settings_from({}), shipped(), Settings()]
+    assert len({(each, repr(each), msgspec.json.encode(each)) for each in forms}) == 1
 
 
 @pytest.mark.parametrize(

@@ -40,7 +40,7 @@ from super_node.operations.payouts.payment_files import Export, FileRequest
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period, with_books
 from super_node.operations.payouts.periods import period_name
 from super_node.operations.payouts.statements import assemble_statements
-from super_node.operations.settings import read_if_possible
+from super_node.operations.settings import DECIMAL_COMMA, Shared, read_if_possible
 from super_node.pay.money import display
 from super_node.pay.plan import in_words, thresholds
 from super_node.pay.reading import Payout
@@ -104,8 +104,9 @@ def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: 
     may_ask = known is None and not options.dry_run and is_terminal()
     if may_ask and (undone := before_paying(cluster, period_name(options.period or ""), name)):
         confirm([each.text for each in undone], "Pay again?")
-    variables = read_variables(options.config, settings.payouts)
-    settings, request = _with_shared(cluster, settings, request)
+    shared = read_if_possible(cluster)
+    variables = read_variables(options.config, settings.payouts, is_upgraded=shared.upgraded)
+    settings, request = _with_shared(shared, settings, request)
     payout = _pay(cluster, settings, options, known, variables)
     _print(options, kind, payout)
     with step_bar() as progress:
@@ -155,13 +156,16 @@ def _approve(
     return with_books(cluster, payout)
 
 
-def _with_shared(cluster: Asker, own: Settings, request: FileRequest) -> tuple[Settings, FileRequest]:
-    shared = read_if_possible(cluster)
-    taken = shared.taken_by(own, keys_in(os.environ))
+def _with_shared(shared: Shared, own: Settings, request: FileRequest) -> tuple[Settings, FileRequest]:
+    keep = keys_in(os.environ)
+    taken = shared.taken_by(own, keep)
     if request.names:
         for warning in shared.payer_conflicts(own, taken):
             warn(warning)
-    return with_values(own, taken), request._replace(inherited=shared.inherited(taken))
+    if "paypal" in request.names and DECIMAL_COMMA not in keep:
+        for warning in shared.default_conflicts(own, [DECIMAL_COMMA]):
+            warn(warning)
+    return with_values(own, taken), request._replace(inherited=shared.inherited(own, keep))
 
 
 def _print_next_steps(options: argparse.Namespace, payout: PeriodPayout, export: Export | None) -> None:

@@ -14,7 +14,7 @@ from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
 from super_node.operations.payouts.periods import find_period
 from super_node.operations.payouts.runs import Claim, Run
-from super_node.operations.plans import choose_plan
+from super_node.operations.plans import choose_plan, effective_variables
 from super_node.pay import record
 from super_node.pay.books import PaymentState, PayoutState, finish_booking, read_payments, read_payout_state
 from super_node.pay.compute import PlanError, Result
@@ -328,6 +328,8 @@ def _refuse_other_plan(
     planned, frozen = settlement.period_plan, frozen_plan(payout)
     if planned and variables.configure_nodes(settings, planned.configured):
         variables = NO_VARIABLES
+    elif planned:
+        variables, _ = effective_variables(planned, settings, pool, variables)
     if payout.complete_at and not payout.sha256:  # restored from its list, which has no plan
         return
     if variables.apply(frozen, settings, pool) != frozen:

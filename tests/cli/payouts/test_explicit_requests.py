@@ -59,6 +59,41 @@ def test_a_variable_that_cannot_apply_stops_the_payout(
     assert not office.ledger.payouts
 
 
+@pytest.mark.parametrize(
+    ("variables", "cap"),
+    [
+        ({"POOL": "300"}, "150.00"),
+        ({"POOL": "300.00", "CURRENCY": "EUR", "CAP": "null"}, "150.00"),
+        ({"POOL": "300", "CURRENCY": "EUR", "CAP": "90"}, "90.00"),
+        ({"CAP": "null"}, None),
+    ],
+)
+def test_after_an_upgrade_a_variable_that_repeats_the_file_leaves_the_plan_alone(
+    office: Office, monkeypatch: pytest.MonkeyPatch, variables: dict[str, str], cap: str | None
+) -> None:
+    office.ledger.upgraded_at = 1
+    set_plan(office, "pool: 200, cap: 150")
+    period = office.day()
+    for key, typed in variables.items():
+        monkeypatch.setenv(f"SUPER_NODE_PAYOUTS__{key}", typed)
+    payout = office.pay("first", "--period", period, "--sepa", "a.xml")
+    assert (payout["plan"]["pool"], payout["plan"].get("cap")) == ("200.00", cap)
+    assert ("SUPER_NODE_PAYOUTS__POOL" in str(payout["warnings"])) == ("POOL" in variables)
+
+
+def test_in_a_newer_cluster_a_variable_that_repeats_the_file_cannot_undo_plan_set(
+    office: Office, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    office.ledger.upgraded_at = 0
+    set_plan(office, "pool: 200")
+    period = office.day()
+    monkeypatch.setenv("SUPER_NODE_PAYOUTS__POOL", "300")
+    refused = office.run("payout", "first", "--period", period)
+    assert (refused.code, "SUPER_NODE_PAYOUTS__POOL" in refused.err) == (2, True)
+    assert not office.ledger.payouts
+    assert office.pay("first", "--period", period, "--pool", "300", "--sepa", "a.xml")["budget"] == "300.00"
+
+
 def test_approval_prevents_an_override(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
     set_plan(office, "pool: 600, cap: 100, approval: true")
     period = office.day()

@@ -125,3 +125,9 @@
     reader exports first: 0.9.0
     narrow user pays: 0.9.0
     narrow user marks: 0.9.0
+
+- why: It paid the pool that `plan set` had replaced, although its changelog says that the command asks to unset the variable.
+  scenario: own_files
+  releases: [0.11.0]
+  now:
+    pay with a repeated variable: {exit: 2}

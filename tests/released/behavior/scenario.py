@@ -3,10 +3,11 @@
 A file in scenarios/ has `since`, the first release that can run it, `files` by name, and `steps` by label:
 
     VARIABLE=value ARGUMENT… | FIELD…    a command line; results.py describes the fields
-    get PATH | FIELD…                    requests a page of the node
+    get PATH | FIELD…                    requests a page of the node; an error's status is the exit code
     until 2027-01-05 SERVICE…            time passes, and these services are down
     edit FILE OLD NEW                    replaces a text
     restart                              restarts the node, which then reads config.yaml again
+    restore FILE                         stops the node, restores this backup, and starts the node
     upgrade                              the same; a comparison begins here, with the release's own data
 
 The clock begins at START. The node has no MongoDB, and sends no probes.
@@ -22,6 +23,7 @@ import signal
 import subprocess
 import sys
 import tarfile
+import urllib.error
 import urllib.request
 from contextlib import ExitStack, closing, suppress
 from datetime import UTC, datetime
@@ -89,6 +91,11 @@ def run(
                 case ["restart"]:
                     installation.close()
                     installation.start()
+                case ["restore", _]:
+                    installation.stop_node()
+                    results[label] = installation.run_command(line)
+                    installation.close()
+                    installation.start()
                 case ["upgrade"]:
                     assert archive and not any(each["exit"] for each in results.values()), results
                     results.clear()
@@ -96,7 +103,7 @@ def run(
                     installation.pack(archive)
                     installation.start()
                 case ["get", page, "|", *fields]:
-                    results[label] = {"exit": 0} | select_fields(installation.get(page), fields)
+                    results[label] = installation.get(page, fields)
                 case _:
                     results[label] = installation.run_command(line)
     return results
@@ -132,6 +139,10 @@ class Installation:
         self._commands = self._spawn("commands")
         self.pass_time(self._now, [])
 
+    def stop_node(self) -> None:
+        _kill(self._node)
+        self._node.wait()
+
     def close(self) -> None:
         self._processes.close()
 
@@ -149,9 +160,13 @@ class Installation:
     def pass_time(self, until: int, down: list[str]) -> None:
         self._now = self._ask(self._node, until=until, down=down)
 
-    def get(self, page: str) -> str:
-        with urllib.request.urlopen(self._url + page, timeout=PATIENCE_S) as response:
-            return str(response.read().decode())
+    def get(self, page: str, fields: list[str]) -> Result:
+        try:
+            with urllib.request.urlopen(self._url + page, timeout=PATIENCE_S) as response:
+                return {"exit": 0} | select_fields(response.read().decode(), fields)
+        except urllib.error.HTTPError as error:
+            error.close()
+            return {"exit": error.code}
 
     def run_command(self, line: str) -> Result:
         """Return the exit code, the selected output, and the files that were written or deleted."""

@@ -5,6 +5,8 @@ from __future__ import annotations
 import http.client
 import ssl
 import time
+from collections import deque
+from collections.abc import Callable
 from contextlib import closing
 from typing import NamedTuple, TypeVar
 
@@ -24,6 +26,14 @@ CLOCK_TOLERANCE_S = 2  # beyond this, `status` would report the clock
 _REPLY_S = 40.0
 _MAX_REPLY_BYTES = 64 << 20
 _Reply = TypeVar("_Reply")
+
+
+class MemberError(SetupError):
+    """One member has failed, so another member may succeed."""
+
+
+class UnavailableMemberError(MemberError):
+    """A member has replied that it cannot serve, for example because it has no leader."""
 
 
 class _Refusal(msgspec.Struct):
@@ -49,27 +59,43 @@ class Inviter(NamedTuple):
         return _request(self, "/join", application, Grant)
 
 
-def find_inviter(token: Token) -> Inviter:
-    """Return the token's first member that replies, after comparing the CA, the clocks and the releases."""
-    unverified = unverified_context()
-    failures = []
-    for address in token.addresses:
-        sent_s = time.time()
-        try:
-            greeting = _request(Inviter(address, unverified), "/join", None, Greeting)
-        except SetupError as error:
-            failures.append(str(error))
-            continue
-        if pin_of(greeting.ca) == token.pin:
-            if greeting.time_s >= token.expires_s:
-                raise SetupError(EXPIRED)
-            _check_greeting(greeting, sent_s, time.time())
-            return Inviter(address, ssl.create_default_context(cadata=greeting.ca))
-        failures.append(
+class Inviters:
+    """The members that a token names. A member is used until it fails, and then the next member is."""
+
+    def __init__(self, token: Token) -> None:
+        self._token = token
+        self._addresses = deque(token.addresses)
+        self._current: Inviter | None = None
+        self._failures: list[str] = []
+
+    def run(self, step: Callable[[Inviter], _Reply]) -> _Reply:
+        """Return the result of an idempotent step with the first member that can serve it."""
+        while self._addresses:
+            try:
+                if self._current is None:
+                    self._current = _greet(self._addresses[0], self._token)
+                return step(self._current)
+            except MemberError as error:
+                if str(error) not in self._failures:
+                    self._failures.append(str(error))
+                self._addresses.popleft()
+                self._current = None
+        raise SetupError("; ".join(self._failures))
+
+
+def _greet(address: Address, token: Token) -> Inviter:
+    """Return a member after comparing the CA, the clocks and the releases."""
+    sent_s = time.time()
+    greeting = _request(Inviter(address, unverified_context()), "/join", None, Greeting)
+    if pin_of(greeting.ca) != token.pin:
+        raise MemberError(
             f"the token is for another cluster than the one at {shown_address(address)}, whose CA differs: "
             "run `invite-node` on the cluster that you want to join"
         )
-    raise SetupError("; ".join(failures))
+    if greeting.time_s >= token.expires_s:
+        raise SetupError(EXPIRED)
+    _check_greeting(greeting, sent_s, time.time())
+    return Inviter(address, ssl.create_default_context(cadata=greeting.ca))
 
 
 def _check_greeting(greeting: Greeting, sent_s: float, received_s: float) -> None:
@@ -105,14 +131,21 @@ def _request(inviter: Inviter, path: str, application: Application | None, kind:
             return msgspec.json.decode(body, type=kind)
         refusal = msgspec.json.decode(body, type=_Refusal)
     except ssl.SSLCertVerificationError as error:
-        raise SetupError(f"{where} is not a node of the token's cluster: {error.verify_message}") from None
+        raise MemberError(f"{where} is not a node of the token's cluster: {error.verify_message}") from None
     except (ConnectionResetError, ssl.SSLEOFError, http.client.IncompleteRead):
-        raise SetupError(f"{where} has closed the connection: repeat this command") from None
+        raise MemberError(f"{where} has closed the connection: repeat this command") from None
     except (ssl.SSLError, http.client.HTTPException, ValueError, RecursionError):
-        raise SetupError(f"{where} does not reply as a node of the token's cluster") from None
+        raise MemberError(f"{where} does not reply as a node of the token's cluster") from None
     except OSError as error:
-        raise SetupError(
+        raise MemberError(
             f"this machine cannot reach {where} ({reason_of(error)}): check that the node runs, and open "
             f"TCP port {inviter.address[1]} in its firewall. Then repeat this command"
         ) from None
-    raise SetupError(printable(refusal.error.removeprefix("ERR ")))
+
+    reason = printable(refusal.error.removeprefix("ERR "))
+    if response.status == http.client.BAD_REQUEST:  # every member would refuse this token or request
+        raise SetupError(reason)
+    raise UnavailableMemberError(
+        f'the node at {where} cannot admit a machine, and replied "{reason}": check `status` on that machine '
+        "and repeat this command, or run `invite-node` on a healthy machine for a new token"
+    )

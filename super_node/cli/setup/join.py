@@ -23,8 +23,8 @@ from super_node.cli.setup import caddy, common, machine_checks
 from super_node.cli.setup.answers import option
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.installation import Installation, Progress
-from super_node.cli.setup.inviter import find_inviter
-from super_node.cli.setup.join_checks import check_joining
+from super_node.cli.setup.inviter import Inviter, Inviters
+from super_node.cli.setup.join_checks import Checked, check_joining
 from super_node.operations.joining import Application, Grant, Token, parse_token
 from super_node.operations.settings import in_force
 from super_node.operations.sites import read_sites
@@ -65,10 +65,7 @@ def _prepare(installation: Installation, token: Token, options: argparse.Namespa
         _install(installation, token, options, uses_caddy=uses_caddy)
     progress = installation.progress()
     if progress.token != hash_of(token.text()):
-        raise SetupError(
-            f"this machine already has node {progress.node_id}: run the line on the new machine. To give "
-            f"this node up and join as a new node, {installation.how_to_vacate()}. Nothing was changed"
-        )
+        raise SetupError(_refusal_of_second_token(installation, progress))
     if progress.is_finished:
         return partial(tell_step, f"this machine has already joined as node {progress.node_id}")
 
@@ -81,6 +78,19 @@ def _prepare(installation: Installation, token: Token, options: argparse.Namespa
     return partial(_finish, installation, uses_caddy=uses_caddy)
 
 
+def _refusal_of_second_token(installation: Installation, progress: Progress) -> str:
+    advice = f"this machine already has node {progress.node_id}: run the line on the new machine"
+    if progress.token and not progress.is_finished:
+        advice = (
+            f"this machine already has node {progress.node_id}, whose `join` was interrupted: repeat the "
+            "first `join` line, which finishes the work even if its token has expired"
+        )
+    return (
+        f"{advice}. To give this node up and join as a new node, {installation.how_to_vacate()}. "
+        "Nothing was changed"
+    )
+
+
 def _install(
     installation: Installation, token: Token, options: argparse.Namespace, *, uses_caddy: bool
 ) -> None:
@@ -89,20 +99,24 @@ def _install(
     progress = installation.progress()
     if progress.is_finished or progress.token != hash_of(token.text()):
         progress = Progress(token=hash_of(token.text()), claim=secrets.token_hex(16))
+
+    def check(inviter: Inviter) -> tuple[Application, Checked]:
+        own = node or common.own_node(machine_checks.own_address(inviter.address[0]))
+        application = Application(token.secret, progress.claim, secrets.token_bytes(16), own, site or "")
+        return application, check_joining(inviter, application)
+
+    inviters = Inviters(token)
     try:
-        inviter = find_inviter(token)
-        node = node or common.own_node(machine_checks.own_address(inviter.address[0]))
-        application = Application(token.secret, progress.claim, secrets.token_bytes(16), node, site or "")
-        checked = check_joining(inviter, application)
+        application, checked = inviters.run(check)
         if uses_caddy and checked.web_url:
             caddy.check(checked.web_url)
     except SetupError as error:
         raise SetupError(f"{error}. Nothing was changed") from None
 
     with installation.creating(progress):
-        grant = inviter.redeem(replace(application, site=checked.site))
+        grant = inviters.run(lambda inviter: inviter.redeem(replace(application, site=checked.site)))
         installation.record(replace(progress, node_id=grant.node_id, replaces=checked.replaces))
-        settings = _own_settings(grant, replace(node, id=grant.node_id))
+        settings = _own_settings(grant, replace(application.node, id=grant.node_id))
         installation.make_directories()
         write_private(installation.certs / "ca.key", grant.ca_key)
         write_private(installation.certs / "ca.pem", grant.ca, mode=0o644)

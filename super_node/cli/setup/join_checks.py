@@ -9,7 +9,7 @@ from typing import NamedTuple
 from super_node.cli.output import tell_step
 from super_node.cli.setup import common, machine_checks
 from super_node.cli.setup.errors import SetupError
-from super_node.cli.setup.inviter import Inviter
+from super_node.cli.setup.inviter import Inviter, UnavailableMemberError
 from super_node.operations.joining import Application, Offer, ports_of, unreachable_ports
 from super_node.runtime.formatting import numbered
 from super_node.settings import Member, is_loopback, is_loopback_uri
@@ -40,7 +40,7 @@ def check_joining(inviter: Inviter, application: Application) -> Checked:
     with machine_checks.listening(node, application.banner):
         for member in offer.members:
             if member not in down:
-                _check_inbound(Inviter((member.host, member.http_port), inviter.tls), application)
+                _check_inbound(inviter, member, application)
         machine_checks.check_own_address(node, application.banner)
     tell_step("the machines reach each other's ports")
 
@@ -82,10 +82,22 @@ def _is_up(offer: Offer, member: Member) -> bool:
     return True
 
 
-def _check_inbound(member: Inviter, application: Application) -> None:
-    if closed := member.dial_back(application):
+def _check_inbound(inviter: Inviter, member: Member, application: Application) -> None:
+    """While the inviter has a quorum, a member that cannot serve is skipped like a member that is down."""
+    address = (member.host, member.http_port)
+    try:
+        closed = Inviter(address, inviter.tls).dial_back(application)
+    except UnavailableMemberError:
+        if address == inviter.address:
+            raise
+        common.warn(
+            f"node {member.id} at {member.host} cannot serve requests, so it has not tested this machine's "
+            "ports: check `status` on that machine"
+        )
+        return
+    if closed:
         raise SetupError(
-            f"{member.address[0]} cannot reach TCP {numbered('port', closed)} of this machine at "
+            f"{member.host} cannot reach TCP {numbered('port', closed)} of this machine at "
             f"{application.node.host}: allow that in the firewalls, or give the right address with --host. "
             "Behind NAT, forward the ports"
         )

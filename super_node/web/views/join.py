@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from http import HTTPStatus
 from operator import attrgetter
 from pathlib import Path
 
@@ -24,7 +25,7 @@ from super_node.security.users import hash_of
 from super_node.settings.managed import COPIED_FILES, without_defaults
 from super_node.web import sessions
 from super_node.web.lanes import aside
-from super_node.web.pages import NOT_FOUND, Page, PageError, json_page
+from super_node.web.pages import NOT_FOUND, Page, PageError, json_page, refusal
 from super_node.web.proxy import is_proxied
 from super_node.web.routes import PUBLIC, Routes
 from super_node.web.visit import visit
@@ -71,10 +72,8 @@ def admit() -> Page:
         ca_key = ca_file.with_name("ca.key").read_bytes()
         files = {key: Path(path).read_bytes() for key in COPIED_FILES if (path := attrgetter(key)(own))}
     except OSError as error:
-        raise RefusedError(
-            f"ERR node {status.node_id} cannot read {error.filename}: restore that file, or run "
-            "`invite-node` on another machine"
-        ) from None
+        problem = f"ERR node {status.node_id} cannot read {error.filename}: restore that file"
+        return refusal(problem, HTTPStatus.SERVICE_UNAVAILABLE)  # `join` then tries another member
     highest_id = max(each.id for each in status.members)
     node_id = sessions.ask("~NODEJOIN", *_hashes(application), application.site, str(highest_id))
     return json_page(Grant(node_id, without_defaults(own), ca, ca_key, files))

@@ -130,8 +130,30 @@ def test_an_interrupted_join_continues_only_on_its_machine(
             assert super_node.main(["join", token, *second.options()]) == 130
         assert "already used" in refused(third, "join", token, "--host", second.host)
     assert "`join` was interrupted" in refused(second, "setup")
+    assert "repeat the first `join` line" in refused(second, "join", first.invite())
     second.start("join", token)
     assert roles(second) == ({1}, {2})
+
+
+def test_join_goes_on_with_the_next_member_that_can_serve(machines: Machines, refused: Refused) -> None:
+    first, second, third, fourth = (machines[each] for each in ("Bern", "Chur", "Genf", "Sion"))
+    first.start("setup")
+    second.start("join", first.invite())
+    token = parse_token(second.invite())
+    removed = token.addresses[0]
+    assert ask(first, "RAFT", "REMOVE", "2") == "OK"
+    eventually(lambda: second.run("cli", "--node", "2", "GET", "a").returncode, "the removal")
+
+    refusal = refused(third, "join", replace(token, addresses=(removed,)).text())
+    assert f"{removed[0]}:{removed[1]}" in refusal and "invite-node" in refusal
+    third.start("join", token.text())
+    assert roles(first) == ({1}, {3})
+
+    # This member passes every check, and fails only at the last step.
+    next_token = third.invite()
+    (third.directory / "certs/ca.key").unlink()
+    fourth.start("join", next_token)
+    assert roles(first) == ({1, 3, 4}, set())
 
 
 class TestRefusals:

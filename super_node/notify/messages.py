@@ -19,6 +19,7 @@ from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.notification import notices, watch
 from super_node.notify import staff
+from super_node.notify.check_urls import without_path, without_urls
 from super_node.notify.delivery import Message
 from super_node.notify.network import Network
 from super_node.notify.sent_alerts import AlertNews
@@ -280,7 +281,7 @@ def _told(event: Event, network: Network) -> tuple[str, list[str]]:
 def _told_about_points(event: Event, network: Network) -> tuple[str, list[str]]:
     name, text = as_text(network.name(event.about)), as_text(event.text)
     points = counted(event.number, "point")
-    why = f"What the nodes saw: {as_text(event.why)}." if event.why else ""
+    why = f"What the nodes saw: {as_text(without_urls(event.why))}." if event.why else ""
     member, cure = event.about.startswith(MEMBER_PREFIX), _advice(event)
     by_itself = event.checked or member
     back = (
@@ -336,13 +337,13 @@ def _reason(event: Event) -> str:
     """Return why a service is down. The ledger's descriptions are terse, and replicated, so they stay."""
     code, number = split_reason(event.of)
     if split_position(code, number)[0]:
-        return event.why  # it names the check
+        return without_urls(event.why)  # it names the check
     if code == Saw.WRONG_STATUS:
         hint = " (set or raise REDIRECTS to follow it)" * (number in REDIRECT_STATUSES)
         return f"unexpected HTTP status {number}{hint}"
     if code == Saw.CERTIFICATE_ENDS:
         return f"its certificate expires in {counted(number, 'day') if number else 'less than a day'}"
-    return _REASONS.get(code, event.why)
+    return _REASONS.get(code, without_urls(event.why))
 
 
 def _told_about_health(event: Event, network: Network) -> tuple[str, list[str]]:
@@ -460,6 +461,7 @@ def _told_about_request(event: Event, network: Network) -> tuple[str, list[str]]
         effect = "Payments that are not yet in a payment file go to this account."
     else:
         made, subject = f"proposes a new URL for {service}", f"the new URL of {service}"
+        detail = f"Proposed: {as_text(without_path(request.value))}"
         effect = "The nodes now probe this URL."
     if request.state != requests.OPEN:
         reason = request.reason and f"The operator's reason: {as_text(request.reason)}"

@@ -10,7 +10,12 @@ import pytest
 
 from super_node.fleet.calendar import due_plan
 from super_node.ledger.enrollment.logins import Login
-from super_node.ledger.notification.notices import CORRECTED
+from super_node.ledger.measurement.check_parser import parse_check
+from super_node.ledger.measurement.descriptions import describe, name_part
+from super_node.ledger.measurement.findings import Fault, Saw, join_condition, join_position
+from super_node.ledger.measurement.uptime import reason_of
+from super_node.ledger.notification import watch
+from super_node.ledger.notification.notices import BAN, CORRECTED, WARNING
 from super_node.notify.addresses import OPERATOR
 from super_node.notify.messages import Event, of_events
 from super_node.notify.network import Network
@@ -70,3 +75,40 @@ def test_points_and_bans_appear_only_if_they_affect_money(basis: str) -> None:
 def test_a_title_counts_services_and_not_their_events(services: str, title: str) -> None:
     events = [Event(serial, 0, CORRECTED, each) for serial, each in enumerate(services)]
     assert title in of_events("club", "", events, Network()).title
+
+
+@pytest.mark.parametrize("kind", [watch.DOWN, watch.STILL_DOWN, watch.FLAPPING, WARNING, BAN])
+@pytest.mark.parametrize(
+    "url",
+    [
+        "https://example.org/v2/hunter2",
+        "https://hunter2.example.org?key=hunter2",
+        "https://[2001:db8::1]:8443/(a)/hunter2",
+        "https://example.org/" + "hunter2" * 30,
+    ],
+)
+@pytest.mark.parametrize(
+    ("saw", "number", "kept"),
+    [(Saw.WRONG_STATUS, 503, "503"), (Saw.UNMET, join_condition(Fault.NO_TEXT, 0), "TEXT (ok)")],
+)
+def test_a_message_names_a_failed_check_without_its_url(
+    kind: str, url: str, saw: Saw, number: int, kept: str
+) -> None:
+    checks = parse_check(b"icmp://a", [b"AND", url.encode(), b"TEXT", b"(ok)", b"CONNECT", b"192.0.2.1"])
+    number = join_position(2, number)
+    why = describe(saw, number, name_part(checks, saw, number))[1]
+    assert "hunter2" in why
+    event = Event(1, 0, kind, "rpc", of=reason_of(saw, number), why=f"node 1: {why}; 2 and 3: {why}")
+    message = of_events("club", "", [event], Network())
+    assert "hunter2" not in message.title + message.body
+    assert "check 2 (https)" in message.body and kept in message.body
+
+
+def test_a_proposed_url_is_sent_without_its_path_and_query() -> None:
+    world = network()
+    for words in (("URL", "u", "web-1", "https://example.org/hunter2?key=hunter2"), ("REJECT", "u", "no")):
+        world.got.clear()
+        world.book.ok("REQUEST", *words)
+        world.wait()
+        assert world.got and "hunter2" not in str(world.got)
+        assert all("https://example.org/…" in message.body for _, message in world.got)

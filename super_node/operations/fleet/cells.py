@@ -111,6 +111,11 @@ _SPACED_AGE = re.compile(r"(\$.{0,255}?)((?: [0-9.]{1,15} ?[A-Za-z]{1,7}){1,4})"
 _EXCEPTIONS = str.maketrans("\u200c\u200d\ufffd", "xx\0")
 
 
+def has_variable(cell: str) -> bool:
+    """Whether a cell refers to an environment variable."""
+    return any(found["variable"] for found in _NOTATION.finditer(cell))
+
+
 def decode(column: str, cell: str, variables: Variables | None = None) -> str:
     """Return the text that a cell stands for. Without `variables`, ${NAME} is text. Raises ValueError."""
 

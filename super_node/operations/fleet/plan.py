@@ -22,7 +22,7 @@ from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations.effects import Preview
 from super_node.operations.fleet.ambiguous import ignored_options, ignored_payee_columns, without
-from super_node.operations.fleet.cells import PAYEE_COLUMNS
+from super_node.operations.fleet.cells import PAYEE_COLUMNS, has_variable
 from super_node.operations.fleet.check_change import (
     HIDDEN,
     CheckError,
@@ -153,6 +153,7 @@ def make_plan(
     changes = _plan_followers(plan, rows, roster, max_weight, is_upgraded, advance)
     if "url" in sheet.headers:
         _warn_of_missing_urls(plan, changes.values())
+        _warn_of_visible_urls(plan, rows, changes.values())
     _order(plan, changes, matching, roster, prune=prune)
     if not plan.errors:
         plan.warnings += comparison_warnings(_compared(plan, rows, roster))
@@ -350,6 +351,23 @@ def _refuse_guessed_letters(plan: Plan) -> None:
             "windows-1254 (Turkish), windows-1257 (Baltic) or windows-1252 (Western European)"
         )
         plan.errors.append(Problem(change.row, None, message))
+
+
+def _warn_of_visible_urls(plan: Plan, rows: list[_Row], changes: Iterable[Change]) -> None:
+    """Warn once if the plan stores a URL from a variable, which the file's author may take for a secret."""
+    stored = {change.row for change in changes if change.check}
+    entries = [entry for row in rows if row.entry.row in stored for entry in row.entry.rows]
+    numbers = [entry.row for entry in entries if has_variable(entry.secret_url or "")]
+    if not numbers:
+        return
+
+    others = f" (also in {counted(len(numbers) - 1, 'other row')})" if numbers[1:] else ""
+    message = (
+        f"a URL from a variable is not stored as a secret{others}. It is visible in `fleet list`, "
+        "`fleet export`, the service's page, the audit trail and MongoDB, but not in notifications or on the "
+        "public page. If the service allows it, put the key into the column `header`"
+    )
+    plan.warnings.append(Problem(min(numbers), "url", message))
 
 
 def _warn_of_missing_urls(plan: Plan, changes: Iterable[Change]) -> None:

@@ -248,6 +248,19 @@ def test_secrets_come_from_the_environment_and_are_never_printed(
     assert "hunter" not in str(printed)
 
 
+def test_storing_a_url_from_a_variable_causes_one_warning(
+    admin: Admin, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KEY", "hunter2")
+    rows = ["a,http://me:${KEY}@127.0.0.1:9/", "b,http://127.0.0.1:9/$${KEY}", "b,http://127.0.0.1:9/${KEY}"]
+    text = "\n".join(["name,url", *rows, "c,http://127.0.0.1:9/?key=${KEY}"])
+    for expected in ([4], []):
+        result = admin.run(text, "--json")
+        warnings = json.loads(result.out)["warnings"]
+        assert [each["row"] for each in warnings if each["column"] == "url"] == expected
+        assert "hunter2" not in str(result)
+
+
 def test_an_export_keeps_secrets_without_showing_them(admin: Admin) -> None:
     admin.apply("name,url,header\na,http://me:hunter@127.0.0.1:9/old,X-Key: hunter\n")
     digest, exported = (

@@ -30,6 +30,7 @@ from super_node.database.client import DatabaseConfigError, check_uri
 from super_node.pay.plan import file_of
 from super_node.raft.storage.errors import DamageError
 from super_node.runtime.heap import share_one_heap
+from super_node.runtime.private_tmp import is_in_private_tmp
 from super_node.runtime.program import VERSION, how_it_runs
 from super_node.runtime.rules import OtherReleaseError
 from super_node.runtime.sockets import end_with_parent, try_port
@@ -84,6 +85,7 @@ def run(options: argparse.Namespace) -> int:
     log.info("super node %s, %s", VERSION, how_it_runs())
     faulthandler.enable(_STDERR_FD)  # a read error in a mapped file is a SIGBUS, which would leave no trace
     _warn_of_plan(settings, source)
+    _warn_of_private_tmp(settings, source)
     gc.set_threshold(*COLLECTOR)
     share_one_heap()
     signals = NodeSignals()
@@ -228,4 +230,18 @@ def _warn_of_plan(settings: Settings, source: str) -> None:
         for each in [*ambiguities(settings.payouts)] or [error]:
             log.warning(
                 "%s: %s: %s. Until then, this file's pay plan is not used", source, each.key, each.problem
+            )
+
+
+def _warn_of_private_tmp(settings: Settings, source: str) -> None:
+    """The node can write to such a directory, so nothing else would reveal the loss."""
+    for key, path in (("storage.data_dir", settings.storage.data_dir), ("backup.dir", settings.backup.dir)):
+        if path and is_in_private_tmp(path):
+            log.warning(
+                "%s: %s: systemd hides %s from other programs, and deletes its files when this service stops "
+                "(PrivateTmp=). Choose a directory outside /tmp and /var/tmp, and allow it with "
+                "ReadWritePaths=",
+                source,
+                key,
+                path,
             )

@@ -13,7 +13,8 @@ import requests
 from msgspec.structs import replace
 
 import super_node
-from super_node.operations.joining import Token, parse_token
+from super_node.cli.setup.inviter import Inviter, UnavailableMemberError
+from super_node.operations.joining import Application, Token, parse_token
 from super_node.remote.cluster import connect
 from super_node.remote.reports import NodeReport, ask_cluster, ask_node
 from super_node.runtime.asking import ClusterError
@@ -154,6 +155,31 @@ def test_join_goes_on_with_the_next_member_that_can_serve(machines: Machines, re
     (third.directory / "certs/ca.key").unlink()
     fourth.start("join", next_token)
     assert roles(first) == ({1, 3, 4}, set())
+
+
+def test_only_the_inviter_must_be_able_to_dial_back(
+    machines: Machines, refused: Refused, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def dial_back(member: Inviter, application: Application) -> list[int]:
+        if member.address in unavailable:
+            raise UnavailableMemberError("it has no leader")
+        return []
+
+    def interrupt(*_: object) -> None:
+        raise KeyboardInterrupt
+
+    first, second, third = machines["Bern"], machines["Chur"], machines["Genf"]
+    first.start("setup")
+    second.start("join", first.invite())
+    token = parse_token(first.invite())
+    monkeypatch.setattr(Inviter, "dial_back", dial_back)
+    unavailable = token.addresses
+    assert "no leader" in refused(third, "join", token.text())
+
+    unavailable = token.addresses[1:]
+    monkeypatch.setattr("super_node.cli.setup.join.add_member", interrupt)
+    assert super_node.main(["join", token.text(), *third.options()]) == 130
+    assert "warning: node 2" in capsys.readouterr().err
 
 
 class TestRefusals:

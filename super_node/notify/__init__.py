@@ -11,5 +11,6 @@ It notifies owners of outages, certificates and payouts, and alerts the operator
     work.py                  the staff's pending work, and its reminders
     shared_outages.py        whether a message waits for other services
     delivery.py              sends a message; health.py: whether that works
+    server_check.py          whether a mail server would deliver
     marks.py                 delivery progress, kept in the ledger
 """

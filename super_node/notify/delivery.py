@@ -40,6 +40,7 @@ _LOGIN = re.compile(r"(?i)^((?:mailto|json|form|xml)s?://)([^/?:]*)(?::([^/?]*))
 _MAIL_SCHEMES = ("mailto", "mailtos")
 _MAIL_KEYS = "|".join({*NotifyEmail.template_args, "user", "pass", "password", "port"})
 _QUERY_PASSWORD = re.compile(rf"(?i)([?&;]pass(?:word)?=)(.*?)(?=&[\w+-]+=|;(?:{_MAIL_KEYS})=|&?\Z)")
+_WITH_APOSTROPHE = re.compile(rf"(?a)[\w.%+=-]+'{MAIL.pattern}")
 _ENCODING = "in a password, write / as %2F, ? as %3F, & as %26 and % as %25"
 _LATE = "its server did not respond in time"
 _NAME = "super node"
@@ -67,6 +68,14 @@ class MailServerDown(AddressError):
 
 class MailServerBusy(AddressError):
     """The mail server has deferred a mail, or has broken off. It is likely to do so with other mails too."""
+
+
+class MailRefused(AddressError):
+    """The mail server's policy refuses a recipient. server_check.py finds out whether it refuses all."""
+
+
+class Greylisted(AddressError):
+    """The mail server defers the first mail to a recipient, and will accept a later attempt."""
 
 
 class _MaybeTooLong(AddressError):
@@ -158,10 +167,18 @@ def _parsed(url: str) -> Any:
 def _instantiated(parts: dict[str, Any]) -> NotifyBase | None:
     if parts.get("schema") not in _MAIL_SCHEMES:
         return Apprise.instantiate(parts, asset=_ASSET)
+
+    # Apprise's parser makes brien@ of o'brien@, so it gets the sender without the apostrophe.
+    sender = _WITH_APOSTROPHE.search(parts["from_addr"])
+    if sender:
+        parts = parts | {"from_addr": parts["from_addr"].replace(sender[0], sender[0].replace("'", ""))}
     try:
-        return NotifyEmail(**parts | {"asset": _ASSET})  # type: ignore[no-untyped-call]
+        service = NotifyEmail(**parts | {"asset": _ASSET})  # type: ignore[no-untyped-call]
     except Exception:  # noqa: BLE001 - Apprise treats any exception as an invalid URL
         return None
+    if sender:
+        service.from_addr = [service.from_addr[0], sender[0]]
+    return service
 
 
 def mail_account(address: str, mail_server: str | None) -> mail.Account | None:
@@ -173,9 +190,18 @@ def mail_account(address: str, mail_server: str | None) -> mail.Account | None:
     return None
 
 
-def try_mail_server(url: str, web_url: str | None, recipient: str = "") -> None:
-    """Find out whether the server would accept a mail, without sending one. Raises AddressError."""
+def sender_address(url: str) -> str:
+    """Return the address from which a mail server's URL sends. Raises MailServerDown."""
     service = _service_to_send("somebody@example.org", url)
+    if not isinstance(service, NotifyEmail):
+        raise MailServerDown("the mail server's URL must begin with mailto:// or mailtos://")
+    return str(service.from_addr[1])
+
+
+def try_recipient(url: str, web_url: str | None, recipient: str) -> None:
+    """Find out whether the server would accept a mail, without sending one. Raises AddressError."""
+    service: Any = _service_to_send("somebody@example.org", url)
+    service.targets = [(False, recipient)]  # an error hides these addresses
     try:
         mail.try_account(service, recipient, web_url)
     except OSError as error:
@@ -307,7 +333,13 @@ def _rejection(outcome: webhook.Outcome) -> AddressError:
 
 def _mail_failure(error: OSError, service: NotifyBase) -> AddressError:
     """Return the error for a mail. Its class says whether other mails are affected too."""
-    kind: type[AddressError] = MailServerBusy if mail.is_busy(error) else AddressError
+    kind: type[AddressError] = AddressError
+    if mail.is_greylisted(error):
+        kind = Greylisted
+    elif mail.is_busy(error):
+        kind = MailServerBusy
+    elif mail.is_policy_refusal(error):
+        kind = MailRefused
     if isinstance(error, mail.NoMailAccepted) and isinstance(error.__cause__, OSError):
         kind, error = MailServerDown, error.__cause__
     if isinstance(error, smtplib.SMTPNotSupportedError):

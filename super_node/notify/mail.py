@@ -16,7 +16,6 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from email.header import Header
 from functools import cache
-from types import SimpleNamespace
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
@@ -30,9 +29,21 @@ ACCEPT_S = 600.0  # for the reply to the mail, which may be delivered already (R
 IDLE_S = 10.0  # an unused connection stays open for so long
 TOO_LARGE = 552
 _CLOSING, _TOO_MANY_RECIPIENTS, _LOGIN_REQUIRED = 421, 452, 530
+_CHALLENGE = 334
 _QUIT_S = 2.0
 _DOMAIN = re.compile(r"([a-z0-9-]+\.)+[a-z][a-z0-9-]*")
 _REPLY_CHARACTERS = 200
+_HEADER_COLUMNS = 76  # of a line with an encoded word (RFC 2047, section 2)
+_SUBJECT = re.compile(r"(?m)^Subject:.*(?:\n[ \t].*)*")
+# Enhanced status codes (RFC 3463). The subjects 3, 5 and 7 are the mail system, the protocol and policy.
+_ABOUT_SERVER_OR_SENDER = re.compile(rb"[45]\.(?:[357]\.\d+|1\.[78])\b")
+_ABOUT_MAILBOX = re.compile(rb"[45]\.(?:2\.\d+|1\.(?:[1-6]|10))\b")
+# For replies without such a code, as Exim's "550 relay not permitted" and "550 Sender verify failed".
+_POLICY_WORDS = re.compile(
+    rb"(?i)relay|sender|client|helo|authenticat|authori[sz]|polic|prohibit|denied|blocked|listed|rcpthosts"
+)
+_GREYLISTING = re.compile(rb"(?i)gr[ae]y[ -]?list")
+_ADDRESS = re.compile(rb"\S+@\S+")
 
 
 class Account(NamedTuple):
@@ -50,6 +61,14 @@ class Account(NamedTuple):
         """Return the account of a NotifyEmail."""
         login, verify = (service.user, service.password), bool(service.verify_certificate)
         return cls(service.smtp_host, service.port, *login, service.secure_mode, verify)
+
+
+class _Mail(NamedTuple):
+    """to_addrs: the recipient, and those who get a copy. body: with the header."""
+
+    recipient: str
+    to_addrs: list[str]
+    body: str
 
 
 class NoMailAccepted(OSError):
@@ -101,8 +120,9 @@ class Connections:
 def send_mail(service: Any, title: str, body: str, connections: Connections) -> None:
     """Send plain text through a NotifyEmail. Raises OSError, which includes smtplib's errors."""
     kind = service.resolve_format(NotifyFormat.TEXT)
+    subject = " ".join(title.replace("`", "").replace("\u200b", "").split())  # these protect names in a chat
     mails = NotifyEmail.prepare_emails(
-        subject=_subject(title),
+        subject=subject,
         body=convert_between(NotifyFormat.TEXT, kind, body),  # type: ignore[no-untyped-call]
         notify_format=kind,
         from_addr=service.from_addr,
@@ -115,30 +135,29 @@ def send_mail(service: Any, title: str, body: str, connections: Connections) -> 
     )
     account, sender = Account.of(service), service.from_addr[1]
     for mail in mails:
-        _deliver(connections, account, sender, mail)
+        envelope = _Mail(mail.recipient, mail.to_addrs, _with_encoded_subject(mail.body, subject))
+        _deliver(connections, account, sender, envelope)
 
 
 def try_account(service: Any, recipient: str, web_url: str | None) -> None:
-    """Log in and begin a mail, by default to the sender, but do not send it. Raises OSError."""
-    server, sender = _connect(Account.of(service), _own_name(web_url)), service.from_addr[1]
-    recipient = recipient or sender
+    """Log in and begin a mail, but do not send it. Raises OSError."""
+    server = _connect(Account.of(service), _own_name(web_url))
     try:
-        # Some servers demand a login only at RCPT. The sender's address need not have a mailbox.
-        with suppress(smtplib.SMTPRecipientsRefused, _Interrupted):
-            _send_envelope(
-                server, sender, SimpleNamespace(body="", to_addrs=[recipient], recipient=recipient)
-            )
+        _send_envelope(server, service.from_addr[1], _Mail(recipient, [recipient], ""))
     finally:
         _quit(server)
 
 
-def _subject(title: str) -> str:
-    """Remove what protects names in a chat, and keep a name such as =?utf-8?q?x?= from being decoded."""
-    title = title.replace("`", "").replace("\u200b", "")
-    return " ".join(Header(title, "utf-8").encode().split()) if "=?" in title else title
+def _with_encoded_subject(body: str, subject: str) -> str:
+    """Return the mail with a folded subject. Apprise writes one encoded word of any length, and leaves a name
+    such as =?utf-8?q?x?= as it is, which the reader would decode."""
+    if subject.isascii() and "=?" not in subject:
+        return body
+    folded = Header(subject, "utf-8", _HEADER_COLUMNS, "Subject").encode()
+    return _SUBJECT.sub(lambda _: f"Subject: {folded}", body, count=1)
 
 
-def _deliver(connections: Connections, account: Account, sender: str, mail: Any) -> None:
+def _deliver(connections: Connections, account: Account, sender: str, mail: _Mail) -> None:
     """Send one mail. A server may end a connection when it is idle or has carried enough mails. That shows
     before the mail is accepted, so it is safe to repeat the mail on a new connection."""
     reused = connections.take(account)
@@ -188,7 +207,7 @@ def _connect(account: Account, own_name: str | None) -> smtplib.SMTP:
     return server
 
 
-def _send_envelope(server: smtplib.SMTP, sender: str, mail: Any) -> None:
+def _send_envelope(server: smtplib.SMTP, sender: str, mail: _Mail) -> None:
     """Send MAIL and RCPT."""
     try:
         _set_timeout(server, STEP_S)
@@ -235,6 +254,28 @@ def is_busy(error: OSError) -> bool:
     return code < 500
 
 
+def is_greylisted(error: OSError) -> bool:
+    """Whether the server has deferred a recipient, and says that it will accept a later attempt."""
+    code, text = _reply_to_recipient(error)
+    return code < 500 and _GREYLISTING.search(text) is not None
+
+
+def is_policy_refusal(error: OSError) -> bool:
+    """Whether the server has refused a recipient for a reason other than that recipient's mailbox."""
+    _, text = _reply_to_recipient(error)
+    if _ABOUT_MAILBOX.match(text):
+        return False
+    return bool(_ABOUT_SERVER_OR_SENDER.match(text) or _POLICY_WORDS.search(text))
+
+
+def _reply_to_recipient(error: OSError) -> tuple[int, bytes]:
+    """Return the refusal of RCPT without the addresses that it quotes. Other errors have no text."""
+    if not isinstance(error, smtplib.SMTPRecipientsRefused):
+        return 0, b""
+    code, text = next(iter(error.recipients.values()))
+    return code, _ADDRESS.sub(b"", text)
+
+
 def _reset(server: smtplib.SMTP) -> bool:
     """Abort a rejected mail. Return whether the connection can carry another."""
     try:
@@ -265,11 +306,19 @@ def tls_context(*, verify: bool) -> ssl.SSLContext:
 
 
 def _log_in(server: smtplib.SMTP, user: str, password: str) -> None:
-    """Log in. smtplib takes only ASCII, but AUTH PLAIN is defined for UTF-8 (RFC 4616)."""
+    """Log in. smtplib takes only ASCII, so other logins are sent here, in UTF-8 as RFC 4616 defines it."""
     if (user + password).isascii():
         server.login(user, password)
         return
-    code, reply = server.docmd("AUTH PLAIN", _base64(f"\0{user}\0{password}"))
+
+    offered = server.esmtp_features.get("auth", "").upper().split()
+    if "LOGIN" in offered and "PLAIN" not in offered:
+        code, reply = server.docmd("AUTH LOGIN")
+        for answer in (user, password):
+            if code == _CHALLENGE:
+                code, reply = server.docmd(_base64(answer))
+    else:
+        code, reply = server.docmd("AUTH PLAIN", _base64(f"\0{user}\0{password}"))
     if code != 235:
         raise smtplib.SMTPAuthenticationError(code, reply)
 

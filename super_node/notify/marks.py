@@ -101,6 +101,10 @@ class Marks:
     def read(self, kind: type[_Answer], *words: str) -> _Answer:
         """The answer to NOTICE words."""
         self.hold()
+        return self.peek(kind, *words)
+
+    def peek(self, kind: type[_Answer], *words: str) -> _Answer:
+        """As `read`, but without the lease, so a standby may call it."""
         return converted(self._ask("NOTICE", *words), kind)
 
     def pages(self, row: type[_Answer], command: str, *more: str) -> Iterator[_Answer]:

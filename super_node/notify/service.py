@@ -9,10 +9,11 @@ from functools import partial
 from super_node.ledger.enrollment.owner_commands import MAIL
 from super_node.notify.addresses import Addresses
 from super_node.notify.alerts import Alert, AlertTracker, alerts_of
-from super_node.notify.delivery import AddressError, send, service_for, try_mail_server
+from super_node.notify.delivery import AddressError, send, service_for
 from super_node.notify.mail import Connections
 from super_node.notify.marks import Marks
 from super_node.notify.notifier import Notifier
+from super_node.notify.server_check import try_mail_server
 from super_node.operations.notifications import NotifierSetup
 from super_node.runtime.threads import DaemonThreads
 from super_node.status.problems import Code, Problem

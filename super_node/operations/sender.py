@@ -22,6 +22,10 @@ MISSING_AFTER_MS = 20_000  # after the end of the lease: enough for a restart, o
 # A notifier's rank is the sum of those that apply, and the lowest rank gets the lease. A separate notifier
 # precedes an embedded notifier, which does not know the recipients in the address file.
 EMBEDDED, CANNOT_SEND = 1, 2
+MAIL_FIX = (
+    "Check the mail server, and the login and the sender (from=) in notify.mail_server or the address file. "
+    "The server must accept that sender, and relay for the notifier's machine"
+)
 
 
 class Failure(msgspec.Struct, frozen=True):
@@ -36,7 +40,7 @@ class Sender(msgspec.Struct, frozen=True, omit_defaults=True):
 
     turn: int = 0  # of the lease under which it was written
     mail_works: bool = False  # this sender has verified it
-    mail_failure: Failure | None = None  # the mail server accepts no mail at all
+    mail_failure: Failure | None = None  # the mail server is unusable, or its policy refuses our mail
     alert_failure: Failure | None = None  # none of the operator's addresses accepts an alert
     follows_settings: bool = False  # it can read the shared settings
     file_turn: int = 0  # the latest turn of a separate `notify` whose address file has recipients
@@ -101,11 +105,14 @@ def _delivery_problems(sender: Sender) -> Iterator[Problem]:
     test = f"`{PROGRAM} notify --test operator` sends a test message"
     if failure := sender.mail_failure:
         text = "Email cannot be delivered"
-        fix = f"Check the mail server, and its URL in notify.mail_server or the address file. {test}"
+        fix = f"{MAIL_FIX}. {test}"
         yield Problem(code=Code.MAIL_FAILING, since=failure.since, text=text, detail=failure.why, fix=fix)
     elif failure := sender.alert_failure:
         text = "Alerts cannot be delivered to any address"
-        fix = f"Correct the operator's addresses, or add one to notify.alerts. {test}"
+        fix = (
+            "Correct the operator's addresses, or add one to notify.alerts. If a mail server objects to the "
+            f"sender or the content, check that server and notify.mail_server instead. {test}"
+        )
         yield Problem(code=Code.ALERTS_FAILING, since=failure.since, text=text, detail=failure.why, fix=fix)
     if sender.failing_since:
         text = "Messages to some recipients are not delivered"

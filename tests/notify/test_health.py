@@ -12,10 +12,11 @@ from super_node.ledger.lineage import IN_MONGODB, Lineage, Successor
 from super_node.ledger.measurement.unmeasured import DARK, Unmeasured
 from super_node.notify.addresses import OPERATOR, Addresses, Row
 from super_node.notify.alerts import alerts_of
-from super_node.notify.delivery import MailServerDown, try_mail_server
+from super_node.notify.delivery import MailRefused, MailServerDown
 from super_node.notify.mail_servers import CONNECTIONS, TEST_S
 from super_node.notify.marks import LeaseLost, Marks
 from super_node.notify.notifier import Notifier
+from super_node.notify.server_check import try_mail_server
 from super_node.operations.sender import SENDER_MARK, can_send_mail, mail_problems
 from super_node.server.heartbeat_url import HeartbeatUrl
 from super_node.settings import NotifySettings
@@ -30,11 +31,14 @@ HOOK = "json://127.0.0.1/ops"
 
 
 class Post(Office):
-    """down: the mail servers that reject the login. tests: how often a server was tested."""
+    """down: the mail servers that reject the login. tests: how often a server was tested.
+
+    not_relayed: the recipients that make the server's policy fail the test."""
 
     def __init__(self) -> None:
         super().__init__()
         self.down: set[str] = set()
+        self.not_relayed: set[str] = set()
         self.tests = 0
 
     def run(self, server: str | None = SERVER, *rows: Row, embedded: bool = False) -> Notifier:
@@ -47,11 +51,14 @@ class Post(Office):
         self.wait(10)
         return run
 
-    def _test(self, url: str, recipient: str) -> Future[None]:
+    def _test(self, url: str, recipients: list[str]) -> Future[None]:
         self.tests += 1
         future: Future[None] = Future()
-        if url in self.down or recipient in self.failing:
+        demands_login = isinstance(self.error, MailServerDown) and self.failing.intersection(recipients)
+        if url in self.down or demands_login:
             future.set_exception(MailServerDown("535"))
+        elif self.not_relayed.intersection(recipients):
+            future.set_exception(MailRefused("454 4.7.1"))
         else:
             future.set_result(None)
         return future
@@ -149,6 +156,62 @@ def test_a_server_that_refuses_only_other_domains_does_not_pass_the_test(post: P
         post.wait(1)
         assert not post.works()
     assert post.take() == {HOOK: ["Email cannot be delivered"]}
+
+
+def test_a_refused_test_is_blamed_on_the_server_until_it_is_repaired(post: Post) -> None:
+    ops = "ops@example.net"
+    post.failing, post.not_relayed, post.error = {ops}, {ops}, MailRefused("454 4.7.1")
+    post.run(SERVER, Row(2, OPERATOR, ops, False))
+    post.wait(10)
+    for _ in range(100):
+        assert (post.codes(), post.works(), post.request_link()) == (["mail_failing"], False, 0)
+        post.wait(20, 2)
+    assert post.take() == {HOOK: ["Email cannot be delivered"]}
+    assert post.tests < 15
+
+    post.failing, post.not_relayed = set(), set()
+    post.wait(int(TEST_S) + 100, 2)
+    assert post.take() == {HOOK: ["Resolved: Email cannot be delivered"]}
+    assert (post.codes(), post.works(), post.request_link()) == ([], True, 1)
+
+
+def test_a_server_that_does_not_relay_still_alerts_an_operator_in_its_domain(post: Post) -> None:
+    post.run(SERVER, Row(2, OPERATOR, "ops@example.org", False))
+    post.failing, post.not_relayed, post.error = {ANN}, {ANN}, MailRefused("454 4.7.1")
+    post.request_link()
+    post.wait(15)
+    for _ in range(1000):
+        assert (post.codes(), post.works()) == (["mail_failing"], False)
+        post.wait(2)
+    assert post.take()["ops@example.org"] == ["Email cannot be delivered"]
+
+
+def test_the_test_names_an_owner_before_any_mail_is_due(post: Post) -> None:
+    transfer(post)
+    post.ask("FOLLOWER", "NOTIFY", "roof", "bob@example.net")
+    post.not_relayed = {"bob@example.net"}
+    post.run()
+    post.wait(10)
+    assert (post.codes(), post.tried) == (["mail_failing"], [])
+
+    post.ask("FOLLOWER", "NOTIFY", "roof", "bob@example.org")
+    post.wait(60)
+    assert post.codes() == []
+
+
+def test_a_rule_against_one_recipient_delays_nobody_else(post: Post) -> None:
+    post.run()
+    post.failing, post.error = {ANN}, MailRefused("554 5.7.1")
+    post.request_link()
+    for _ in range(200):
+        post.wait(1)
+        assert post.works()
+    assert post.codes() == ["messages_failing"]
+
+    post.ask("OWNER", "SET", "kim", "EMAIL", "kim@example.net")
+    post.ask("OWNER", "SET", "kim", "ACCOUNT", "other:cash")
+    post.wait(5)
+    assert "kim@example.net" in post.take()
 
 
 def test_a_notifier_that_loses_the_lease_while_it_alerts_reports_the_end(post: Post) -> None:

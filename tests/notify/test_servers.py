@@ -13,7 +13,15 @@ import pytest
 
 from super_node.notify import mail, notifier
 from super_node.notify.addresses import Addresses, Row
-from super_node.notify.delivery import AddressError, MailServerBusy, MailServerDown, Message, send
+from super_node.notify.delivery import (
+    AddressError,
+    Greylisted,
+    MailRefused,
+    MailServerBusy,
+    MailServerDown,
+    Message,
+    send,
+)
 from super_node.notify.mail_servers import CONNECTIONS
 from super_node.notify.messages import as_text
 from tests.notify.test_delivery import HELLO, rejecting
@@ -98,7 +106,8 @@ def test_a_connection_that_the_server_ends_loses_and_repeats_nothing(at: bytes, 
         (b"RCPT", b"530 5.7.0 log in first", MailServerDown),
         (b"RCPT", b"451 4.3.0 try later", MailServerBusy),
         (b"DATA", b"432 4.3.2 too many connections", MailServerBusy),
-        (b"RCPT", b"450 4.2.0 greylisted", AddressError),
+        (b"RCPT", b"450 4.2.0 greylisted", Greylisted),
+        (b"RCPT", b"554 5.7.1 access denied", MailRefused),
         (b"DATA", b"554 5.7.1 spam", AddressError),
     ],
 )

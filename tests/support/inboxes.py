@@ -8,7 +8,7 @@ import email.policy
 import json
 import socketserver
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler
 from typing import Any, NamedTuple
@@ -34,6 +34,8 @@ class Inbox(socketserver.ThreadingTCPServer):
         self.greetings: list[str] = []  # the names in EHLO
         self.statuses: dict[str, int] = {}
         self.password: str | None = None  # that a mail server requires
+        self.refusal: Callable[[str], str | None] = lambda _: None  # a mail server's reply to a recipient
+        self.raw: list[bytes] = []  # the mails as they were transmitted
 
     def url(self, password: str) -> str:
         """The value of notify.mail_server."""
@@ -86,10 +88,15 @@ class MailServer(socketserver.StreamRequestHandler):
                 self.wfile.write(b"530 log in first\r\n")
                 continue
             elif line.upper().startswith(b"RCPT"):
-                recipients.append(line.decode().partition("<")[2].partition(">")[0])
+                recipient = line.decode().partition("<")[2].partition(">")[0]
+                if refusal := self.server.refusal(recipient):
+                    self.wfile.write(f"{refusal}\r\n".encode())
+                    continue
+                recipients.append(recipient)
             elif line.upper().startswith(b"DATA"):
                 self.wfile.write(b"354 go on\r\n")
                 data = b"".join(each.removeprefix(b".") for each in iter(self.rfile.readline, b".\r\n"))
+                self.server.raw.append(data)
                 mail: Any = email.message_from_bytes(data, policy=email.policy.default)
                 body = mail.get_body(("html", "plain")).get_content()
                 self.server.got += [Got(each, mail["Subject"], body) for each in recipients]

@@ -37,7 +37,7 @@ from super_node.ledger.notification.watch import DOWN_AFTER, STILL_DOWN
 from super_node.notify import logins, messages, payments, shared_outages
 from super_node.notify.addresses import Addresses, Row
 from super_node.notify.alerts import MAIL_FAILING, Alert, AlertTracker
-from super_node.notify.delivery import AddressError, MailServerDown, Message, mail_account
+from super_node.notify.delivery import AddressError, MailRefused, MailServerDown, Message, mail_account
 from super_node.notify.health import Health
 from super_node.notify.mail import Account
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
@@ -47,7 +47,7 @@ from super_node.notify.network import Network
 from super_node.notify.pay_warnings import PayWarnings
 from super_node.notify.sent_alerts import SentAlerts
 from super_node.notify.work import WorkMail
-from super_node.operations.sender import CANNOT_SEND
+from super_node.operations.sender import CANNOT_SEND, MAIL_FIX
 from super_node.runtime.asking import ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted, numbered
 from super_node.runtime.program import PROGRAM
@@ -102,7 +102,7 @@ class _Failure(NamedTuple):
     pause_s: float
     again_at: float
     not_before: float  # as the server's Retry-After asks
-    is_server_fault: bool  # the shared mail server accepted no mail at all
+    is_server_fault: bool  # the shared mail server accepted no mail at all, or refused the test too
 
 
 class _Sending(NamedTuple):
@@ -191,7 +191,7 @@ class Notifier:
         waiting = [each for each in self._failures if each in self._queues or each in self._work.due]
         server = self._shared_server()
         if server.is_down:
-            why = f"{server.problem}. Check the server and notify.mail_server. Delivery is retried for a day"
+            why = f"{server.fault}. {MAIL_FIX}. Delivery is retried for a day"
             yield Alert(MAIL_FAILING, why, "Email cannot be delivered")
         operators = self.addresses.operators
         for number, address in enumerate(operators, 1):
@@ -562,7 +562,7 @@ class Notifier:
             del self._sending[address]
             error = sending.future.exception()
             if sending.server is not None:
-                sending.server.finished(error, self._clock())
+                sending.server.finished(address, error, self._clock())
             if error is None:
                 if address in self.addresses.operators:
                     self.health.operator_reached(address)
@@ -599,11 +599,10 @@ class Notifier:
             if address in self._queues:
                 self._queues[address] = self._queues.pop(address)
         asked_s = min(error.retry_after_s, LONGEST_RETRY_AFTER_S)
-        is_server_fault = _is_mail(address) and isinstance(error, MailServerDown)
+        is_like_test = isinstance(error, MailRefused) and bool(self._shared_server().refusal)
+        is_server_fault = _is_mail(address) and (isinstance(error, MailServerDown) or is_like_test)
         self._failures[address] = _Failure(str(error), pause_s, now + wait_s, now + asked_s, is_server_fault)
-        if is_server_fault:
-            self._shared_server().refused = address
-        elif last and address in self.addresses.operators:
+        if last and not is_server_fault and address in self.addresses.operators:
             self.health.operator_failed(address, str(error))
         self._say(f"cannot notify {whose}: {error}; retrying in {max(wait_s, asked_s):.0f} s")
         events = self._queues[address].events if address in self._queues else []

@@ -35,6 +35,11 @@ def print_json(value: Any) -> None:
     sys.stdout.flush()
 
 
+def is_interactive() -> bool:
+    """Return whether a person can see a question and answer it."""
+    return bool(sys.stdin and sys.stdin.isatty() and sys.stdout.isatty())
+
+
 def console() -> Console:
     """Return the console for styled text. In a file or a pipe, it wraps only very long lines."""
     from rich.console import Console

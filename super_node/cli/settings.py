@@ -8,7 +8,7 @@ import sys
 from typing import Any
 
 from super_node.cli.options import add_config, add_json
-from super_node.cli.output import failed, print_json, print_table, printable
+from super_node.cli.output import failed, is_interactive, print_json, print_table, printable
 from super_node.cli.payouts.common import RETRY_S, warn
 from super_node.database.documents import to_date
 from super_node.ledger.money.plans import CONFIG_USER
@@ -18,8 +18,10 @@ from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import utc_minute
-from super_node.settings import ConfigError
+from super_node.settings import ConfigError, Settings
 from super_node.settings.shared import SHARED_KEYS, require_shared, to_json, typed_value
+
+_CHECKED_KEYS = ("notify.mail_server", "web.url")
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -31,7 +33,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     show.add_argument("key", nargs="?", metavar="KEY", help="a key or a section, such as web.title or web")
     change = subcommands.add_parser("set", help="change one value without a restart")
     change.description = (
-        "Change one value on all nodes. A key of the pay plan applies from the running period."
+        "Change one value on all nodes. A key of the pay plan applies from the running period. "
+        "notify.mail_server and web.url are checked as in `setup`. If the check fails, the command asks in a "
+        "terminal; with --json or without a terminal, it saves the value and prints a warning."
     )
     change.add_argument("key", metavar="KEY", help="a key of config.yaml, such as web.title")
     change.add_argument(
@@ -45,13 +49,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Return 0, or 1 if a request fails. Raises ConfigError."""
+    """Return 0, or 1 if a request fails or the user declines to save a value. Raises ConfigError."""
+    own = client_settings(options.config)
     try:
-        with connect(client_settings(options.config), RETRY_S) as cluster:
-            if options.subcommand == "show":
-                _show(cluster, options)
-            else:
-                _set(cluster, options)
+        with connect(own, RETRY_S) as cluster:
+            if options.subcommand == "set":
+                return _set(cluster, own, options)
+            _show(cluster, options)
     except ClusterError as error:
         return failed("settings", error)
     return 0
@@ -93,7 +97,7 @@ def _origin(row: shared.Row) -> str:
     return f"{row.source}{user}, {utc_minute(row.at)}"
 
 
-def _set(cluster: Asker, options: argparse.Namespace) -> None:
+def _set(cluster: Asker, own: Settings, options: argparse.Namespace) -> int:
     key, text = options.key, options.value
     require_shared(key)
     if text == "-":
@@ -102,15 +106,38 @@ def _set(cluster: Asker, options: argparse.Namespace) -> None:
             raise ConfigError(key, "standard input is empty: give a value, or `null` to remove it", "")
     value = typed_value(key, text)
     _check_addresses(key, value)
+
+    warnings: list[str] = []
+    if key in _CHECKED_KEYS and value:
+        from super_node.cli.setting_checks import check_value  # here, because Apprise loads slowly
+
+        findings = check_value(cluster, own, key, value)
+        warnings += findings.warnings
+        if findings.failure and is_interactive() and not options.json:
+            if not _is_confirmed(f"{key} fails its check from this machine: {findings.failure}"):
+                return failed("settings", f"{key} is unchanged")
+        elif findings.failure:
+            warnings.append(f"{key} is saved, but fails its check from this machine: {findings.failure}")
+
     changed = shared.change(cluster, key, value)
-    for warning in changed.warnings:
+    warnings += changed.warnings
+    for warning in warnings:
         warn(warning)
     if options.json:
-        print_json({"key": key, "value": changed.value, "source": FROM_SET, "warnings": changed.warnings})
+        print_json({"key": key, "value": changed.value, "source": FROM_SET, "warnings": warnings})
     else:
         print(printable(f"{key} is now {_text(changed.value)}"))
         if changed.plan:
             print(printable(changed.plan))
+    return 0
+
+
+def _is_confirmed(failure: str) -> bool:
+    print(printable(failure))
+    try:
+        return input("Save it anyway? [y/N] ").strip().lower() in ("y", "yes")
+    except EOFError:
+        return False
 
 
 def _check_addresses(key: str, value: Any) -> None:

@@ -27,10 +27,11 @@ class FirstSteps(NamedTuple):
     plan: bool
     payer: bool
     invitations: bool
+    heartbeat: bool
 
     @property
     def are_complete(self) -> bool:
-        """Whether no required step is open. One person may run a network alone."""
+        """Whether no required step is open. A second person and the heartbeat are optional."""
         return self.settings and self.sheet and self.plan and self.payer and self.invitations
 
 
@@ -61,6 +62,7 @@ def first_steps(site: Site, *, is_operator: bool) -> FirstSteps | None:
         plan=board.plan is not None,
         payer=bool(site.settings.payouts.payer_name),
         invitations=any(each["state"] != "none" for each in owners),
+        heartbeat=bool(site.settings.notify.heartbeat_url),
     )
     return steps if is_new(board) and not steps.are_complete else None
 

@@ -39,6 +39,15 @@ def test_one_person_finishes_with_the_defaults_and_without_an_iban(local: LocalN
     assert "Set up your network" not in olga.get("/").text
 
 
+def test_the_first_page_recommends_a_heartbeat(local: LocalNetwork) -> None:
+    olga = local.visitor("operator")
+    assert "settings set notify.heartbeat_url" in olga.get("/").text
+    assert local.run("settings", "set", "notify.heartbeat_url", "http://127.0.0.1:1/secret").code == 0
+    page = olga.get("/").text
+    assert page.count("Done") == 1
+    assert "/secret" not in page
+
+
 @pytest.mark.parametrize(("unit", "zone"), [("week", "Pacific/Kiritimati"), ("day", "Pacific/Pago_Pago")])
 def test_the_first_period_follows_the_chosen_calendar(local: LocalNetwork, unit: str, zone: str) -> None:
     olga = local.visitor("operator")

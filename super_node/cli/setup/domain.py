@@ -5,9 +5,11 @@ from __future__ import annotations
 import socket
 import ssl
 import time
-from contextlib import closing
+from collections.abc import Sequence
+from contextlib import closing, suppress
 from http.client import HTTPException, HTTPSConnection
 from ipaddress import ip_address
+from itertools import product
 from urllib.parse import urlsplit
 
 import msgspec
@@ -40,14 +42,7 @@ def site_url(typed: str) -> str:
 def check_name(url: str, *, is_served_here: bool) -> list[str]:
     """Return warnings about where the URL's name leads. Raises SetupError if the name cannot be right."""
     name = urlsplit(url).hostname or ""
-    try:
-        addresses = sorted(set(resolve(name)))
-    except OSError as error:
-        target = "this machine" if is_served_here else "the machine that serves the pages"
-        raise SetupError(
-            f"{name} does not resolve ({error.strerror}). Check the spelling, or create a DNS record "
-            f"(A or AAAA) with the public address of {target}"
-        ) from None
+    addresses = _addresses_of(name, "this machine" if is_served_here else "the machine that serves the pages")
     if not is_served_here:
         return []
     foreign = {address: source_for(address) for address in addresses if not _is_own(address)}
@@ -57,8 +52,7 @@ def check_name(url: str, *, is_served_here: bool) -> list[str]:
             for address in foreign
         ]
     for address, source in foreign.items():
-        # NAT can explain only a public address in front of a private one.
-        if source and (ip_address(source).is_global or not ip_address(address).is_global):
+        if source and not _may_be_forwarded(address, source):
             raise SetupError(
                 f"{name} leads to {address}, but this machine is {source}. If your cluster runs there, use "
                 "`invite-node` there instead of `setup` here. Otherwise, correct the DNS record. "
@@ -70,6 +64,43 @@ def check_name(url: str, *, is_served_here: bool) -> list[str]:
         "HTTPS works only if its ports 80 and 443 are forwarded here"
         for address in foreign
     ]
+
+
+def check_name_of_cluster(url: str, hosts: Sequence[str]) -> list[str]:
+    """As check_name, for a name that may lead to any member. hosts: those of the members."""
+    name = urlsplit(url).hostname or ""
+    addresses = _addresses_of(name, "a machine of the cluster")
+    members: set[str] = set()
+    for host in hosts:
+        with suppress(OSError):
+            members.update(resolve(host))
+
+    foreign = [address for address in addresses if address not in members and not _is_own(address)]
+    if len(foreign) < len(addresses):
+        return [
+            f"{name} also leads to {address}. Remove that DNS record unless it reaches the cluster"
+            for address in foreign
+        ]
+    elsewhere = f"{name} leads to {', '.join(foreign)}, but the cluster's machines are {', '.join(hosts)}"
+    if members and not any(_may_be_forwarded(*pair) for pair in product(foreign, members)):
+        raise SetupError(f"{elsewhere}. Correct the name or its DNS record, unless your own proxy runs there")
+    return [f"{elsewhere}. HTTPS works only if its ports 80 and 443 are forwarded to one of them"]
+
+
+def _addresses_of(name: str, target: str) -> list[str]:
+    """Raises SetupError. target: where the name should lead, in words."""
+    try:
+        return sorted(set(resolve(name)))
+    except OSError as error:
+        raise SetupError(
+            f"{name} does not resolve ({error.strerror}). Check the spelling, or create a DNS record "
+            f"(A or AAAA) with the public address of {target}"
+        ) from None
+
+
+def _may_be_forwarded(address: str, machine: str) -> bool:
+    """NAT can explain only a public address in front of a private one."""
+    return ip_address(address).is_global and not ip_address(machine).is_global
 
 
 def source_for(host: str) -> str | None:

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import hashlib
 import time
+from contextlib import closing
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -23,6 +25,7 @@ from super_node.operations.settings import change, read_shared
 from super_node.operations.sites import read_sites
 from super_node.remote.cluster import connect
 from super_node.runtime.asking import Asker, OldRulesError
+from super_node.runtime.threads import DaemonThreads
 from super_node.security.pem import first_in_der
 from super_node.security.tls import files_of
 from super_node.settings import Settings
@@ -30,8 +33,16 @@ from super_node.settings.shared import with_values
 
 BACKUPS = 14
 LINK_S = 3600
+MAIL_PATIENCE_S = 30.0
 _URL, _MAIL = "web.url", "notify.mail_server"
 _POLL_S = 0.1
+
+
+class _MailRoute(NamedTuple):
+    """How mail reaches the operator."""
+
+    server: str
+    email: str
 
 
 class FirstStart:
@@ -44,7 +55,7 @@ class FirstStart:
         self._is_checked = False
 
     def check(self, url: str | None, mail: str | None, *, is_restore: bool = False) -> None:
-        """Check the domain and the mail login, without changing anything."""
+        """Check the domain and the mail server, without changing anything."""
         if url:
             if self._uses_caddy:
                 caddy.check(url)
@@ -66,6 +77,7 @@ class FirstStart:
         progress, own = installation.progress(), installation.settings()
         is_new = not progress.is_finished
         with connect(own, PATIENCE_S) as cluster:
+            route_before = _mail_route(cluster, own)
             self._set_shared(cluster, own, is_new=is_new)
             admin = self._set_operator(cluster, is_new=is_new)
             site = self._set_site(cluster, progress.node_id)
@@ -83,6 +95,12 @@ class FirstStart:
                     line = typed_here(installation, "setup", "--domain", url)
                     print(f"On each machine that joined before the domain was set, run once: {line}")
             installation.record(replace(progress, is_finished=True))
+
+            route = _mail_route(cluster, own)
+            is_given = bool(self._answers.mail or self._answers.email)
+            if route and is_given and (is_new or route != route_before):
+                self._send_first_mail(route, settings)
+
             # A container's log must not get a valid link at each start.
             if is_new or installation.is_service or not (admin and admin.logged_in_at):
                 pages = people.site_url(settings, own.member(progress.node_id))
@@ -139,6 +157,34 @@ class FirstStart:
                 f"--database is ignored: set database.uri and database.name {everywhere}. Then run: {enable}"
             )
 
+    def _send_first_mail(self, route: _MailRoute, settings: Settings) -> None:
+        """Mail the operator. Only its arrival proves the address, and some servers refuse only after DATA."""
+        from super_node.notify.delivery import AddressError, Message, send  # Apprise is large
+        from super_node.notify.mail import Connections
+
+        message = Message(
+            f"{settings.web.title or settings.cluster.name}: mail works",
+            "`setup` has sent this message. This address receives the cluster's alerts and your login links.",
+        )
+
+        def deliver() -> None:
+            with closing(Connections(web_url=settings.web.url)) as connections:
+                send(route.email, route.server, message, connections)
+
+        try:
+            DaemonThreads().submit(deliver).result(MAIL_PATIENCE_S)
+        except (AddressError, TimeoutError) as error:
+            why = str(error) or "the mail server did not respond in time"
+            again = typed_here(self._installation, "notify", "--test", "operator")
+            warn(f"the test mail to {route.email} was not accepted: {why}. To send another: {again}")
+            return
+
+        correct = typed_here(self._installation, "login-link", ADMIN, "--email", "ADDRESS")
+        tell_step(
+            f"a test mail was sent to {route.email}. If it does not arrive, no alert will: look in the spam "
+            f"folder, or correct the address with `{correct}`"
+        )
+
     def _ignore(self, name: str, *command: str) -> None:
         line = typed_here(self._installation, *command)
         warn(f"--{name} is ignored, because the cluster has another value. To change it: {line}")
@@ -165,10 +211,9 @@ class FirstStart:
             f"Daily backups:   {settings.backup.dir or installation.data / 'backups'}",
         ]
         if len(settings.cluster.nodes) == 1:
-            lines.append(
-                "With only one machine, copy the backups elsewhere, and set notify.heartbeat_url so that you "
-                "learn if the machine stops."
-            )
+            lines.append("With only one machine, copy the backups elsewhere.")
+        if not settings.notify.heartbeat_url:
+            lines.append("Set notify.heartbeat_url: no mail can report that mail fails or all nodes stop.")
         print("\n".join(lines), flush=True)
 
 
@@ -182,6 +227,13 @@ def _in_force(cluster: Asker, own: Settings) -> Settings:
             if time.monotonic() > deadline:
                 raise
         time.sleep(_POLL_S)
+
+
+def _mail_route(cluster: Asker, own: Settings) -> _MailRoute | None:
+    """Return None unless the cluster has both a mail server and the admin's address."""
+    server = _in_force(cluster, own).notify.mail_server
+    admin = _admin(cluster)
+    return _MailRoute(server, admin.email) if server and admin and admin.email else None
 
 
 def _admin(cluster: Asker) -> people.Person | None:

@@ -11,7 +11,8 @@ from contextlib import ExitStack, contextmanager, suppress
 from pymongo.errors import OperationFailure, PyMongoError
 
 from super_node.cli.init.answers import in_url, listen_address
-from super_node.cli.output import progress_bar, tell_step
+from super_node.cli.output import is_interactive, progress_bar, tell_step
+from super_node.cli.setup.common import warn
 from super_node.cli.setup.domain import source_for
 from super_node.cli.setup.errors import SetupError
 from super_node.database.client import DatabaseConfigError, new_client
@@ -101,13 +102,18 @@ def check_database(database: DatabaseSettings, *, must_be_empty: bool) -> None:
 
 
 def check_mail(mail: str, url: str | None, email: str | None) -> None:
-    """Raise SetupError unless the mail server accepts the login. No mail is sent."""
-    from super_node.notify.delivery import AddressError, try_mail_server  # Apprise is large
+    """Raise SetupError if the mail server is unusable, or in a terminal if it refuses our mail."""
+    from super_node.notify.server_check import check_new_server  # Apprise is large
 
-    try:
-        with progress_bar() as (stage, _):
-            stage("logging in to the mail server", None)
-            try_mail_server(mail, url, email or "")
-    except AddressError as error:
-        raise SetupError(f"--mail: {error}. Check the server, its port, the user and the password") from None
-    tell_step("the mail server accepts the login")
+    with progress_bar() as (stage, _):
+        stage("logging in to the mail server", None)
+        findings = check_new_server(mail, url, [email] if email else [])
+
+    if findings.is_unusable or (findings.failure and is_interactive()):
+        raise SetupError(f"--mail: {findings.failure}")
+    if findings.failure:  # a script may open the relay to this machine later
+        warn(f"--mail: {findings.failure}")
+    elif not findings.warnings:
+        tell_step("the mail server accepts the login and the sender")
+    for warning in findings.warnings:
+        warn(warning)

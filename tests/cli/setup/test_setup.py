@@ -98,6 +98,32 @@ def test_a_repeat_fills_what_is_unset_and_undoes_nothing(machines: Machines, ref
         assert "never starts without its data" in first.run(*words).stderr
 
 
+def test_the_operator_gets_one_mail_when_the_server_and_the_address_are_known(machines: Machines) -> None:
+    first = machines["Bern"]
+    with inbox(MailServer) as mail:
+        mail.password = "x"
+        for options, mails in (((), 0), (EMAIL, 1), (EMAIL, 0)):
+            mail.got.clear()
+            printed = first.start("setup", "--mail", mail.url("x"), *options)
+            first.kill()
+            assert [each.to for each in mail.got if "mail works" in each.title] == [EMAIL[1]] * mails
+            assert printed.count("a test mail was sent") == mails
+
+
+def test_a_refusing_relay_stops_a_person_and_warns_a_script(
+    machines: Machines, refused: Refused, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("super_node.cli.setup.machine_checks.is_interactive", lambda: True)
+    with inbox(MailServer) as mail:
+        mail.password = "x"
+        mail.refusal = lambda _: "554 5.7.1 Relay access denied"
+        options = (*EMAIL, "--mail", mail.url("x"))
+        assert "Relay access denied" in refused(machines["Bern"], "setup", *options)
+        printed = machines["Bern"].start("setup", *options)
+    assert re.search("warning: --mail: .*Relay access denied", printed)
+    assert "was not accepted" in printed
+
+
 @pytest.mark.parametrize("step", ["installation.certify_client", "setup.make_directory"])
 def test_an_interrupted_setup_can_be_repeated(
     machines: Machines, monkeypatch: pytest.MonkeyPatch, step: str

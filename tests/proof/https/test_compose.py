@@ -78,11 +78,21 @@ def stop(*processes: subprocess.Popen[bytes]) -> None:
         assert each.wait(30) == 0
 
 
+def test_the_manual_quotes_the_mail_server(internet: Internet) -> None:
+    """Compose 2 expands `$name` in an unquoted value."""
+    assert re.search(r"(?m)^SUPER_NODE_SETUP_MAIL='.*'$", ENV)
+    environment = Project(internet, "first", ENV.replace("secret", "se$cret9")).services["node"][
+        "environment"
+    ]
+    url = environment["SUPER_NODE_SETUP_MAIL"].replace("$$", "$")  # as `config` escapes it
+    assert url.startswith("mailtos://user:se$cret9@")
+
+
 def test_setup_join_and_restore(internet: Internet, tmp_path: Path) -> None:
     internet.start_authority()
     with inbox(MailServer) as mail:
         server = f"mailto://127.0.0.1:{mail.server_address[1]}?from=fleet@example.org"
-        first = Project(internet, "first", re.sub(r"mailtos://.*", server, ENV))
+        first = Project(internet, "first", re.sub(r"mailtos://[^']*", server, ENV))
         caddy, node = first.start_caddy(), first.start("node", *SUPER_NODE)
         first.wait_for_link()
         eventually(internet.serves, "HTTPS")

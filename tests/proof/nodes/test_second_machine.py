@@ -32,7 +32,8 @@ def test_a_learner_gets_pushes_and_alerts_by_name_after_a_restart_without_a_quor
 
         cache = chur.directory / "data/node-2/notifier.json"
         eventually(lambda: cache.exists() and "Chur" in cache.read_text())
-        assert [each.title for each in mails.got if "is joining the cluster" not in each.title] == []
+        (first_mail,) = [each.title for each in mails.got if "is joining the cluster" not in each.title]
+        assert "mail works" in first_mail
         bern.kill()
         chur.kill()
         chur.launch("join", token)

@@ -9,6 +9,7 @@
     meter               measure               the node's metrics and their history; confirmed.json
     ingress             IngressWatch          the connection that tests web.url
     successor           SuccessorWatch        the connection that looks for a successor; lineage.json
+    former-urls         FormerUrlWatch        the connection that tests a former web.url
     heartbeat-url       HeartbeatUrl          the connection to notify.heartbeat_url
     notifier            NotifierSupervisor    the process that sends notifications; notifier.json
     backup              AutomaticBackups      the files of the automatic backups
@@ -174,6 +175,7 @@ class RaftNode:
         self._run("backup", partial(assembly.backups.run, self._stopping), joined=False)
         self._run("ingress", partial(assembly.ingress_watch.run, self._stopping), joined=False)
         self._run("successor", partial(assembly.successor_watch.run, self._stopping), joined=False)
+        self._run("former-urls", partial(assembly.former_url_watch.run, self._stopping), joined=False)
         self._run("heartbeat-url", partial(assembly.heartbeat_url.run, self._stopping), joined=False)
         assembly.notifier.start()
         assembly.projector.start()

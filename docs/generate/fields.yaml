@@ -1015,7 +1015,8 @@ commands:
       settings: >-
         (string) JSON with `settings` (each has `key`, `value`, `source`, `user` and `at`) and `differing` (each has a `member`, and the
         `keys` for which its config.yaml does not count). `calendar_pending` is true until the periods follow a new
-        `payouts.period` or `payouts.timezone`. `PLAN SHOW` has the plan in force
+        `payouts.period` or `payouts.timezone`. `PLAN SHOW` has the plan in force. Since 0.12.0, `former_urls` has each former
+        `web.url` that services still push to, as `url` and the number of `jobs`
   SETTINGS SECRETS: *settings_show
 
   NODE INVITE:
@@ -1294,6 +1295,7 @@ commands:
       | `stable` | A follower that was `flapping` stays up | follower | since when | | its name, if it has one |
       | `certificate` | A service's certificate expires soon | follower | whole days until it fails the check | | its name, if it has one |
       | `pay at risk` | Downtime will soon reduce a service's pay. Since 0.11.0 | follower | the milliseconds of downtime left | the period's end | the uptime of the plan's step |
+      | `moved` | `web.url` has changed, so the follower's owner must change its push URL. Added only while the mark `sends moves` has the lease's turn. Since 0.12.0 | follower | | | the URL to replace, a space, and `web.url` |
       | `warning` | A follower is close to a ban | follower | consecutive misses | ban threshold | `outage` while it is `down` or `flapping` |
       | `ban` | A ban began | follower | when its cooldown ends | 1 for misses while it is `down` or `flapping`; 2 if it was already banned in this outage | `misses` or `spam` |
       | `ban over` | A ban ended, or a self-reporting follower may join again | follower | | as for its `ban` | |

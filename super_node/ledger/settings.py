@@ -19,8 +19,9 @@ from super_node.runtime.rules import Rules
 APPROVAL, PERIOD, TIMEZONE = "payouts.approval", "payouts.period", "payouts.timezone"
 PLAN_KEYS = tuple(f"payouts.{each}" for each in Plan.__struct_fields__)
 TOKEN = "payouts.token"
+WEB_URL = "web.url"
 # Whoever sets these keys can receive other users' login links, or change what a payment file sends.
-REPORTED_KEYS = ("web.url", "notify.mail_server", TOKEN)
+REPORTED_KEYS = (WEB_URL, "notify.mail_server", TOKEN)
 PAYER_IBAN = "payouts.payer_iban"
 PAYER_KEYS = tuple(
     f"payouts.payer_{each}"

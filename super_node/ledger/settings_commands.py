@@ -125,8 +125,8 @@ def set_value(ledger: Ledger, context: Context, words: Words) -> Reply:
     granted_with="period|shares",
     help="Returns the shared settings that have been set as JSON, without secrets",
 )
-def show(ledger: Ledger, _context: Context, _words: Words) -> Reply:
-    return _described(ledger, with_secrets=False)
+def show(ledger: Ledger, context: Context, _words: Words) -> Reply:
+    return _described(ledger, context, with_secrets=False)
 
 
 @_settings(
@@ -138,24 +138,26 @@ def show(ledger: Ledger, _context: Context, _words: Words) -> Reply:
     granted_with="raft|backup",
     help="Returns what SETTINGS SHOW does, with the secrets",
 )
-def show_secrets(ledger: Ledger, _context: Context, _words: Words) -> Reply:
-    return _described(ledger, with_secrets=True)
+def show_secrets(ledger: Ledger, context: Context, _words: Words) -> Reply:
+    return _described(ledger, context, with_secrets=True)
 
 
-def _described(ledger: Ledger, *, with_secrets: bool) -> bytes:
+def _described(ledger: Ledger, context: Context, *, with_secrets: bool) -> bytes:
     settings, rows = ledger.settings, []
     for key, setting in settings.values.items():
         value = settings.get(key) if with_secrets else without_secret(key, settings.get(key))
         rows.append({"key": key, **msgspec.structs.asdict(setting), "value": value})
     differing = settings.differing(ledger.followers.members)
-    return msgspec.json.encode(
-        {
-            "settings": rows,
-            "differing": [{"member": member, "keys": keys} for member, keys in differing.items()],
-            "calendar_pending": _is_calendar_pending(ledger),
-            "upgraded": bool(ledger.upgraded_at),
-        }
-    )
+    described: dict[str, object] = {
+        "settings": rows,
+        "differing": [{"member": member, "keys": keys} for member, keys in differing.items()],
+        "calendar_pending": _is_calendar_pending(ledger),
+        "upgraded": bool(ledger.upgraded_at),
+    }
+    if context.rules >= Rules.FORMER_DOMAINS:
+        used = ledger.pushes.jobs_by_former_url()
+        described["former_urls"] = [{"url": url, "jobs": jobs} for url, jobs in sorted(used.items())]
+    return msgspec.json.encode(described)
 
 
 def _is_calendar_pending(ledger: Ledger) -> bool:

@@ -41,6 +41,7 @@ from super_node.ledger.measurement.intervals import (
     OpenInterval,
     Verdict,
 )
+from super_node.ledger.measurement.push_urls import FormerUrl
 from super_node.ledger.measurement.pushes import Ingress, Job, Pushes
 from super_node.ledger.measurement.unmeasured import Unmeasured
 from super_node.ledger.measurement.uptime import (
@@ -172,6 +173,7 @@ REPLICATED: dict[str, Any] = {
     "pushes.interrupted_at": Annotated[int, Rules.PUSHES],
     "pushes.blocked_at": Annotated[int, Rules.PUSH_OUTAGES],
     "pushes.ingress": Annotated[Ingress, Rules.PUSH_OUTAGES],
+    "pushes.former_urls": dict[str, FormerUrl],
     "plans.changes": list[PlanChange],
     "plans.files": dict[str, PlanFile],
     "plans.by_name_since": Annotated[int, Rules.SHARED_SETTINGS],
@@ -648,6 +650,8 @@ class Ledger:
             settings.revision += 1
             self.audit(context, AUDITED, old, new | {"source": source})
             self.follow_database_setting(context)
+            if context.rules >= Rules.FORMER_DOMAINS:
+                self.pushes.settings_changed(old, new, context.at_ms)
 
     def _report_settings(self, context: Context, values: Values) -> None:
         for key in REPORTED_KEYS:

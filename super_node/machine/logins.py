@@ -56,6 +56,7 @@ FROM_PAGES = (
     b"~PUSHDOWN",
     b"~INGRESS",
     b"~SUPERSEDED",
+    b"~FORMERURL",
     b"~NODEJOIN",
 )
 

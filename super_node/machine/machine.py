@@ -37,6 +37,7 @@ from super_node.commands import (
 from super_node.ledger import lineage_commands, node_invitation_commands, settings_commands, sites  # noqa: F401
 from super_node.ledger.enrollment import audit_commands, owner_commands, request_commands, roster, services  # noqa: F401
 from super_node.ledger.measurement import away, correction_commands  # noqa: F401
+from super_node.ledger.measurement.push_commands import catch_up_with_url
 from super_node.ledger.measurement.pushes import Ingress
 from super_node.ledger.money import (  # noqa: F401
     amendment_queries,
@@ -483,6 +484,8 @@ def raise_rules(machine: Machine, words: Words) -> Reply:
         remember_deleted_owners(machine.directory())
     if before < Rules.LASTING_REVOCATIONS <= version:
         complete_revocations(machine.directory())
+    if before < Rules.FORMER_DOMAINS <= version:
+        catch_up_with_url(machine.ledger, machine.context().at_ms)
     return OK
 
 

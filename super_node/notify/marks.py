@@ -9,6 +9,7 @@
     work KEY       JSON: when that address was last sent its pending work, and hashes of those tasks
     down after     the setting notify.down_after, which the ledger applies; absent for the default
     mails links    the lease's turn if its holder can send email; the pages offer mailed links only then
+    sends moves    the lease's turn if its holder knows the notice `moved`; until then the ledger adds none
     sender         JSON: whether delivery works (operations/sender.py)
 
 KEY is a hash of the address.

@@ -14,6 +14,7 @@ from super_node.ledger.enrollment import requests
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT
 from super_node.ledger.measurement.descriptions import REDIRECT_STATUSES
 from super_node.ledger.measurement.findings import Saw, split_position
+from super_node.ledger.measurement.push_urls import KEPT_DAYS
 from super_node.ledger.measurement.uptime import REPORTED_DOWN, split_reason
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import UNOWNED
@@ -42,6 +43,7 @@ _FOR_TITLE = (
     watch.STILL_DOWN,
     watch.FLAPPING,
     notices.BAN,
+    notices.MOVED,
 )
 _LISTED_FIRST = (notices.STAFF, notices.ACCOUNT, notices.EMAIL)  # no number of other events can hide these
 _ALARMING = (
@@ -62,6 +64,13 @@ _OF_MANY = {
     watch.STILL_DOWN: "are still down",
 }
 _UNEXPECTED = "If you did not expect this, contact the operator before the period is paid."
+_HOW_TO_MOVE = (
+    "On the machine of each service that has a new push URL, run `crontab -e`, and replace the part before "
+    "/push/ with the new address. Keep the token after /push/ as it is. If the line already has the new "
+    "address, you need not change it.",
+    "The former address works until the operator turns it off. A service that still uses it is then "
+    f"unmeasured for up to {KEPT_DAYS} days, and afterwards counts as down.",
+)
 # What has happened to a service, and what follows from it.
 _OF_ENROLLMENT = {
     notices.RETIRED: (
@@ -185,6 +194,8 @@ def of_events(cluster: str, site: str, events: Sequence[Event], network: Network
         kinds -= {notices.TRANSFERRED, notices.RECEIVED}
     if effects := [effect for kind, (_, effect) in _OF_ENROLLMENT.items() if kind in kinds]:
         lines += [*effects, _UNEXPECTED]
+    if notices.MOVED in kinds:
+        lines += _HOW_TO_MOVE
     # A service that has recovered since is not named as down, and its ban does not hide the recovery.
     health = {each.about: each for each in events if each.kind in (*_OF_MANY, watch.STABLE)}
     current = [each for each in events if each.kind not in _OF_MANY or health[each.about] is each]
@@ -214,6 +225,9 @@ def _headline(events: Sequence[Event], network: Network) -> tuple[str, int]:
     services = len({each.about for each in events if each.kind == worst.kind})
     if services > 1 and worst.kind in _OF_ENROLLMENT:
         return f"{services:,} services were {_OF_ENROLLMENT[worst.kind][0]}", alike
+    if worst.kind == notices.MOVED:
+        which = f"{services:,} services" if services > 1 else as_text(network.name(worst.about))
+        return f"please change the push URL of {which}", alike
     return _told(worst, network)[0], 1
 
 
@@ -273,6 +287,10 @@ def _told(event: Event, network: Network) -> tuple[str, list[str]]:
         if owner and event.kind != notices.RETIRED:  # owners may share a mailbox
             what += f" ({as_text(owner)})"
         return what, []
+    if event.kind == notices.MOVED:
+        old_url, _, new_url = event.text.partition(" ")
+        name = as_text(network.name(event.about))
+        return f"{name} has a new push URL: replace {as_text(old_url)} with {as_text(new_url)}", []
     if event.kind in notices.OF_HEALTH:
         return _told_about_health(event, network)
     return _told_about_owner(event) if event.kind in OF_OWNER else _told_about_points(event, network)

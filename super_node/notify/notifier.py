@@ -25,6 +25,7 @@ from super_node.ledger.notification.notices import (
     ERASED,
     LOGIN,
     MOST_NOTICES,
+    MOVES_MARK,
     OF_ENROLLMENT,
     OF_FOLLOWER,
     OF_LOGIN,
@@ -277,6 +278,7 @@ class Notifier:
         self.health.report(self.addresses, self._shared_server(), self._now_ms())
         down_after = self.settings.down_after
         marks.put(DOWN_AFTER_MARK, "" if down_after == DOWN_AFTER else str(down_after))
+        marks.put(MOVES_MARK, str(marks.turn))
         marks.save()
         reread = self._reread or (bool(self._failures) and now >= self._reread_at + REREAD_S)
         if self._wait_for_shared_outages(now) or reread or now >= self._read_at + READ_S:

@@ -28,6 +28,7 @@ from super_node.ledger.settings import (
     PERIOD,
     PLAN_KEYS,
     TIMEZONE,
+    WEB_URL,
     Setting,
     Values,
     is_hidden,
@@ -42,6 +43,7 @@ from super_node.pay.plan_keys import AMOUNT_KEYS, changed_plan, plan_values
 from super_node.pay.sepa import compact
 from super_node.pay.transfers import PayerError
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError, ask_json
+from super_node.runtime.formatting import counted
 from super_node.runtime.wording import worded
 from super_node.settings import ConfigError, Settings
 from super_node.settings.shared import (
@@ -92,6 +94,11 @@ class _Differing(msgspec.Struct, frozen=True):
     keys: list[str]
 
 
+class _FormerUrl(msgspec.Struct, frozen=True):
+    url: str
+    jobs: int
+
+
 class Shared(msgspec.Struct, frozen=True):
     """A reply to SETTINGS SHOW or SETTINGS SECRETS. upgraded: the cluster began before 0.11.0."""
 
@@ -99,6 +106,7 @@ class Shared(msgspec.Struct, frozen=True):
     differing: list[_Differing] = []
     calendar_pending: bool = False
     upgraded: bool = False
+    former_urls: list[_FormerUrl] | None = None  # None until every node is upgraded
 
     @property
     def values(self) -> Values:
@@ -271,7 +279,10 @@ def show(cluster: Asker, keys: Sequence[str] = SHARED_KEYS) -> tuple[list[Row], 
         for key in (*PLAN_KEYS, APPROVAL):
             if values[key] != to_json(rows[key].value):
                 rows[key] = Row(key, msgspec.json.decode(values[key]), change.source, change.user, change.at)
-    return [rows[key] for key in keys], [_differing_warning(shared, each) for each in shared.differing]
+    warnings = [_differing_warning(shared, each) for each in shared.differing]
+    if WEB_URL in keys:
+        warnings += _former_urls(shared)
+    return [rows[key] for key in keys], warnings
 
 
 def _differing_warning(shared: Shared, differing: _Differing) -> str:
@@ -280,6 +291,30 @@ def _differing_warning(shared: Shared, differing: _Differing) -> str:
     if shared.upgraded and own_keys:
         warning += f", but {differing.member} may serve its pages with its own {', '.join(own_keys)}"
     return warning
+
+
+def _former_urls(shared: Shared) -> list[str]:
+    return [
+        f"pushes of {counted(former.jobs, 'service')} still use {former.url}: keep its DNS record"
+        for former in shared.former_urls or ()
+    ]
+
+
+def _effect_on_pushes(before: Shared, after: Shared) -> list[str]:
+    """Return the warnings after a change of web.url."""
+    if before.values.get(WEB_URL, "null") in ("null", after.values.get(WEB_URL)):
+        return []
+    if after.former_urls is None:
+        return ["until every node is upgraded, a service that pushes to the former URL may count as down"]
+    if not after.former_urls:
+        return []
+    effect = (
+        "the generated Caddy site keeps serving /push/ there; with your own proxy, keep that route. If it "
+        "stops working, those services are unmeasured"
+    )
+    if after.values.get(WEB_URL) != "null":
+        effect += ". Their owners are notified of the new URL once it works"
+    return [*_former_urls(after), f"{effect}. `settings show web.url` shows how many are left"]
 
 
 def _edited_plan(cluster: Asker, shared: Shared) -> PeriodPlan:
@@ -321,6 +356,8 @@ def change(cluster: Asker, key: str, value: Any) -> Changed:
             "the backup has: keep backups with backup.keep"
         )
     cluster.ask("SETTINGS", "SET", key, text, *more)
+    if key == WEB_URL:
+        warnings += _effect_on_pushes(shared, read_shared(cluster))
     if key in (PERIOD, TIMEZONE) and not _wait_for_calendar(cluster):
         warnings.append(
             f"{key} is saved, but the periods do not follow it yet: check them before you set a plan"

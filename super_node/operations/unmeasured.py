@@ -34,8 +34,8 @@ _UNMEASURED = {
     ),
     unmeasured.INGRESS: (
         "pushes do not reach the cluster",
-        "Check the reverse proxy, its certificate, DNS and the firewall. Every node must reach web.url; "
-        "the leader's log has the result of its test",
+        "Check the reverse proxy, its certificate, DNS and the firewall. Every node must reach web.url, "
+        "and each former URL that `settings show web.url` lists; the leader's log has its test results",
     ),
     unmeasured.DARK: (
         "the nodes reach no service, so either the fleet or their own network is down",

@@ -46,6 +46,7 @@ from super_node.server.reload import CertificateWatch
 from super_node.server.successor_watch import SuccessorWatch
 from super_node.settings import Member, Settings
 from super_node.status.problems import Problem
+from super_node.web.former_url_watch import FormerUrlWatch
 from super_node.web.ingress_watch import IngressWatch
 from super_node.web.metrics import Metrics
 from super_node.web.reader import WorkerAsker
@@ -156,7 +157,7 @@ class Assembly:
                 self.heartbeat_url,
                 self.successor_watch,
                 self.backups,
-                ManagedFiles(node.current_settings),
+                ManagedFiles(node.current_settings, lambda: node.parts.machine.ledger.pushes),
             )
             self._opened = opened.pop_all()
 
@@ -292,6 +293,7 @@ class Assembly:
         if warning := open_pages_warning(node.settings):
             log.warning("%s", warning)
         self.ingress_watch = IngressWatch(site, lambda: node.parts.machine.ledger.pushes)
+        self.former_url_watch = FormerUrlWatch(site, lambda: node.parts.machine.ledger.pushes)
         port = node.member.http_port
         return HttpServer(site, self._host, port, node.on_fatal, certificates=self._client_certificates)
 

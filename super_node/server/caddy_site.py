@@ -24,6 +24,8 @@ from super_node.runtime.formatting import shown_address
 from super_node.settings import Member
 
 DIRECTORY, SITE_FILE = "caddy", "site.json"
+SYSTEM_DATA_DIR = Path("/var/lib/super-node")  # of the node that configures the system's Caddy
+UPDATE_FAILED = Path("/etc/caddy/super-node/update-failed")  # an empty file, from cli/setup/caddy.py
 _NAME = r"^([a-z0-9-]{1,63}\.)+[a-z][a-z0-9-]{0,62}\Z"
 
 # Only directives that Caddy 2.6.2, as in Debian 12, has too.
@@ -43,7 +45,7 @@ _SITE = Template("""\
 	}
 }
 
-$name {
+$names {
 	# Only a machine that visitors reach asks for a certificate. A standby would fail each validation.
 	tls {
 		on_demand
@@ -55,7 +57,7 @@ $name {
 	vars @small body {http.request.body}
 
 	route {
-		# Only the node that runs a job has its progress page.
+$former		# Only the node that runs a job has its progress page.
 $jobs
 		reverse_proxy $upstreams {
 			import super-node-upstream
@@ -81,6 +83,15 @@ $jobs
 	}
 }
 """)
+_FORMER = Template("""\
+		# A former domain serves only the jobs that still push to it.
+		@former {
+			host $names
+			not path_regexp /push/([^/]+|-/test)$$
+		}
+		respond @former "This site has moved to https://$name" 404
+
+""")
 _JOBS = Template("""\
 		@job$id path_regexp /jobs/$id/[0-9a-f]+$$
 		reverse_proxy @job$id $upstream {
@@ -92,11 +103,14 @@ _JOBS = Template("""\
 class CaddySite(msgspec.Struct, frozen=True):
     """What a site file is made from. members: in the order in which Caddy tries them. ca: the text of ca.pem.
 
+    former_names: the domains of former values of web.url, which serve only pushes.
+
     The constraints keep a decoded value from adding directives to the file."""
 
     name: Annotated[str, Meta(pattern=_NAME)]
     members: Annotated[tuple[Member, ...], Meta(min_length=1)]
     ca: str
+    former_names: tuple[Annotated[str, Meta(pattern=_NAME)], ...] = ()
 
     def ca_file(self, directory: Path) -> Path:
         """Return the CA's path. It depends on the content, because `--watch` notices only the site file."""
@@ -104,8 +118,10 @@ class CaddySite(msgspec.Struct, frozen=True):
 
     def caddyfile(self, directory: Path) -> str:
         """Return the text of the site file in this directory."""
+        former = _FORMER.substitute(names=" ".join(self.former_names), name=self.name)
         return _SITE.substitute(
-            name=self.name,
+            names=", ".join((self.name, *self.former_names)),
+            former=former if self.former_names else "",
             ca=self.ca_file(directory.absolute()),
             jobs="".join(_JOBS.substitute(id=each.id, upstream=_upstream(each)) for each in self.members),
             upstreams=" ".join(map(_upstream, self.members)),
@@ -119,16 +135,27 @@ def _upstream(member: Member) -> str:
 
 def served_name(url: str | None) -> str | None:
     """Return the URL's domain; None unless it has HTTPS, a domain and the default port."""
-    parts = urlsplit(url or "")
-    is_served = (
-        parts.scheme == "https" and parts.port in (None, 443) and re.match(_NAME, parts.hostname or "")
-    )
+    try:
+        parts = urlsplit(url or "")
+        port = parts.port
+    except ValueError:  # the ledger does not validate a setting
+        return None
+    is_served = parts.scheme == "https" and port in (None, 443) and re.match(_NAME, parts.hostname or "")
     return parts.hostname if is_served else None
 
 
-def write_site(data_dir: Path, name: str, members: Iterable[Member], node_id: int, ca: str) -> None:
+def write_site(
+    data_dir: Path,
+    name: str,
+    members: Iterable[Member],
+    node_id: int,
+    ca: str,
+    former_urls: Iterable[str] = (),
+) -> None:
     """Write the files that have changed. Raises OSError, StorageError and DiskFullError."""
-    site = CaddySite(name, tuple(sorted(members, key=lambda each: (each.id != node_id, each.id))), ca)
+    own_first = sorted(members, key=lambda each: (each.id != node_id, each.id))
+    former_names = set(filter(None, map(served_name, former_urls))) - {name}
+    site = CaddySite(name, tuple(own_first), ca, tuple(sorted(former_names)))
     directory = data_dir / DIRECTORY
     directory.mkdir(exist_ok=True)
     for path, content in (

@@ -3,36 +3,42 @@
 from __future__ import annotations
 
 import logging
+import os
 from collections.abc import Callable
 from pathlib import Path
 
 import msgspec
 
+from super_node.ledger.measurement.pushes import Pushes
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.runtime.program import PROGRAM
 from super_node.security.quiet_log import QuietLog
-from super_node.server.caddy_site import served_name, write_site
+from super_node.server.caddy_site import SYSTEM_DATA_DIR, UPDATE_FAILED, served_name, write_site
 from super_node.settings import Settings
 from super_node.settings.managed import MEMBERS_FILE
 from super_node.status import NodeStatus, why_not_ready
+from super_node.status.problems import Code, Problem
 
 log = logging.getLogger(__name__)
 
 
 class ManagedFiles:
-    """Owned by the meter thread. It does nothing without `cluster.managed`."""
+    """Owned by the meter thread. It does nothing without `cluster.managed`. pushes(): the ledger's."""
 
-    def __init__(self, current_settings: Callable[[], Settings]) -> None:
+    def __init__(self, current_settings: Callable[[], Settings], pushes: Callable[[], Pushes]) -> None:
         self._current_settings = current_settings
+        self._pushes = pushes
         self._written: object = None
         self._quiet_log = QuietLog(log)
 
     def refresh(self, status: NodeStatus) -> None:
-        """Write the files if the members or web.url have changed. A failed write is repeated next time."""
+        """Write the files if the members or the names have changed. A failed write is repeated next time."""
         settings = self._current_settings()
         # Until a node is ready, its web.url may be an old one. Without a name, Caddy keeps the last site.
         name = served_name(settings.web.url) if why_not_ready(status) is None else None
-        wanted = status.members, name
+        former_urls = list(self._pushes().former_urls)
+        wanted = status.members, name, former_urls
         # A new node replays configurations from before it joined.
         if not settings.cluster.managed or wanted == self._written or not status.member(status.node_id):
             return
@@ -41,8 +47,25 @@ class ManagedFiles:
             replace_file(Disk(), data_dir / MEMBERS_FILE, msgspec.json.encode(status.members))
             if name and settings.security.tls.ca:
                 ca = Path(settings.security.tls.ca).read_text(errors="replace")
-                write_site(data_dir, name, status.members, status.node_id, ca)
+                write_site(data_dir, name, status.members, status.node_id, ca, former_urls)
         except (OSError, StorageError, DiskFullError) as error:
             self._quiet_log.warning("managed", str(data_dir), str(error))
         else:
             self._written = wanted
+
+    def problems(self, status: NodeStatus) -> list[Problem]:
+        """Return a problem if `update-caddy` has failed to pass this node's site to the system's Caddy."""
+        if not os.path.exists(UPDATE_FAILED):  # noqa: PTH110  # Path.exists raises without a permission
+            return []
+        # The service's config.yaml names a link to that directory. Other nodes may run on the same machine.
+        if os.path.realpath(self._current_settings().storage.data_dir) != os.path.realpath(SYSTEM_DATA_DIR):
+            return []
+
+        problem = Problem(
+            code=Code.CADDY_FAILED,
+            subject=str(status.node_id),
+            text=f"Caddy's site on {status.label(status.node_id)} could not be updated",
+            detail="it may lack a change of web.url or of the members",
+            fix=f"On that machine, run `sudo {PROGRAM} update-caddy`, and fix the error that it prints",
+        )
+        return [problem]

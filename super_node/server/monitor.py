@@ -116,7 +116,8 @@ class Monitor:
             self._expiring = expiring_certificates(self._node.settings, time.time())[:MOST_FILES]
         full = [disk_full(status.sites, status.node_id)] if self._parts.core.state.log.low else []
         watched = (problem for each in self._watches for problem in each.problems())
-        return (*full, *self._certificate_watch.problems(status.sites), *watched, *self._expiring)
+        caddy = self._managed_files.problems(status)
+        return (*full, *self._certificate_watch.problems(status.sites), *watched, *caddy, *self._expiring)
 
 
 def alert_ban(meter: Meter, ban: BanEvent) -> None:

@@ -33,6 +33,7 @@ class Code(StrEnum):
     DATABASE_BEHIND = auto()
     SITE_DOWN = auto()
     SITE_CERTIFICATE = auto()
+    CADDY_FAILED = auto()
     BACKUP_FAILED = auto()
     BACKUP_OLD = auto()
     BACKUP_FOREIGN = auto()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import logging
+import re
 import threading
 from datetime import datetime
 from functools import cache, partial
@@ -49,6 +50,7 @@ from super_node.web.wsgi import Rest, Segment, decoded_path, environ_of
 MOST_REQUESTS, MOST_UPLOADED = 128, 4
 _OF_MONITORS = ("/metrics", "/status")
 _INSTANT = ("/health/", "/static/")  # these never wait, and must be answered however busy the node is
+_PUSH_BELOW_PATH = re.compile(r".+(/push/(?:[0-9a-f]{48}|-/test))")
 _UNKNOWN = "monitoring.unknown"
 
 log = logging.getLogger(__name__)
@@ -183,10 +185,13 @@ class Application:
             its.close()
 
     def _path_of(self, http: HttpRequest) -> str:
-        """A proxy may pass the path of web.url on, or remove it."""
+        """A proxy may pass the path of web.url on, or remove it. A push may have a former path."""
         path, root = decoded_path(http.target.partition("?")[0]), self._site.root
         if root and f"{path}/".startswith(f"{root}/") and route_of(path)[0].endpoint == _UNKNOWN:
             path = path.removeprefix(root) or "/"
+        push = _PUSH_BELOW_PATH.fullmatch(path)
+        if push and route_of(path)[0].endpoint == _UNKNOWN:
+            return push[1]
         return path
 
 

@@ -7,56 +7,111 @@ a result means.
 from __future__ import annotations
 
 import logging
+import math
 import ssl
 import threading
 import time
 from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import suppress
 from functools import cached_property
-from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from pathlib import Path
 from urllib.parse import urlsplit
+
+from msgspec.structs import replace
 
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.pushes import Pushes
 from super_node.operations.people import site_needs_ca
-from super_node.runtime.formatting import utc_minute
+from super_node.runtime.formatting import short_duration, utc_minute
 from super_node.runtime.rules import Rules
 from super_node.security.pem import for_openssl
 from super_node.settings import Settings
-from super_node.status import ENDS_SOON_DAYS, NodeStatus
+from super_node.status import ENDS_SOON_DAYS, NodeStatus, why_not_ready
 from super_node.status.problems import Code, Problem
 from super_node.web.site import Site
+from super_node.web.url_probe import Fault, UrlProbe
 
 log = logging.getLogger(__name__)
 
 TEST_PATH = "/push/-/test"
 PAUSE_S = 10  # between two tests, unless an interval is shorter
 IDLE_PAUSES = 6  # between two tests while they pass and no service pushes
-TIMEOUT_S = 10  # as in the printed cron line
+LOOK_S = 0.5  # how often the thread checks whether this node has become the leader
 # Automatic renewal begins when about a third of a certificate's lifetime is left.
 RENEWAL_OVERDUE = 1 / 6
+
+
+def pause_s(site: Site) -> float:
+    """Return the time between two tests."""
+    return min(PAUSE_S, site.settings.rewards.interval_ms / 1000)
+
+
+class SiteTest:
+    """Tests whether a push to one URL would reach this cluster."""
+
+    def __init__(self, site: Site, url: str, clock: Callable[[], float]) -> None:
+        self._site = site
+        self.probe = UrlProbe(url, clock)
+
+    def run(self) -> Fault | None:
+        """Return why a push would fail. Like the cron line, it tries again after a failure."""
+        expected = self._site.status().cluster_id.encode()
+        if self.probe.fault(TEST_PATH, expected, self._tls) is None:
+            return None
+        return self.probe.fault(TEST_PATH, expected, self._tls)
+
+    @cached_property
+    def _public_tls(self) -> ssl.SSLContext:
+        return ssl.create_default_context()
+
+    def _tls(self) -> ssl.SSLContext:
+        settings = self._site.settings
+        if not site_needs_ca(replace(settings, web=replace(settings.web, url=self.probe.url))):
+            return self._public_tls
+        return ssl.create_default_context(
+            cafile=for_openssl(Path(settings.security.tls.ca or ""), "certificate")
+        )
 
 
 class IngressWatch:
     """The body of the ingress thread. pushes(): the ledger's, of which this thread reads single values."""
 
-    def __init__(self, site: Site, pushes: Callable[[], Pushes]) -> None:
+    def __init__(
+        self, site: Site, pushes: Callable[[], Pushes], clock: Callable[[], float] = time.monotonic
+    ) -> None:
         self._site = site
         self._pushes = pushes
+        self._clock = clock
         self._url = ""  # that this node has last tested
-        self._last_fault: str | None = None
-        self._validity: tuple[int, int] | None = None  # of the site's certificate, in epoch seconds
-        self._good_s = time.monotonic()  # when a test last passed, or no push depended on this node's test
+        self._test = SiteTest(site, "", clock)
+        self._last_fault: Fault | None = None
+        self._good_s = clock()  # when a test last passed, or no push depended on this node's test
         self._pauses_left = 0
-        self.is_answered_by_another = False  # TEMP
+
+    @property
+    def is_answered_by_another(self) -> bool:
+        """Whether the latest test of web.url has reached a server that is not this cluster. Any thread."""
+        url, fault = self._url, self._last_fault
+        return fault is not None and fault.is_stranger and url == self._url_to_test()
 
     def run(self, stopping: threading.Event) -> None:
-        """Test web.url while this node leads, until the node stops."""
-        while not stopping.wait(min(PAUSE_S, self._site.settings.rewards.interval_ms / 1000)):
-            began_s = time.monotonic()
+        """Test web.url while this node leads, until the node stops. A new leader tests it at once."""
+        was_leading = False
+        stepped_s = self._clock()
+        while not stopping.wait(min(LOOK_S, pause_s(self._site))):
+            status = self._site.status()
+            is_leading = status.role == "leader" and why_not_ready(status) is None
+            began_s = self._clock()
+            if is_leading and not was_leading:
+                self._pauses_left = 0
+            elif began_s < stepped_s + pause_s(self._site):
+                was_leading = is_leading
+                continue
+
+            was_leading = is_leading
             with suppress(RefusedError):  # the next test repeats the result
                 self.step(stopping)
+            stepped_s = self._clock()
             if self._last_fault is None or not self._has_pushes():
                 self._good_s = began_s
 
@@ -64,7 +119,8 @@ class IngressWatch:
         """Run a test if one is due. Raises RefusedError if its result cannot be logged."""
         url = self._url_to_test()
         if url != self._url:
-            self._last_fault = self._validity = None
+            self._last_fault = None
+            self._test = SiteTest(self._site, url, self._clock)
             self._pauses_left = 0
             self._url = url
         if not url and self._site.status().role == "leader" and self._pushes().ingress.is_failing:
@@ -72,15 +128,14 @@ class IngressWatch:
         self._pauses_left -= 1
         if not url or (self._pauses_left > 0 and not self._has_pushes()):
             return
-        fault = self._fault() and self._fault()  # the cron line retries too
+        fault = self._test.run()
         if url != self._url_to_test() or stopping.is_set():
             return
         if fault and fault != self._last_fault:
-            log.warning("the test of web.url fails: %s%s: %s", url, TEST_PATH, fault)
+            log.warning("the test of web.url fails: %s%s: %s", url, TEST_PATH, fault.text)
         elif self._last_fault and not fault:
             log.info("the test of web.url passes again")
         self._last_fault = fault
-        self.is_answered_by_another = bool(fault)  # TEMP
         self._pauses_left = 0 if fault and self._must_pass() else IDLE_PAUSES
         if fault and not self._must_pass():
             return
@@ -89,13 +144,16 @@ class IngressWatch:
 
     def problems(self) -> list[Problem]:
         """Return the problems that the last test has found. Any thread."""
-        url, fault, validity = self._url, self._last_fault, self._validity
+        url, fault, probe = self._url, self._last_fault, self._test.probe
         if url != self._url_to_test():
             return []
+        validity = probe.validity
         found = [] if validity is None else certificate_problems(url, *validity, time.time())
         if fault and self._must_pass():
             fix = _fix(self._site.settings, self._site.status())
-            detail = f"{url}{TEST_PATH}: {fault}"
+            if fault.is_handshake:
+                fix = _handshake_fix(probe.backoff.wait_s, fix)
+            detail = f"{url}{TEST_PATH}: {fault.text}"
             found.append(Problem(code=Code.SITE_DOWN, text="web.url does not answer", detail=detail, fix=fix))
         return found
 
@@ -112,50 +170,13 @@ class IngressWatch:
     def _has_pushes(self) -> bool:
         return self._site.status().rules >= Rules.PUSH_OUTAGES and bool(self._pushes().jobs)
 
-    def _report(self, fault: str | None) -> None:
+    def _report(self, fault: Fault | None) -> None:
         known = self._pushes().ingress
         if fault and (known.url != self._url or not known.is_failing):
-            ago_ms = round(1000 * (time.monotonic() - self._good_s))
+            ago_ms = round(1000 * (self._clock() - self._good_s))
             self._site.reader.ask("~INGRESS", self._url, str(ago_ms))
         elif not fault and (known.url != self._url or known.failed_at):
             self._site.reader.ask("~INGRESS", self._url)
-
-    @cached_property
-    def _public_tls(self) -> ssl.SSLContext:
-        return ssl.create_default_context()
-
-    def _tls(self) -> ssl.SSLContext:
-        settings = self._site.settings
-        if not site_needs_ca(settings):
-            return self._public_tls
-        return ssl.create_default_context(
-            cafile=for_openssl(Path(settings.security.tls.ca or ""), "certificate")
-        )
-
-    def _fault(self) -> str | None:
-        """Return why a push would fail. Like the cron line, verify the certificate and follow no redirect."""
-        url = urlsplit(self._url)
-        expected = self._site.status().cluster_id.encode()
-        try:
-            with closing(
-                HTTPSConnection(url.netloc, timeout=TIMEOUT_S, context=self._tls())
-                if url.scheme == "https"
-                else HTTPConnection(url.netloc, timeout=TIMEOUT_S)
-            ) as connection:
-                connection.request("GET", url.path + TEST_PATH, headers={"User-Agent": "super-node"})
-                if isinstance(connection.sock, ssl.SSLSocket):
-                    self._validity = _validity_of(connection.sock)
-                with connection.getresponse() as response:
-                    if response.status != 200:
-                        return f"HTTP status {response.status}"
-                    is_ours = response.read(len(expected) + 1) == expected
-        except ssl.SSLCertVerificationError as error:
-            return f"its certificate is not accepted: {error.verify_message}"
-        except OSError as error:
-            return error.strerror or str(error) or type(error).__name__
-        except (HTTPException, ValueError) as error:
-            return f"{error!r:.200}"
-        return None if is_ours else "the response is not from this cluster"
 
 
 def _fix(settings: Settings, status: NodeStatus) -> str:
@@ -173,10 +194,15 @@ def _fix(settings: Settings, status: NodeStatus) -> str:
     )
 
 
-def _validity_of(connection: ssl.SSLSocket) -> tuple[int, int]:
-    certificate = connection.getpeercert() or {}
-    begins, ends = str(certificate.get("notBefore")), str(certificate.get("notAfter"))
-    return ssl.cert_time_to_seconds(begins), ssl.cert_time_to_seconds(ends)
+def _handshake_fix(wait_s: float, general_fix: str) -> str:
+    sentences = [
+        "The proxy may have no certificate. Read Caddy's log on the machine behind that name with "
+        "`sudo journalctl -u caddy`, and check that everybody can reach its ports 80 and 443"
+    ]
+    if wait_s:
+        wait = short_duration(60 * math.ceil(wait_s / 60))
+        sentences.append(f"To stay within the certificate authority's limit, the next test is in {wait}")
+    return ". ".join([*sentences, general_fix])
 
 
 def certificate_problems(url: str, begins_s: int, ends_s: int, now_s: float) -> list[Problem]:

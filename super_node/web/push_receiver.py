@@ -30,8 +30,10 @@ class PushReceiver:
         self._clock = clock
         self._tokens: dict[str, _Token] = {}
 
-    def receive(self, key: str, ask: Callable[[str, str], Any]) -> None:
-        """Return once a committed entry stands for this push. key: the token's hash. Raises RefusedError."""
+    def receive(self, key: str, ask: Callable[..., Any], *more: str) -> None:
+        """Return once a committed entry stands for this push. Raises RefusedError.
+
+        key: the token's hash. more: the further arguments of ~PUSH."""
         arrived_s, spacing_s = self._clock(), ask("~SPACING", key) / 1000
         if len(self._tokens) > 2 * MAX_TOKENS:  # most of them are revoked
             self._tokens.clear()
@@ -42,7 +44,7 @@ class PushReceiver:
             try:
                 if arrived_s - token.logged_s >= spacing_s:
                     sent_s = self._clock()
-                    ask("~PUSH", key)
+                    ask("~PUSH", key, *more)
                     token.logged_s = sent_s
             finally:
                 token.lock.release()

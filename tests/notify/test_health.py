@@ -314,7 +314,7 @@ def test_a_problem_that_notices_announce_is_only_repeated(code: Code) -> None:
     for world.troubles in ([f"{alert.name}: fix"], []):
         world.wait(DAY_S + 600, 200)
     assert world.take() == {"ops": [f"Reminder: {alert.name}"]}
-    assert world.book.ledger.notices.marks.keys() == {"place", "sender"}
+    assert world.book.ledger.notices.marks.keys() == {"place", "sender", "sends moves"}
 
 
 def test_an_election_makes_no_standby_repeat_an_alert() -> None:

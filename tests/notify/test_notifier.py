@@ -19,6 +19,7 @@ from super_node.notify.marks import LEASE_S, Marks
 from super_node.notify.notifier import Notifier
 from super_node.remote.cluster import ClusterClient, ClusterError
 from super_node.remote.link import OPEN
+from super_node.security.users import hash_of
 from super_node.settings import NotifySettings
 from tests.ledger.findings_support import judge
 from tests.ledger.ledger_driver import Driver
@@ -136,7 +137,7 @@ def test_an_owner_gets_one_message_for_all_that_happens_at_once(world: World) ->
     assert "http://n/f/a2" in world.bodies["ann"] and "a1" not in world.bodies["bob"]
     world.restart()
     assert world.take() == {}
-    assert world.book.ledger.notices.marks.keys() == {"place", "sender"}
+    assert world.book.ledger.notices.marks.keys() == {"place", "sender", "sends moves"}
 
 
 def test_a_warning_says_what_the_nodes_saw_and_what_to_do(world: World) -> None:
@@ -278,7 +279,7 @@ def test_it_gives_up_after_a_day_and_when_the_address_is_taken_back(world: World
     world.wait(DAY_S + 2000, 500)
     assert set(world.tried) == {"ann", "ops"}
     assert "gave up notifying the owner of a1 of 2 events" in world.log
-    assert world.book.ledger.notices.marks.keys() == {"place", "sender"}
+    assert world.book.ledger.notices.marks.keys() == {"place", "sender", "sends moves"}
     assert "secret" not in str(world.log)
 
 
@@ -515,3 +516,18 @@ def test_a_changed_account_reaches_the_earlier_address_and_not_the_operator(worl
     body = world.bodies["ann@example.org"]
     assert "DE89...3000" in body and "GB82...5432" in body and "to this address" in body
     assert "http" not in body
+
+
+def test_an_owner_gets_one_message_about_a_new_push_url(world: World) -> None:
+    world.book.ok("SETTINGS SET web.url", '"https://old.test"')
+    for name in ("a1", "a2"):
+        world.book.ok("FOLLOWER PUSH", name, "TOKEN", hash_of(name))
+    world.start()
+    world.book.ok("SETTINGS SET web.url", '"https://new.test"')
+    world.book.ok("~INGRESS https://new.test")
+    for _ in range(3):
+        world.miss(1, "b")
+        world.wait()
+    assert world.take() == {"ann": ["please change the push URL of 2 services"]}
+    assert world.bodies["ann"].count("replace https://old.test with https://new.test") == 2
+    assert world.bodies["ann"].count("crontab -e") == 1

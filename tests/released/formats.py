@@ -70,6 +70,7 @@ SINCE = {
     "Verdict": 5,
     "Ingress": 11,
     **dict.fromkeys(("Lineage", "Successor"), 12),
+    "FormerUrl": 12,
     **dict.fromkeys(("Amendment", "Values", "Withdrawal", "ledger.amendments.first_enrolled"), 11),
     "Proposal": 11,
     "Booking": 11,

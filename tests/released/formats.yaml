@@ -3985,6 +3985,7 @@ setup.json and site.json:
     name: str
     members: tuple[Member, ...]
     ca: str
+    former_names: tuple[str, ...] = ()
   Member:
     id: int
     host: str
@@ -4174,6 +4175,7 @@ state in a snapshot 14:
   ledger.pushes.interrupted_at: int
   ledger.pushes.blocked_at: int
   ledger.pushes.ingress: Ingress
+  ledger.pushes.former_urls: dict[str, FormerUrl]
   ledger.plans.changes: list[PlanChange]
   ledger.plans.files: dict[str, PlanFile]
   ledger.plans.by_name_since: int
@@ -4495,6 +4497,13 @@ state in a snapshot 14:
   - maintenance_ms int
   - unmeasured_ms int
   - points int
+  FormerUrl:
+  - replaced_at int
+  - has_passed bool
+  - is_failing bool
+  - blocked_at int
+  - received_at int
+  - idle_ms int
   Ingress:
   - url str
   - has_passed bool
@@ -4517,6 +4526,8 @@ state in a snapshot 14:
   - was_overdue bool
   - steady_from int
   - reported_down bool
+  - former_url str
+  - told_url str
   Lease:
   - run str
   - turn int

@@ -12,7 +12,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from unittest import mock
-from urllib.request import urlopen
+from urllib.request import Request, urlopen
 
 import msgspec
 import pytest
@@ -175,3 +175,26 @@ def test_the_leader_tests_the_web_url_and_alerts_the_operator(tmp_path: Path) ->
             eventually(lambda: unmeasured() == "ingress=1/1", "the alert", 20)
             proxy.answer = forward
             eventually(lambda: not unmeasured(), "the end of the alert", 20)
+
+
+@pytest.mark.process
+def test_a_job_keeps_pushing_to_a_former_url_until_it_moves(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def warnings(*words: str) -> str:
+        assert main(["settings", *words, "--json", "--config", str(net.config)]) == 0
+        return " ".join(json.loads(capsys.readouterr().out)["warnings"])
+
+    def push(host: str, path: str) -> None:
+        url = f"http://127.0.0.1:{net.settings.cluster.nodes[0].http_port}{path}/push/{token}?status=down"
+        urlopen(Request(url, headers={"Host": host}), timeout=20).close()
+
+    with network(tmp_path) as net:
+        assert not warnings("set", "web.url", "http://localhost:1/fleet")
+        net.cluster.ask("FOLLOWER", "SET", "barn", "ENROLL")
+        token = pushes.issue(net.cluster, net.settings, "barn").token
+        assert "/push/" in warnings("set", "web.url", "http://localhost:2")
+        push("localhost:1", "/fleet")
+        assert "1 service still use http://localhost:1/fleet" in warnings("show", "web.url")
+        push("localhost:2", "")
+        assert not warnings("show", "web.url")

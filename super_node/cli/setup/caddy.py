@@ -9,32 +9,54 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import pwd
 import re
+import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
+from contextlib import suppress
+from http.client import HTTPException
 from pathlib import Path
+from typing import Any
+from urllib.error import HTTPError
+from urllib.parse import urlsplit
+from urllib.request import urlopen
 
 import msgspec
 
 from super_node.cli.setup.errors import SetupError
 from super_node.runtime.program import PROGRAM, ROOT
-from super_node.server.caddy_site import DIRECTORY, SITE_FILE, CaddySite, served_name
+from super_node.server.caddy_site import (
+    DIRECTORY,
+    SITE_FILE,
+    SYSTEM_DATA_DIR,
+    UPDATE_FAILED,
+    CaddySite,
+    served_name,
+)
 from super_node.settings.files import MAX_CONFIG_BYTES, read_limited
 
 CADDYFILE = Path("/etc/caddy/Caddyfile")
 INSTALLED_SITE = Path("/etc/caddy/super-node/Caddyfile")
-WANTED_SITE = Path("/var/lib/super-node", DIRECTORY, SITE_FILE)
+WANTED_SITE = SYSTEM_DATA_DIR / DIRECTORY / SITE_FILE
 IMPORT_LINE = f"import {INSTALLED_SITE}"
 SERVICE = "super-node-caddy.service"
 TRIGGERS = ("super-node-caddy.path", "super-node-caddy.timer")
 SITE_PATIENCE_S = 60
+ASK_PATIENCE_S = 10
 _IMPORT = re.compile(rf"(?m)^[ \t]*{re.escape(IMPORT_LINE)}\b")
+_ENVIRONMENT_FILE = re.compile(r"(?m)^(.+) \(ignore_errors=\w+\)$")
+_ASSIGNMENT = re.compile(r"""(?m)^[ \t]*(\w+)[ \t]*=[ \t]*(?:'([^']*)'|"((?:[^"\\]|\\[\s\S])*)"|(.*))""")
 _OWN_PROXY = "or add --own-proxy and configure the proxy yourself (docs/operating/tls.md)"
 _INSTALL = f"Install Caddy as a service (https://caddyserver.com/docs/install), {_OWN_PROXY}"
+_CORRECT = (
+    f"Correct {CADDYFILE}, with braces around each site and with its variables in Environment= or "
+    f"EnvironmentFile= of caddy.service, {_OWN_PROXY}"
+)
 _READ_LOG = f"Read the log: sudo journalctl -u caddy -u {SERVICE}"
 
 
@@ -47,15 +69,19 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def run(_options: argparse.Namespace) -> int:
-    """Install the site and reload Caddy. Return the exit code."""
+    """Install the site and reload Caddy. Return the exit code. The node reports a failure as a problem."""
     installed = None
     try:
         while (site := _wanted_site()) != installed:  # systemd ignores changes while this command runs
             _install_site(site)
             _reload()
             installed = site
+        _check_permission(site.name, _other_sites())
+        UPDATE_FAILED.unlink(missing_ok=True)
     except (SetupError, OSError) as error:
         print(f"{PROGRAM}: {error}", file=sys.stderr)
+        with suppress(OSError):
+            UPDATE_FAILED.touch()
         return 1
     return 0
 
@@ -67,7 +93,9 @@ def check(url: str) -> None:
         raise SetupError(f"Caddy cannot serve {url}. Give a domain without a port, {_OWN_PROXY}")
     _check_ports()
     if _has_service():
-        _validate(name, f"{name} {{\n}}\n")
+        others = _other_sites()
+        _validate(name, f"{name} {{\n}}\n", others)
+        _check_permission(name, others)
     elif not shutil.which("apt-get"):
         raise SetupError(f"Caddy's service is not installed. {_INSTALL}")
     elif any(Path("/var/lib/apt/lists").glob("*_Packages*")):  # a fresh image has no lists yet
@@ -138,18 +166,53 @@ def _install_site(site: CaddySite) -> None:
     directory.mkdir(exist_ok=True)
     directory.chmod(0o755)
     _write(site.ca_file(directory), site.ca)
-    _validate(site.name, site.caddyfile(directory))
+    others = _other_sites()
+    taken = _served_names(others)  # the operator may have given a former domain a site of its own
+    site = msgspec.structs.replace(
+        site, former_names=tuple(it for it in site.former_names if it not in taken)
+    )
+    _validate(site.name, site.caddyfile(directory), others)
     _write(INSTALLED_SITE, site.caddyfile(directory))
 
 
-def _validate(name: str, site_text: str) -> None:
-    others = _IMPORT.sub("", _caddyfile())
-    fix = f"Correct {CADDYFILE}, with braces around each site, {_OWN_PROXY}"
+def _other_sites() -> Any:
+    """Return Caddy's JSON configuration without the cluster's site."""
     # Caddy rejects a file without any block.
-    config = json.loads(_ask_caddy("adapt", f"{others}\n(unused) {{\n}}\n", fix))
-    if name in _hosts(config.get("apps", {}).get("http")):
+    return json.loads(_ask_caddy("adapt", f"{_IMPORT.sub('', _caddyfile())}\n(unused) {{\n}}\n", _CORRECT))
+
+
+def _served_names(config: Any) -> set[str]:
+    return set(_hosts(config.get("apps", {}).get("http")))
+
+
+def _validate(name: str, site_text: str, others: Any) -> None:
+    if name in _served_names(others):
         raise SetupError(f"{CADDYFILE} already serves {name}. Remove that site, {_OWN_PROXY}")
-    _ask_caddy("validate", f"{others}\n{site_text}", fix)
+    _ask_caddy("validate", f"{_IMPORT.sub('', _caddyfile())}\n{site_text}", _CORRECT)
+
+
+def _check_permission(name: str, config: Any) -> None:
+    """Raise SetupError if the global option `on_demand_tls` forbids a certificate for this name.
+
+    An endpoint that does not respond proves nothing, because Caddy itself may serve it once it runs."""
+    on_demand = config.get("apps", {}).get("tls", {}).get("automation", {}).get("on_demand", {})
+    endpoint = on_demand.get("ask") or on_demand.get("permission", {}).get("endpoint", "")  # since Caddy 2.8
+    if not endpoint.startswith(("http://", "https://")):
+        return
+
+    try:
+        url = urlsplit(endpoint)
+        query = f"{url.query}&domain={name}".removeprefix("&")
+        urlopen(url._replace(query=query).geturl(), timeout=ASK_PATIENCE_S).close()
+    except HTTPError as error:
+        error.close()
+        raise SetupError(
+            f"Caddy cannot obtain a certificate for {name}: the `ask` endpoint of on_demand_tls in "
+            f"{CADDYFILE} refuses that name with HTTP status {error.code}. Make the endpoint allow it, "
+            f"{_OWN_PROXY}"
+        ) from None
+    except (OSError, HTTPException, ValueError):
+        return
 
 
 def _hosts(config: object) -> Iterator[str]:
@@ -165,17 +228,47 @@ def _hosts(config: object) -> Iterator[str]:
 def _ask_caddy(command: str, text: str, fix: str) -> str:
     """Run a command on a draft of the Caddyfile. The draft is beside that file, for relative imports.
 
-    Validation creates log files, so it runs as the service's user."""
-    user = _user()
+    Validation creates log files, so it runs as the service's user. It also has the service's variables."""
+    user = _account()
     with tempfile.NamedTemporaryFile(dir=CADDYFILE.parent, prefix=".Caddyfile-") as draft:
         draft.write(os.fsencode(text))
         draft.flush()
-        shutil.chown(draft.name, user)
+        shutil.chown(draft.name, user.pw_uid)
         caddy = ("caddy", command, "--adapter", "caddyfile", "--config", draft.name)
         try:
-            return _run("runuser", "-u", user, "--", *caddy, fix=fix, title=f"caddy {command}")
+            return _run(*caddy, fix=fix, title=f"caddy {command}", **_like_service(user))
         except SetupError as error:
             raise SetupError(str(error).replace(draft.name, str(CADDYFILE))) from None
+
+
+def _like_service(user: pwd.struct_passwd) -> dict[str, Any]:
+    """Return the options of subprocess.run that give a command the user and the variables of caddy.service.
+
+    The variables must not reach `runuser`, which runs as root: Caddy's user may own their file."""
+    variables = {"HOME": user.pw_dir, "USER": user.pw_name, "PATH": os.environ.get("PATH", os.defpath)}
+    for assignment in shlex.split(_property("Environment")):
+        name, _, value = assignment.partition("=")
+        variables[name] = value
+    for path in _ENVIRONMENT_FILE.findall(_property("EnvironmentFiles")):
+        with suppress(OSError):  # the file may be optional
+            variables |= variables_in(os.fsdecode(Path(path).read_bytes()))
+
+    return {
+        "executable": shutil.which("caddy"),
+        "user": user.pw_uid,
+        "group": user.pw_gid,
+        "extra_groups": os.getgrouplist(user.pw_name, user.pw_gid),
+        "env": variables,
+    }
+
+
+def variables_in(text: str) -> dict[str, str]:
+    """Return the variables of an EnvironmentFile, as systemd.exec(5) describes it."""
+    variables = {}
+    for name, single_quoted, double_quoted, bare in _ASSIGNMENT.findall(text.replace("\\\n", "")):
+        unescaped = re.sub(r'\\(["\\`$])', r"\1", double_quoted) or re.sub(r"\\(.)", r"\1", bare.strip())
+        variables[name] = single_quoted or unescaped
+    return variables
 
 
 def _reload() -> None:
@@ -209,19 +302,33 @@ def _user() -> str:
     return _property("User") or "root"
 
 
+def _account() -> pwd.struct_passwd:
+    user = _user()
+    try:
+        return pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
+    except KeyError:
+        raise SetupError(f"the user {user} of caddy.service does not exist. {_INSTALL}") from None
+
+
 def _property(name: str) -> str:
     return _run("systemctl", "show", "--value", "--property", name, "caddy.service").strip()
 
 
-def _run(*command: str, fix: str = _READ_LOG, title: str = "") -> str:
+def _run(*command: str, fix: str = _READ_LOG, title: str = "", **options: Any) -> str:
     """Return a command's output. Raises SetupError with the last line of its errors."""
     try:
         done = subprocess.run(
-            command, cwd="/", stdin=subprocess.DEVNULL, capture_output=True, errors="replace", check=False
+            command,
+            cwd="/",
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            errors="replace",
+            check=False,
+            **options,
         )
     except OSError as error:
         raise SetupError(f"cannot run {command[0]}: {error.strerror}. {fix}") from None
     if done.returncode != 0:
         reason = done.stderr.strip().rpartition("\n")[2].rstrip(".")
         raise SetupError(f"`{title or ' '.join(command)}` failed: {reason}. {fix}")
-    return done.stdout
+    return str(done.stdout)

@@ -13,7 +13,7 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment import admission
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.enrollment.terms import MAX_CHECKS, MOST_POINTS, Terms
-from super_node.ledger.measurement import pushes, unmeasured
+from super_node.ledger.measurement import push_commands, pushes, unmeasured
 from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import MOST_WORDS_8, USE_8, parse_check, parse_check_8
 from super_node.ledger.measurement.check_spelling import words_as_meant
@@ -201,7 +201,11 @@ def decide(
 def _blocked(ledger: Ledger, interval: OpenInterval, states: dict[str, str]) -> list[str]:
     """Return the jobs that could not push during the interval, even if their last push is still valid."""
     if ledger.pushes.blocked_at <= interval.opened_at:
-        return []
+        return [
+            name
+            for name, state in states.items()
+            if state == pushes.BLOCKED and ledger.pushes.is_blocked_at_former_url(name, interval.opened_at)
+        ]
     return [name for name, state in states.items() if state != pushes.NO_TOKEN]
 
 
@@ -210,7 +214,9 @@ def _push_states(
 ) -> dict[str, str]:
     """Close the jobs' turns that no check, report or maintenance decides, and return the jobs' states."""
     if context.rules >= Rules.PUSH_OUTAGES:
+        ledger.pushes.judge_former_urls(context.at_ms, interval.policy.interval_ms)
         ledger.pushes.judge_ingress(context.at_ms, ledger.terms)
+        push_commands.announce_url(ledger, context)
     turn_ms = interval.policy.interval_ms * interval.policy.turn_every
     return {
         name: ledger.pushes.close_turn(name, context.at_ms, turn_ms, ledger.terms, context.rules)

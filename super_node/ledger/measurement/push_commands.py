@@ -5,11 +5,18 @@ from __future__ import annotations
 from copy import copy
 from functools import partial
 
+import msgspec
+
 from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.followers import LEFT, MISSED, Follower
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import pushes
+from super_node.ledger.measurement.push_urls import host_of, url_in
 from super_node.ledger.measurement.pushes import Job, default_grace_s
+from super_node.ledger.notification.notices import MOVED
+from super_node.ledger.settings import AUDITED, WEB_URL
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -48,6 +55,8 @@ def set_push(ledger: Ledger, context: Context, words: Words) -> Reply:
     is_new = before is None or job.key != before.key
     if is_new:
         job.issued_at = context.at_ms
+        job.former_url = ""
+        job.told_url = ""
     if before is None or pushes.OUTCOMES[ledger.pushes.state(name, context.at_ms, ledger.terms)] != MISSED:
         job.steady_from = 0
         wait_ms = before.valid_ms if before and not is_new else max(1000 * pushes.SETUP_S, job.valid_ms)
@@ -118,27 +127,31 @@ def spacing(ledger: Ledger, _context: Context, words: Words) -> Reply:
     return 0 if is_first or job.reported_down else job.spacing_ms
 
 
-@_command("~PUSH hash", WRITE, words=2, group="internal", help="Records a push")
+@_command("~PUSH hash [host]", WRITE, words=(2, 3), group="internal", help="Records a push")
 def push(ledger: Ledger, context: Context, words: Words) -> Reply:
-    _record(ledger, context, words[1], is_down=False)
+    _record(ledger, context, words, is_down=False)
     return OK
 
 
 @_command(
-    "~PUSHDOWN hash",
+    "~PUSHDOWN hash [host]",
     WRITE,
-    words=2,
+    words=(2, 3),
     rules=Rules.PUSHED_FAILURES,
     group="internal",
     help="Records a push which reports that the service is down",
 )
 def push_down(ledger: Ledger, context: Context, words: Words) -> Reply:
-    _record(ledger, context, words[1], is_down=True)
+    _record(ledger, context, words, is_down=True)
     return OK
 
 
-def _record(ledger: Ledger, context: Context, key: bytes, *, is_down: bool) -> None:
-    job = _job_of(ledger, key)
+def _record(ledger: Ledger, context: Context, words: Words, *, is_down: bool) -> None:
+    """The nodes add the request's Host header since Rules.FORMER_DOMAINS."""
+    job = _job_of(ledger, words[1])
+    if words[2:] and ledger.pushes.former_urls:
+        host = host_of(words[2].decode("latin-1"))
+        ledger.pushes.note_host(job, host, _web_url(ledger), context.at_ms)
     if context.rules >= Rules.PUSH_SETUP:
         job.note_setup(context.at_ms)
     else:
@@ -165,3 +178,52 @@ def ingress_tested(ledger: Ledger, context: Context, words: Words) -> Reply:
     else:
         ledger.pushes.test_passed(url, context.at_ms)
     return OK
+
+
+@_command(
+    "~FORMERURL url [failing_ms]",
+    WRITE,
+    words=(2, 3),
+    rules=Rules.FORMER_DOMAINS,
+    group="internal",
+    help="The leader's test of a former web.url passes, or has been failing for at most this long",
+)
+def former_url_tested(ledger: Ledger, context: Context, words: Words) -> Reply:
+    since = context.at_ms - arguments.integer(words[2], "failing_ms", low=0) if words[2:] else None
+    ledger.pushes.former_url_tested(words[1].decode(errors="replace"), context.at_ms, since)
+    return OK
+
+
+def _web_url(ledger: Ledger) -> str:
+    return url_in(ledger.settings.get(WEB_URL))
+
+
+def announce_url(ledger: Ledger, context: Context) -> None:
+    """Add a notice for each job whose owner has not been given web.url, once that URL works.
+
+    The notices also wait for a notifier that knows their kind."""
+    outdated = {name: job for name, job in ledger.pushes.jobs.items() if job.told_url}
+    if not outdated or not ledger.notices.sends_moves:
+        return
+    url = _web_url(ledger)
+    if not url or not ledger.pushes.is_url_confirmed(url, context.at_ms):
+        return
+
+    for name, job in outdated.items():
+        ledger.notices.add(context, MOVED, name, text=f"{job.former_url or job.told_url} {url}")
+        job.told_url = ""
+
+
+def repeat_url_change(ledger: Ledger, entry: AuditEntry) -> None:
+    """Follow a change of web.url that is known only from the audit trail."""
+    if entry.action == AUDITED:
+        old = msgspec.json.decode(entry.old)
+        new = msgspec.json.decode(entry.new)
+        ledger.pushes.settings_changed(old, new, entry.at)
+
+
+def catch_up_with_url(ledger: Ledger, at_ms: int) -> None:
+    """Follow the changes of web.url that were made during the upgrade to Rules.FORMER_DOMAINS."""
+    for entry in ledger.audit_trail.entries:
+        if entry.at > at_ms - DAY_MS:
+            repeat_url_change(ledger, entry)

@@ -7,18 +7,24 @@ The ingress is all that the operator runs between the jobs and the nodes: DNS, u
 outage excuses the jobs that were not overdue before. The leader's test of web.url shows such an outage
 (web/ingress_watch.py). Where the test cannot, the silence of all jobs does, for a limited time.
 
+After a change of web.url, a job keeps its former URL (push_urls.py) until a push arrives at the new host. An
+outage of a former URL excuses only the jobs that use it.
+
 The tokens are not part of the followers' terms, because MongoDB stores those.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from typing import Annotated, Any
 
 import msgspec
 
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.enrollment.terms import AllTerms
+from super_node.ledger.measurement.push_urls import KEPT_MS, FormerUrl, host_of, url_in
+from super_node.ledger.settings import WEB_URL
 from super_node.runtime.rules import Rules
 
 MAX_TOKENS = 20_000
@@ -28,6 +34,7 @@ MAX_SPACING_MS = 10_000
 DOUBTED = 2  # periods with their grace times: interruptions excuse no longer silence
 SILENT_OWNERS = 3  # the jobs of so many owners are unlikely to stop together
 SILENCE_S = 86_400  # for how long silence alone counts as an outage of the ingress
+UNTESTED_MS = 3_600_000  # where no test passes, a new web.url is announced once it has lasted this long
 AUDITED = "push"  # the action in the audit trail
 NEW, KEPT, ENDED = "new", "kept", "ended"  # what an audited change did to the token
 
@@ -63,6 +70,8 @@ class Job(msgspec.Struct, array_like=True, gc=False):
     was_overdue: Annotated[bool, Rules.PUSH_OUTAGES] = False  # at a close since the last push
     steady_from: Annotated[int, Rules.PUSH_SETUP] = 0  # while waiting: since when a push has been valid
     reported_down: Annotated[bool, Rules.PUSHED_FAILURES] = False  # in the last push
+    former_url: Annotated[str, Rules.FORMER_DOMAINS] = ""  # at which it pushes, unless that is web.url
+    told_url: Annotated[str, Rules.FORMER_DOMAINS] = ""  # that its owner was last given, unless it is web.url
 
     @property
     def spacing_ms(self) -> int:
@@ -88,6 +97,11 @@ class Job(msgspec.Struct, array_like=True, gc=False):
         if at_ms > self.waits_until or at_ms - self.steady_from >= 1000 * self.every_s - self.spacing_ms:
             self.waits_until = self.steady_from = 0
 
+    def forgive(self) -> None:
+        """Forget the job's silence, because an outage that was detected only now may have caused it."""
+        self.was_overdue = False
+        self.silent_ms = 0
+
     def schedule(self) -> dict[str, Any]:
         """Return the fields that replies and the audit trail have."""
         return {"every_s": self.every_s, "grace_s": self.grace_s}
@@ -106,12 +120,13 @@ class Ingress(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class Pushes:
     """jobs: by follower. received_at: the latest push of any follower. interrupted_at: the latest moment at
     which the cluster may have lost a push. blocked_at: likewise, for the ingress. by_key: each token's
-    follower; rebuilt after a snapshot."""
+    follower; rebuilt after a snapshot. former_urls: by URL; it has every job's `former_url`."""
 
     def __init__(self) -> None:
         self.jobs: dict[str, Job] = {}
         self.received_at = self.interrupted_at = self.blocked_at = 0
         self.ingress = Ingress()
+        self.former_urls: dict[str, FormerUrl] = {}
         self.by_key: dict[str, str] = {}
 
     def put(self, name: str, job: Job | None) -> None:
@@ -152,6 +167,95 @@ class Pushes:
         if self._test_shows_outage():
             self._block(at_ms, (job for job in self.jobs.values() if job.expires_at > since))
 
+    def settings_changed(self, old: Mapping[str, Any], new: Mapping[str, Any], at_ms: int) -> None:
+        """Follow a change of web.url. old, new: the changed settings, as in the audit trail."""
+        old_url = url_in(old.get(WEB_URL))
+        new_url = url_in(new.get(WEB_URL))
+        if old_url == new_url:
+            return
+
+        jobs = [job for job in self.jobs.values() if job.key and (job.issued_at or 0) <= at_ms]
+        self.former_urls.pop(new_url, None)
+        if old_url and jobs:
+            tested = self.ingress if self.ingress.url == old_url else Ingress()
+            self.former_urls[old_url] = FormerUrl(at_ms, tested.has_passed, tested.is_failing)
+        for job in jobs:
+            former_url = job.former_url or old_url
+            told_url = job.told_url or old_url
+            job.former_url = "" if former_url == new_url else former_url
+            job.told_url = "" if told_url == new_url else told_url
+
+    def note_host(self, job: Job, host: str, web_url: str, at_ms: int) -> None:
+        """Conclude from the Host header of a push which URL the job uses."""
+        matching = [url for url in self.former_urls if host_of(url) == host]
+        is_current = host == host_of(web_url)
+        if matching and not is_current:
+            if job.former_url not in matching:
+                job.former_url = matching[-1]
+            former = self.former_urls[job.former_url]
+            former.received_at = at_ms
+            former.idle_ms = 0
+        elif job.former_url in self.former_urls:
+            # The header proves nothing if a proxy replaces it, or if only the path or the scheme has changed.
+            has_new_host = is_current and job.former_url not in matching
+            former = self.former_urls[job.former_url]
+            if has_new_host or (former.is_failing and former.has_passed):
+                job.former_url = ""
+                job.told_url = ""
+
+    def former_url_tested(self, url: str, at_ms: int, failing_since: int | None) -> None:
+        """Note the leader's test of a former URL. failing_since: as for test_failed; None if it passes."""
+        former = self.former_urls.get(url)
+        if former is None:
+            return
+
+        if former.is_failing or failing_since is not None:
+            former.blocked_at = at_ms
+        former.is_failing = failing_since is not None
+        if failing_since is None:
+            former.has_passed = True
+            return
+        for job in self.jobs.values():
+            if job.former_url == url and job.expires_at > failing_since and self._former_lost_at(job):
+                job.forgive()
+
+    def judge_former_urls(self, at_ms: int, interval_ms: int) -> None:
+        """At the close of an interval: note the outages of the former URLs, and forget those without use."""
+        for url, former in list(self.former_urls.items()):
+            if former.is_failing:
+                former.blocked_at = at_ms
+            former.idle_ms += interval_ms
+            if former.idle_ms > KEPT_MS:
+                del self.former_urls[url]
+                for job in self.jobs.values():
+                    if job.former_url == url:
+                        job.former_url = ""
+
+    def jobs_by_former_url(self) -> Counter[str]:
+        """Return how many jobs use each former URL. Any thread may call it."""
+        jobs = list(self.jobs.values()) if self.former_urls else []
+        return Counter(filter(None, (job.former_url for job in jobs)))
+
+    def is_url_confirmed(self, web_url: str, at_ms: int) -> bool:
+        """Whether owners may be sent to web.url. Until its test passes, it may be mistyped."""
+        if self.ingress == Ingress(web_url, has_passed=True):
+            return True
+        formers = self.former_urls.values()
+        return bool(formers) and all(
+            not former.has_passed and at_ms >= former.replaced_at + UNTESTED_MS for former in formers
+        )
+
+    def is_blocked_at_former_url(self, name: str, since: int) -> bool:
+        """Whether the job's former URL has had an outage after this moment."""
+        return self._former_lost_at(self.jobs[name]) > since
+
+    def _former_lost_at(self, job: Job) -> int:
+        """Return the latest moment at which the job's former URL may have lost a push, or 0."""
+        former = self.former_urls.get(job.former_url)
+        if former is None:
+            return 0
+        return former.lost_at((job.pushed_at or job.issued_at or 0) + 1000 * job.every_s)
+
     def judge_ingress(self, at_ms: int, terms: AllTerms) -> None:
         """At the close of an interval: note whether the ingress has an outage."""
         if self._test_shows_outage():
@@ -172,8 +276,7 @@ class Pushes:
         """Note an outage of the ingress. The affected jobs may have become overdue before it was detected."""
         self.blocked_at = at_ms
         for job in affected:
-            job.was_overdue = False
-            job.silent_ms = 0
+            job.forgive()
 
     def _gets_through(self, job: Job) -> bool:
         """Whether the job has pushed in spite of the failing test, and others still did when it was due."""
@@ -202,7 +305,9 @@ class Pushes:
         windows = terms.away_of(name, terms.of(name), last, due_at)
         was_away = any(each.begins_at < due_at and each.until >= since for each in windows)
         may_be_alive = job.silent_ms < DOUBTED * job.valid_ms
-        if may_be_alive and self.blocked_at >= since and not (job.was_overdue or self._gets_through(job)):
+        is_blocked = self.blocked_at >= since and not self._gets_through(job)
+        is_blocked_at_former_url = bool(job.former_url) and self._former_lost_at(job) >= since
+        if may_be_alive and (is_blocked or is_blocked_at_former_url) and not job.was_overdue:
             return BLOCKED
         return INTERRUPTED if was_away or (may_be_alive and self.interrupted_at >= since) else OVERDUE
 
@@ -210,7 +315,9 @@ class Pushes:
         """Return the state at the close of a turn, and count the job's silence. Without that count, a nightly
         restart of the cluster would hide a dead daily job forever."""
         state = self._punctuality(name, at_ms, terms)
-        lost_at = max(self.interrupted_at, self.blocked_at) if state == BLOCKED else self.interrupted_at
+        lost_at = self.interrupted_at
+        if state == BLOCKED:
+            lost_at = max(lost_at, self.blocked_at, self._former_lost_at(self.jobs[name]))
         if state in (INTERRUPTED, BLOCKED, OVERDUE) and lost_at < at_ms - turn_ms:
             self.jobs[name].silent_ms += turn_ms
         if state == OVERDUE and rules >= Rules.PUSH_OUTAGES:

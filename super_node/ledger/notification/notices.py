@@ -14,6 +14,7 @@ Channels lose messages when a node dies; these stand in the replicated state. No
     retired    follower                                           likewise, a newline, and the owner's name;
                                                                   also `transferred` and `received`
     pay at risk follower downtime left, ms       the period's end the uptime of the plan's step
+    moved      follower                                           the URL to replace, a space, and web.url
     warning    follower  misses in a row         that bring a ban `outage` in an announced outage
     ban        follower  when it ends            1: likewise;     misses or spam
                                                  2: not its first ban
@@ -73,6 +74,7 @@ MOST_NOTICES = 50_000  # the oldest go
 MOST_WATCHED = 25_000  # followers that one command looks at; those with the latest outages
 PLACE_MARK, DOWN_AFTER_MARK = "place", "down after"  # see notify/marks.py
 LINKS_MARK = "mails links"  # likewise
+MOVES_MARK = "sends moves"  # likewise
 IN_OUTAGE = "outage"
 REPEATED_BAN = 2  # in `of`
 PUSHING = 2  # in NOTICE LIST, where a follower with a health check has 1
@@ -94,8 +96,10 @@ UNMEASURED, MEASURED = "unmeasured", "measured"
 BY_PROBE, BY_RETIREMENT = "probe", "retirement"  # what has ended a ban
 RETIRED, TRANSFERRED, RECEIVED, CORRECTED = OF_ENROLLMENT = "retired", "transferred", "received", "corrected"
 PAY_AT_RISK = "pay at risk"
+MOVED = "moved"
 OF_HEALTH = (DOWN, STILL_DOWN, FLAPPING, UP, STABLE, CERTIFICATE)
-OF_FOLLOWER, OF_PAYOUT = (*OF_HEALTH, PAY_AT_RISK, WARNING, BAN, BAN_OVER, PARDON), (PAYOUT, PAID, UNDONE)
+OF_FOLLOWER = (*OF_HEALTH, PAY_AT_RISK, MOVED, WARNING, BAN, BAN_OVER, PARDON)
+OF_PAYOUT = (PAYOUT, PAID, UNDONE)
 _SINCE_0_11 = frozenset({STILL_DOWN, PAY_AT_RISK, REOPENED, STAFF, *OF_ENROLLMENT})
 
 
@@ -179,6 +183,13 @@ class Notices:
     def has_old_sender(self) -> bool:
         """Whether the lease's latest holder is older than 0.11.0, and so reports newer kinds as unknown."""
         return self.lease is not None and self.lease.turn != self.offered_turn
+
+    @property
+    def sends_moves(self) -> bool:
+        """Whether the lease's latest holder knows the kind MOVED, and would not skip a new notice."""
+        if self.lease is None or PLACE_MARK not in self.marks:
+            return False
+        return self.marks.get(MOVES_MARK) == str(self.lease.turn)
 
     @property
     def newest(self) -> int:

@@ -35,6 +35,7 @@ from super_node.ledger.measurement.correction_commands import new_correction
 from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
+from super_node.ledger.measurement.push_commands import repeat_url_change
 from super_node.ledger.measurement.uptime import UNKNOWN, Measured, Outage, Timesheet, overlap_ms
 from super_node.ledger.money import doubts
 from super_node.ledger.money.journal import MISSING_ENTRIES, Transaction
@@ -116,7 +117,7 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     _take_terms(ledger, later, context)
     _take_records(ledger, later)
     _take_timesheets(ledger, later, context)
-    _take_pushes(ledger, later)
+    _take_pushes(ledger, later, context)
     _take_corrections(ledger, later)
     _take_periods(ledger, later, context)
     take_amendments(ledger, later.audit, later.corrections)
@@ -244,11 +245,13 @@ def _take_records(ledger: Ledger, later: Later) -> None:
             )
 
 
-def _take_pushes(ledger: Ledger, later: Later) -> None:
+def _take_pushes(ledger: Ledger, later: Later, context: Context) -> None:
     """The database may have a transfer or a retirement, but not yet its entries in the audit trail."""
     for entry in later.audit:
         if entry.action == pushes.AUDITED and entry.follower and entry.follower in ledger.followers.by_id:
             ledger.pushes.recover(entry.follower, entry.new)
+        if context.rules >= Rules.FORMER_DOMAINS:
+            repeat_url_change(ledger, entry)
     for name, job in list(ledger.pushes.jobs.items()):
         if ledger.timesheet_of(ledger.known(name)).retired:
             ledger.pushes.put(name, None)

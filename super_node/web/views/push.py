@@ -16,6 +16,7 @@ from super_node.ledger.measurement.push_commands import UNKNOWN_TOKEN
 from super_node.ledger.measurement.pushes import EVERY_S, LONGEST_S
 from super_node.operations import pushes
 from super_node.runtime.asking import OldRulesError
+from super_node.runtime.rules import Rules
 from super_node.security.users import hash_of
 from super_node.web import sessions
 from super_node.web.forms import Form, done, refusals, refuse, show
@@ -25,6 +26,7 @@ from super_node.web.routes import PUBLIC, Needs, Routes
 from super_node.web.visit import visit
 
 FAILURES_A_MINUTE = 120  # of each token, on each node; all of them are logged
+_LONGEST_HOST = 260  # a domain name and a port
 _NEEDS = Needs("FOLLOWER PUSH", "FOLLOWER INFO")
 _DOWN = ("down", "fail", "failed", "error")
 _PREVIEW = re.compile(  # in the User-Agent of a chat's link preview
@@ -42,10 +44,17 @@ def receive(token: str) -> Page:
         if _reports_failure():
             _receive_failure(hash_of(token))
         else:
-            visit.site.pushes.receive(hash_of(token), sessions.ask)
+            visit.site.pushes.receive(hash_of(token), sessions.ask, *_host())
     except OldRulesError:
         return refusal(UNKNOWN_TOKEN)
     return Page(200, TEXT, b"OK\n")
+
+
+def _host() -> list[str]:
+    """Return the argument from which the ledger learns whether the job uses a former web.url."""
+    if visit.site.status().rules < Rules.FORMER_DOMAINS:
+        return []
+    return [visit.http.headers.get("host", "")[:_LONGEST_HOST]]
 
 
 def _reports_failure() -> bool:
@@ -61,7 +70,7 @@ def _receive_failure(key: str) -> None:
     sessions.ask("~SPACING", key)  # an unknown token must cost only a read
     visit.site.limit.spend(("push", key), FAILURES_A_MINUTE)
     try:
-        sessions.ask("~PUSHDOWN", key)
+        sessions.ask("~PUSHDOWN", key, *_host())
     except OldRulesError:
         raise RefusedError("ERR status=down is not recorded until every node runs release 0.11.0") from None
 

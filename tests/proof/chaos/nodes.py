@@ -29,6 +29,7 @@ MAX_RSS_MB, MAX_DESCRIPTORS, MAX_THREADS = 200, 150, 50
 THREADS = {  # what every node must have, beside a dialer for each peer
     "MainThread", "raft-worker", "election", "heartbeat", "disk-watch", "ping", "meter", "ingress", "backup",
     "projector", "segment-preparer", "raft-accept", "clients-acceptor", "client-handler", "http",
+    "former-urls",
 }  # fmt: skip
 _STAMP = re.compile(r"^\d{4}-\d\d-\d\dT[\d:.]+Z")
 TIMING = {

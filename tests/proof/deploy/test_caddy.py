@@ -10,7 +10,7 @@ import pytest
 
 from super_node.cli.setup.caddy import CADDYFILE, IMPORT_LINE, INSTALLED_SITE, SERVICE, WANTED_SITE
 from super_node.security.authority import make_ca
-from super_node.server.caddy_site import CaddySite
+from super_node.server.caddy_site import UPDATE_FAILED, CaddySite
 from super_node.settings import Member
 from tests.proof.deploy.machine import Machine
 from tests.support.waiting import eventually
@@ -75,9 +75,9 @@ def test_the_check_names_what_is_in_the_way(machine: Machine) -> None:
 def test_the_site_follows_the_node_and_breaks_no_other(machine: Machine, tmp_path: Path, admin: str) -> None:
     ca = make_ca(tmp_path / "certs", "test").read_text()
 
-    def want(name: str, host: str = "::1") -> None:
+    def want(name: str, host: str = "::1", former: tuple[str, ...] = ()) -> None:
         member = Member(id=1, host=host, raft_port=1, client_port=2, http_port=3)
-        write(machine, WANTED_SITE, msgspec.json.encode(CaddySite(name, (member,), ca)).decode())
+        write(machine, WANTED_SITE, msgspec.json.encode(CaddySite(name, (member,), ca, former)).decode())
 
     def serves(name: str) -> bool:
         return f"Location: https://{name}/" in visit(machine, f"http://{name}")
@@ -91,6 +91,9 @@ def test_the_site_follows_the_node_and_breaks_no_other(machine: Machine, tmp_pat
     assert machine.type(f"cat {CADDYFILE}") == f"{others}\n{IMPORT_LINE}"
     assert serves(NAME)
     assert visit(machine, "https://unknown.example.org") == ""
+    want("pay.example.org", former=(NAME, "shop.example.org"))
+    eventually(lambda: serves("pay.example.org") and serves(NAME), "the new name beside the former name")
+    assert visit(machine, "https://shop.example.org").endswith("shop")
     want("pay.example.org")
     eventually(lambda: serves("pay.example.org") and not serves(NAME), "the new name")
     eventually(lambda: "inactive" in machine.attempt(f"systemctl is-active {SERVICE}")[1], "the update's end")
@@ -99,7 +102,7 @@ def test_the_site_follows_the_node_and_breaks_no_other(machine: Machine, tmp_pat
     for wrong in (("shop.example.org",), (f"a.org {NAME}",), (NAME, "a:1 https://b")):
         want(*wrong)
         eventually(lambda: machine.type(f"systemctl is-failed {SERVICE}"), "the refusal")
-        machine.type("systemctl reset-failed")
+        machine.type(f"systemctl reset-failed; runuser -u anna -- test -e {UPDATE_FAILED}")
         assert machine.type(f"cat {INSTALLED_SITE}") == installed
     machine.shut_down()
     machine.boot()
@@ -107,3 +110,34 @@ def test_the_site_follows_the_node_and_breaks_no_other(machine: Machine, tmp_pat
     assert serves("pay.example.org")
     want(NAME)
     eventually(lambda: serves(NAME), "an update after the boot")
+    eventually(lambda: machine.type(f"test ! -e {UPDATE_FAILED}") == "", "the end of the problem")
+
+
+def test_the_caddyfile_may_use_the_variables_of_the_service(machine: Machine, tmp_path: Path) -> None:
+    write(machine, CADDYFILE, "{\nemail {$ACME_EMAIL}\ndefault_sni {$SNI}\n}\n:80 {\nroot * {$ROOT}\n}")
+    assert "EnvironmentFile=" in call(machine, CHECK)
+    machine.type("mkdir /etc/systemd/system/caddy.service.d")
+    unit = (
+        '[Service]\nEnvironment="OTHER=a b" ACME_EMAIL=a@example.org\n'
+        "EnvironmentFile=-/etc/missing\nEnvironmentFile=/etc/caddy.env\n"
+    )
+    write(machine, Path("/etc/systemd/system/caddy.service.d/variables.conf"), unit)
+    write(machine, Path("/etc/caddy.env"), "# SNI=\nSNI = 'a.example.org'\nROOT=\"/var/tmp\"\n")
+    machine.type("chmod 600 /etc/caddy.env; systemctl daemon-reload")
+    assert call(machine, CHECK) == ""
+    member = Member(id=1, host="::1", raft_port=1, client_port=2, http_port=3)
+    site = CaddySite(NAME, (member,), make_ca(tmp_path / "certs", "test").read_text())
+    write(machine, WANTED_SITE, msgspec.json.encode(site).decode())
+    assert call(machine, "install()") == "", machine.type("journalctl -n 30")
+
+
+def test_the_check_asks_the_endpoint_that_decides_about_certificates(machine: Machine) -> None:
+    options = "{\non_demand_tls {\nask http://127.0.0.1:5555/ask\n}\n}\n"
+    endpoint = (
+        "http://127.0.0.1:5555 {\n@known query domain=pay.example.org\nrespond @known 200\nrespond 403\n}"
+    )
+    write(machine, CADDYFILE, options + endpoint)
+    assert call(machine, CHECK) == ""  # the endpoint does not run yet
+    machine.type("systemctl start caddy")
+    assert "on_demand_tls" in call(machine, CHECK)
+    assert call(machine, "check('https://pay.example.org')") == ""

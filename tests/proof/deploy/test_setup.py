@@ -117,6 +117,30 @@ def test_the_sandboxed_node_renews_while_it_runs_and_after_a_reboot(internet: In
         assert host.type("systemctl --failed --no-legend") == ""
 
 
+def test_pushes_reach_a_former_domain_and_a_failed_update_of_caddy_is_a_problem(
+    internet: Internet, host: Host
+) -> None:
+    def is_reported() -> bool:
+        return '"caddy_failed"' in host.attempt("super-node status --json")[1]
+
+    new_domain = f"pay.{DOMAIN}"
+    internet.point(new_domain, host.address)
+    host.type(SETUP)
+    host.type("printf 'name,owner,email\\nbarn,Ann,ann@example.org\\n' > /tmp/fleet.csv")
+    host.type("super-node fleet apply /tmp/fleet.csv")
+    push_url = re.findall(r"https://\S+/push/\w+", host.type("super-node fleet push barn"))[0]
+
+    host.type("cp /etc/caddy/Caddyfile /tmp; echo 'import /missing' >> /etc/caddy/Caddyfile")
+    host.type(f"super-node settings set web.url https://{new_domain}")
+    eventually(is_reported, "the problem")
+    host.type("cp /tmp/Caddyfile /etc/caddy; super-node update-caddy")
+    eventually(lambda: not is_reported(), "the end of the problem")
+
+    eventually(lambda: fetch(host, f"https://{new_domain}/health/live"), "the new domain")
+    assert fetch(host, push_url) == "OK"
+    internet.mailed("ann@example.org", f"replace {SITE} with https://{new_domain}", 240)
+
+
 def test_join_names_a_firewall_in_either_direction(internet: Internet, host: Host) -> None:
     host.type(SETUP)
     new, line = internet.machine("paris"), steps.invitation(host)

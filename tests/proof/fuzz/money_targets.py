@@ -150,6 +150,9 @@ FOLLOWER PUSH job TOKEN {HASH} EVERY 1h GRACE 5m
 ~PUSHDOWN {HASH}
 ~INGRESS http://proxy 1000
 ~INGRESS http://proxy
+~PUSH {HASH} proxy
+~FORMERURL http://proxy 1000
+~FORMERURL http://proxy
 FLEET POST a title text
 FLEET POSTS""",
     f"""

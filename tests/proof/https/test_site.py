@@ -153,3 +153,20 @@ def test_certificates_are_obtained_and_renewed_only_for_visitors(
     second = certificate()
     eventually(lambda: time.time() > ssl.cert_time_to_seconds(second["notAfter"]) + 2, "its expiry", 30)
     assert certificate() != second
+
+
+def test_a_former_domain_serves_only_pushes(internet: Internet, tmp_path: Path) -> None:
+    node = Upstream(1, Authority(tmp_path / "certs"))
+    former_urls = [f"https://{OTHER_NAME}/fleet", f"https://{OTHER_NAME}", f"https://{NAME}/a", "https://["]
+    write_site(tmp_path, NAME, [node.member], 1, (tmp_path / "certs/ca.pem").read_text(), former_urls)
+    internet.start_authority()
+    internet.start_caddy(tmp_path / "caddy/Caddyfile")
+    try:
+        assert echo(internet, "GET /")["Host"] == NAME
+        for request in ("GET /push/0a1b?status=up", "POST /fleet/push/0a1b", "GET /push/-/test"):
+            assert echo(internet, request, name=OTHER_NAME)["Host"] == OTHER_NAME
+        for request in ("GET /", "GET /jobs/1/0a1b", "GET /services/barn/push"):
+            status, body = internet.ask(request, OTHER_NAME)
+            assert status == 404 and NAME.encode() in body
+    finally:
+        node.stop()

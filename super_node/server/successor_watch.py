@@ -18,7 +18,7 @@ import msgspec
 from super_node.commands import RefusedError
 from super_node.ledger.lineage import AT_WEB_URL, IN_MONGODB, Lineage, Successor
 from super_node.operations.diagnosis import superseded
-from super_node.operations.lineage import find_relative
+from super_node.operations.lineage import HangingHandshakeError, find_relative
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.runtime.asking import Asker
@@ -27,6 +27,7 @@ from super_node.security.quiet_log import QuietLog
 from super_node.server.notifier import MailingNode
 from super_node.status import why_no_quorum
 from super_node.status.problems import Problem
+from super_node.web.url_probe import LONGEST_PAUSE_S
 
 log = logging.getLogger(__name__)
 
@@ -68,6 +69,7 @@ class SuccessorWatch:
             self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Known)
         self._found: Successor | None = None  # by this node
         self._ask_at = 0.0
+        self._handshake_at = 0.0  # after a handshake has hung, a node without a leader waits until then
         self._warnings = QuietLog(log, interval_s=600)
 
     def run(self, stopping: threading.Event) -> None:
@@ -113,14 +115,15 @@ class SuccessorWatch:
 
         if not known.url or not known.lineage.secret:
             return None
-        if not self._is_answered_by_another() and not why_no_quorum(self._node.status()):
-            return None
-        if now < self._ask_at:
+        is_cut_off = bool(why_no_quorum(self._node.status())) and now >= self._handshake_at
+        if now < self._ask_at or not (is_cut_off or self._is_answered_by_another()):
             return None
         self._ask_at = now + PAUSE_S
         try:
             relative = find_relative(known.url, known.lineage.secret)
-        except OSError:
+        except OSError as error:
+            if isinstance(error, HangingHandshakeError):
+                self._handshake_at = now + LONGEST_PAUSE_S
             return None
 
         if relative is None or relative.cluster_id in (known.cluster_id, *known.lineage.overruled):

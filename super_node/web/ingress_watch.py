@@ -39,6 +39,13 @@ IDLE_PAUSES = 6  # between two tests while they pass and no service pushes
 LOOK_S = 0.5  # how often the thread checks whether this node has become the leader
 # Automatic renewal begins when about a third of a certificate's lifetime is left.
 RENEWAL_OVERDUE = 1 / 6
+# A successor from a backup of 0.11.0 cannot prove what it is, and a predecessor is not superseded while it
+# has the domain.
+_IF_REPLACED = (
+    "Another server answers there. If this cluster has been restored elsewhere, stop its nodes, and leave "
+    "the DNS record alone. If this is the restored cluster, stop the old machines. If this is a drill, "
+    "ignore this problem"
+)
 
 
 def pause_s(site: Site) -> float:
@@ -153,6 +160,8 @@ class IngressWatch:
             fix = _fix(self._site.settings, self._site.status())
             if fault.is_handshake:
                 fix = _handshake_fix(probe.backoff.wait_s, fix)
+            if fault.is_stranger:
+                fix = f"{_IF_REPLACED}. {fix}"
             detail = f"{url}{TEST_PATH}: {fault.text}"
             found.append(Problem(code=Code.SITE_DOWN, text="web.url does not answer", detail=detail, fix=fix))
         return found

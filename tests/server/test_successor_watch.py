@@ -18,7 +18,8 @@ from super_node.settings import Settings, settings_from
 from super_node.status.problems import Code, Problem, distinct
 from tests.support.local_cluster import LocalCluster
 from tests.support.local_network import CLUSTER_ID, LocalNetwork
-from tests.support.services import page, service
+from tests.support.services import page, service, silence
+from tests.support.waiting import eventually
 
 SECRET = "5e" * 32
 
@@ -136,6 +137,19 @@ def test_a_node_that_restarts_without_a_quorum_finds_the_successor(old: OldNode)
     old.start()
     assert old.look() == ["superseded"]
     assert old.cluster.machine.ledger.lineage.successor is None
+
+
+def test_a_node_without_a_quorum_rarely_repeats_a_handshake_that_hangs(
+    old: OldNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("super_node.operations.lineage.TIMEOUT_S", 0.05)
+    old.has_quorum = old.is_answered_by_another = False
+    with service(silence) as proxy:
+        old.settings = settings_from({"web": {"url": proxy.url("https")}})
+        while old.now < 3600:
+            old.look()
+        eventually(lambda: len(proxy.requests) >= 2, "the requests")
+        assert len(proxy.requests) == 2
 
 
 def test_no_other_problem_gives_advice_beside_it(old: OldNode) -> None:

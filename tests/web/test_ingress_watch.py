@@ -228,6 +228,14 @@ def test_it_knows_whether_another_server_answers(tmp_path: Path) -> None:
     assert not is_another(untrusted.url("https")) and not is_another(None)
 
 
+def test_before_it_asks_for_the_domain_it_says_that_the_cluster_may_have_been_restored() -> None:
+    world = World()
+    with service(page(b"theirs")) as server:
+        assert world.codes(server.url()) == ["site_down"]
+    fix = world.watch.problems()[0].fix
+    assert fix.index("restored elsewhere, stop its nodes") < fix.index("Check the reverse proxy")
+
+
 def test_a_new_leader_does_not_wait_for_the_next_pause() -> None:
     world, stopping = World(), threading.Event()
     world.site.status = lambda: status(role="leader", leader_id=1, last_log_index=5)

@@ -87,7 +87,7 @@ _FORMER = Template("""\
 		# A former domain serves only the jobs that still push to it.
 		@former {
 			host $names
-			not path_regexp /push/([^/]+|-/test)$$
+			not path_regexp /push/([^/]+|-/test|-/lineage)$$
 		}
 		respond @former "This site has moved to https://$name" 404
 

@@ -50,7 +50,7 @@ from super_node.web.wsgi import Rest, Segment, decoded_path, environ_of
 MOST_REQUESTS, MOST_UPLOADED = 128, 4
 _OF_MONITORS = ("/metrics", "/status")
 _INSTANT = ("/health/", "/static/")  # these never wait, and must be answered however busy the node is
-_PUSH_BELOW_PATH = re.compile(r".+(/push/(?:[0-9a-f]{48}|-/test))")
+_PUSH_BELOW_PATH = re.compile(r".+(/push/(?:[0-9a-f]{48}|-/test|-/lineage))")
 _UNKNOWN = "monitoring.unknown"
 
 log = logging.getLogger(__name__)

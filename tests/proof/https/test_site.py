@@ -163,7 +163,12 @@ def test_a_former_domain_serves_only_pushes(internet: Internet, tmp_path: Path) 
     internet.start_caddy(tmp_path / "caddy/Caddyfile")
     try:
         assert echo(internet, "GET /")["Host"] == NAME
-        for request in ("GET /push/0a1b?status=up", "POST /fleet/push/0a1b", "GET /push/-/test"):
+        for request in (
+            "GET /push/0a1b?status=up",
+            "POST /fleet/push/0a1b",
+            "GET /push/-/test",
+            "GET /push/-/lineage",
+        ):
             assert echo(internet, request, name=OTHER_NAME)["Host"] == OTHER_NAME
         for request in ("GET /", "GET /jobs/1/0a1b", "GET /services/barn/push"):
             status, body = internet.ask(request, OTHER_NAME)

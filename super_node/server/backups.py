@@ -11,7 +11,7 @@ import logging
 import threading
 import time
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import closing, suppress
 from itertools import takewhile
 from pathlib import Path
 from queue import SimpleQueue
@@ -33,6 +33,7 @@ from super_node.status.problems import Code, Problem
 log = logging.getLogger(__name__)
 
 CHECK_S = 5.0
+_STARTING_S = 0.1  # how often a starting node is asked for its cluster's id
 GAP_S = 30.0  # between two backups
 LONGEST_GAP_S = 600.0  # the gap doubles with each failure, because each attempt may cost a snapshot
 EXTRAS = 10
@@ -70,6 +71,12 @@ class AutomaticBackups:
 
     def run(self, stopping: threading.Event) -> None:
         """Make each backup that is due, until the node stops."""
+        for _ in range(int(CHECK_S / _STARTING_S)):
+            if self._parts.board.current.cluster_id or stopping.wait(_STARTING_S):
+                break
+        with suppress(StorageError, OSError):  # the first step reports it
+            self._find_newest()
+
         pause_s = CHECK_S
         while not stopping.wait(pause_s):
             pause_s = self.step()
@@ -129,17 +136,24 @@ class AutomaticBackups:
         )
         log.warning("%s", self._failure.sentence())
 
+    def _find_newest(self) -> None:
+        """Read the directory, so that a restarted node reports its backups. Raises OSError."""
+        status = self._parts.board.current
+        if not status.cluster_id or not self.directory.is_dir():
+            return
+        own = Origin(status.cluster_name, status.cluster_id)
+        self._daily = retention.newest_intact(self.directory, own, DAILY, self._wall())
+        extra = retention.newest_intact(self.directory, own, EXTRA, self._wall())
+        self.newest = max(filter(None, (self._daily, extra)), default=None)
+        self._find_foreign()
+
     def _due(self) -> str | None:
         """Return the kind of backup that is due, if any."""
         status = self._parts.board.current
         if not status.cluster_id:
             return None
-        if self.newest is None and self.directory.is_dir():
-            own = Origin(status.cluster_name, status.cluster_id)
-            self._daily = retention.newest_intact(self.directory, own, DAILY, self._wall())
-            extra = retention.newest_intact(self.directory, own, EXTRA, self._wall())
-            self.newest = max(filter(None, (self._daily, extra)), default=None)
-            self._find_foreign()
+        if self.newest is None:
+            self._find_newest()
         elif self._foreign and not Path(self._foreign).exists():
             self._find_foreign()
         if why_not_ready(status):

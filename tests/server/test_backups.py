@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -192,3 +193,12 @@ def test_a_superseded_cluster_adds_no_backup_and_deletes_none(world: World) -> N
     for _ in range(3):
         world.step(DAY_S)
     assert world.files() == before
+
+
+def test_a_restarted_node_reports_its_newest_backup_before_its_first_step(world: World) -> None:
+    world.step()
+    world.forget()
+    stopping = threading.Event()
+    stopping.set()
+    world.backups.run(stopping)
+    assert world.backups.newest.file == world.files()[0]

@@ -171,7 +171,7 @@ NOTICE LINK u 0000000000000000000000000000000000000000000000000000000000000000 u
 FOLLOWER PUSH rpc TOKEN 0000000000000000000000000000000000000000000000000000000000000000
 FOLLOWER PUSH no OFF / NOTICE FAILING 0 / FOLLOWER SET tls OWNER a / NOTICE PAYMENTS 0 p
 SETTINGS SET web.public true / SETTINGS SHOW / SETTINGS SECRETS / LOGIN PROPOSALS / LOGIN DECIDE 1 REJECT
-NODE SITE 1 Bern / NODE SITES
+NODE SITE 1 Bern / NODE SITES / NODE OVERRULE a
 NODE INVITE abababababababababababababababababababababababababababababababab 60 0
 MONEY PAGE p 0 / PLAN SHOW 2026-01 / MONEY BOOK / MONEY PAYOUT p / MONEY APPROVE p a / {export}
 MONEY CONFIRM {payment} / MONEY REOPEN {payment} a / OWNER SET left / OWNER UNSETTLED left / OWNER ERASE left
@@ -186,7 +186,8 @@ ACCOUNT = "a@example.org"
 SET_PLAN = f"PLAN SET 2026-01 {as_json(PlanFile(plan=as_json(PLAN)))}"
 # These need a membership change, a fault or a users file, which the scenario does not have.
 NOT_PROVOKED = {
-    "projection: rewrite_index",  # tests/database/test_projector.py
+    *("projection: rewrite_index", "projection: ignored_ttl_days"),  # tests/database/test_projector.py
+    "NODE OVERRULE: OK",  # tests/ledger/test_lineage.py
     *(f"RAFT {word}: OK" for word in ("ADD", "PROMOTE", "REMOVE", "TRANSFER")),
     *("RAFT SNAPSHOT: ERR", "RAFT BACKUP: BUSY", "FLEET TEST: BUSY", "MONEY APPROVE: OK"),
     "FLEET TESTALL: BUSY",

@@ -57,7 +57,8 @@ SETTINGS = settings_from({"payouts": PLAN | {"payer_name": "Net", "payer_iban": 
 FAULTS = {"": 12, "client": 2, "restart": 3, "restore": 1, "restore cut short": 2}  # weights
 NOT_IN_A_REHEARSAL = "rehearse_a_restore", "back_up"
 REFUSALS = ClusterError, PaymentFileError
-# Even the few examples of `make test` must have these.
+FEWEST_EXAMPLES = 10  # Hypothesis draws on the constants in the source, so any change may give other examples
+# Even the fewest examples must have these.
 COMMON_CASES = (
     "payouts with back pay", "payouts of what is owed", "abandoned payouts", "undone", "repeated exports",
     "confirmations", "returns", "adjustments", "moves", "transfers", "migrated balances", "fault: restart",
@@ -612,7 +613,7 @@ def run_examples(server: EmbeddedServer, number: int, office: type[FaultyOffice]
 
 @pytest.mark.timeout(420)  # all examples take over a minute of CPU, and six workers share the cores
 def test_the_books_agree_with_the_model_after_every_step(server: EmbeddedServer) -> None:
-    cases = run_examples(server, examples(40))
+    cases = run_examples(server, max(examples(40), FEWEST_EXAMPLES))
     assert [each for each in COMMON_CASES if not cases[each]] == []
 
 

@@ -140,13 +140,24 @@ def read_later(
     raise InUseError(f"a cluster is writing to MongoDB's database {settings.name}: stop its nodes first")
 
 
-def stored_retention_days(settings: DatabaseSettings) -> int:
-    """Return for how many days the database keeps turns; 0 if it is unused, or MongoDB does not answer."""
+class StoredLedger(NamedTuple):
+    """Whose ledger a database has, and for how many days it keeps turns."""
+
+    cluster_id: str = ""
+    retention_days: int = 0
+
+
+def stored_ledger(settings: DatabaseSettings, cluster_name: str) -> StoredLedger:
+    """Return the defaults if the database has no cluster of this name, or MongoDB does not answer."""
     try:
         with new_client(settings.uri) as client:
-            return retention_days(client.get_database(settings.name, read_preference=Primary()))
+            database = client.get_database(settings.name, read_preference=Primary())
+            checkpoint = database["projection"].find_one({"_id": cluster_name})
+            if checkpoint is None:
+                return StoredLedger()
+            return StoredLedger(str(checkpoint.get("cluster_id") or ""), retention_days(database))
     except (DatabaseConfigError, PyMongoError):
-        return 0
+        return StoredLedger()
 
 
 def _seconds_to_wait(checkpoint: Document, policy: Policy | None) -> float:

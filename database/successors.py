@@ -24,3 +24,8 @@ def succeeds(cluster_id: str, other_id: str) -> bool:
         return 0 < (int(cluster_id, 16) - int(other_id, 16)) % _IDS <= _NEAR
     except ValueError:  # somebody has edited the checkpoint
         return False
+
+
+def are_related(cluster_id: str, other_id: str) -> bool:
+    """Whether both are the same cluster, or one came from the other."""
+    return cluster_id == other_id or succeeds(cluster_id, other_id) or succeeds(other_id, cluster_id)

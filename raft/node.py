@@ -313,6 +313,7 @@ class RaftNode:
 
     def watch_elections(self) -> None:
         """Run the election thread: call start_election when the election timeout expires (paper 5.2)."""
+        self._opened().successor_watch.wait_for_first_look()
         self._election.run(lambda: self.start_election())
 
     def watch_heartbeats(self) -> None:

@@ -1016,7 +1016,8 @@ commands:
         (string) JSON with `settings` (each has `key`, `value`, `source`, `user` and `at`) and `differing` (each has a `member`, and the
         `keys` for which its config.yaml does not count). `calendar_pending` is true until the periods follow a new
         `payouts.period` or `payouts.timezone`. `PLAN SHOW` has the plan in force. Since 0.12.0, `former_urls` has each former
-        `web.url` that services still push to, as `url` and the number of `jobs`
+        `web.url` that services still push to, as `url` and the number of `jobs`. `upgraded` is true if the cluster began before
+        0.11.0. `superseded` is present only while the cluster has that problem
   SETTINGS SECRETS: *settings_show
 
   NODE INVITE:

@@ -51,6 +51,8 @@ _SOME_FOLLOWERS = ("FOLLOWER", "LIST", "0", "COUNT", "100")
 
 def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[str]:
     """Return the setup steps that remain, as commands for this config.yaml."""
+    if cluster.having(Code.SUPERSEDED):
+        return []
     found = []
     for report in cluster.nodes:
         label = node_label(cluster.sites, report.member.id)

@@ -22,6 +22,8 @@ from super_node.status.problems import Code, Problem
 
 MAX_CA_BYTES = 256 << 10  # more than a system's bundle of CAs
 DIGEST = "sha256:"  # begins the value of a larger checks.ca
+NOT_SHOWN = (CA, "checks.reference")  # one is long, and the other may hold a secret
+_SHOWN_CHARACTERS = 200
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----\n")
 
 
@@ -72,12 +74,11 @@ def disagreements(ledger: Ledger, keys: Iterable[str]) -> dict[str, list[list[st
 
 
 def config_problems(ledger: Ledger, settings: Settings) -> list[Problem]:
-    """Return a problem if the members differ. It has no values, because a URL may hold a secret."""
+    """Return a problem if the members differ."""
     keys = [key for key in CLUSTER_KEYS if settings.database.enabled or not key.startswith("database.")]
     details = []
     for key, groups in disagreements(ledger, keys).items():
-        names = [", ".join(site_of(ledger, member) or member for member in group) for group in groups]
-        details.append(f"{key} ({' / '.join(names)})")
+        details.append(f"{key} ({' / '.join(_describe(ledger, key, group) for group in groups)})")
     if not details:
         return []
     problem = Problem(
@@ -87,3 +88,9 @@ def config_problems(ledger: Ledger, settings: Settings) -> list[Problem]:
         fix="Give these keys the same value on every node, and restart each node that you have changed",
     )
     return [problem]
+
+
+def _describe(ledger: Ledger, key: str, members: list[str]) -> str:
+    names = ", ".join(site_of(ledger, member) or member for member in members)
+    value = recorded_values(ledger).get(members[0], {}).get(key, "")
+    return names if key in NOT_SHOWN else f"{names}: {value[:_SHOWN_CHARACTERS]}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from super_node.checks.rounds import Tester
+from super_node.commands import Words
 from super_node.fleet.board import BoardScan
 from super_node.fleet.config_files import ConfigFiles
 from super_node.fleet.health_checks import HealthChecks
@@ -38,6 +39,7 @@ class Fleet:
     ) -> None:
         self._parts = parts
         self._state = parts.core.state
+        self.first_commands: Callable[[], list[Words]] = list  # see server/successor_watch.py
         self.health_checks = HealthChecks(parts, tester, ping)
         self._config_files = ConfigFiles(settings, parts)
         self.intervals = IntervalKeeper(settings, parts, self.health_checks, self._config_files, ping)
@@ -51,7 +53,7 @@ class Fleet:
 
     def became_leader(self, now: float, at_ms: int) -> None:
         """Propose the first entry of this leadership, before any client's command."""
-        self.intervals.begin_leadership(now, at_ms)
+        self.intervals.begin_leadership(now, at_ms, self.first_commands())
 
     def stepped_down(self) -> None:
         """Discard what belonged to the leadership that has ended."""

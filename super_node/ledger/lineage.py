@@ -14,6 +14,18 @@ from super_node.commands import RefusedError
 AT_WEB_URL, IN_MONGODB = "web.url", "MongoDB"
 SUPERSEDED, OVERRULED = "superseded", "overruled"  # the actions in the audit trail
 
+REFUSAL = (
+    "this cluster is superseded: it has been restored elsewhere, so it pays and notifies nobody. Use the "
+    "restored cluster; `status` has the details"
+)
+# A superseded cluster refuses these commands. Without NOTICE LIST, a notifier of any release only alerts.
+# The commands that also return an existing payout or claim refuse only where they would change something.
+REFUSED_COMMANDS = frozenset((
+    b"MONEY ADJUST", b"MONEY MOVE", b"MONEY APPROVE", b"MONEY TOKEN", b"MONEY PREPARE", b"MONEY EXPORT",
+    b"MONEY CONFIRM", b"MONEY RETURN", b"MONEY REOPEN", b"MONEY BANK", b"MONEY RECONCILE",
+    b"REWARD PAID", b"REWARD SETTLE", b"NODE INVITE", b"NOTICE LIST",
+))  # fmt: skip
+
 
 class Successor(msgspec.Struct, frozen=True):
     """restored_at: as in Lineage; 0 if it is not known. place: AT_WEB_URL or IN_MONGODB."""
@@ -45,9 +57,3 @@ class Lineage(msgspec.Struct, frozen=True):
         """Raise RefusedError if another cluster has the books."""
         if self.successor is not None:
             raise RefusedError(f"ERR {REFUSAL}")
-
-
-REFUSAL = (
-    "this cluster is superseded: it has been restored elsewhere, so it pays and notifies nobody. Use the "
-    "restored cluster; `status` has the details"
-)

@@ -154,6 +154,8 @@ def _described(ledger: Ledger, context: Context, *, with_secrets: bool) -> bytes
         "calendar_pending": _is_calendar_pending(ledger),
         "upgraded": bool(ledger.upgraded_at),
     }
+    if ledger.lineage.successor is not None:
+        described["superseded"] = True
     if context.rules >= Rules.FORMER_DOMAINS:
         used = ledger.pushes.jobs_by_former_url()
         described["former_urls"] = [{"url": url, "jobs": jobs} for url, jobs in sorted(used.items())]

@@ -823,6 +823,9 @@ class Ledger:
         self.own_claims.restored(self.claims.own.values())
         self.periods.restored()
         self.books.restored()
+        turns = self.intervals.open.turns if self.intervals.open and self.intervals.verdict is None else {}
+        if any(data is None and name not in self.followers.by_id for name, data in turns.items()):
+            raise InvariantError("the open interval has a turn of an unknown follower")
         self.intervals.coming, self.intervals.silent_and_gone = self.intervals.derived(self.followers)
         self.outbox.restored(self.followers.in_order)
         self.check()

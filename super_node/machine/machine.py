@@ -36,6 +36,7 @@ from super_node.commands import (
 )
 from super_node.ledger import lineage_commands, node_invitation_commands, settings_commands, sites  # noqa: F401
 from super_node.ledger.enrollment import audit_commands, owner_commands, request_commands, roster, services  # noqa: F401
+from super_node.ledger.lineage import REFUSED_COMMANDS
 from super_node.ledger.measurement import away, correction_commands  # noqa: F401
 from super_node.ledger.measurement.push_commands import catch_up_with_url
 from super_node.ledger.measurement.pushes import Ingress
@@ -165,6 +166,8 @@ class Machine:
 
     def _with_ledger(self, found: Command, words: Words) -> Reply:
         self.ledger.events.worked_on += 1
+        if found.name in REFUSED_COMMANDS:
+            self.ledger.lineage.require_not_superseded()
         if self._actor is not UNNAMED and self._actor.owner and found.reach is Reach.FOLLOWER:
             owner_commands.require_own(self.ledger, self._actor.owner, words[2])
         reply: Reply = found.function(self.ledger, self.context(), words)

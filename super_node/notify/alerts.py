@@ -40,6 +40,7 @@ _NAMES: dict[str, str] = {
 # While the key lasts, nobody knows whether the problems with these codes and the same subject are over.
 _HIDES: dict[str, tuple[Code, ...]] = {
     Code.NO_LEADER: (
+        Code.SUPERSEDED,  # so a separate notifier stays silent once the nodes have been stopped
         *(Code.DATABASE_UNREACHABLE, Code.DATABASE_BLOCKED, Code.DATABASE_BEHIND),
         *(Code.SITE_DOWN, Code.SITE_CERTIFICATE, Code.CLOCKS_DIFFER, Code.USERS_DIFFER),
         *(Code.UNMEASURED, Code.INTERVALS_EXCUSED, Code.HEARTBEAT_FAILING),

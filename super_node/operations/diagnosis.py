@@ -10,6 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -25,8 +26,15 @@ from super_node.settings.managed import ManagedMachine, managed_machine
 from super_node.status import ENDS_SOON_DAYS, LOW_DISK_BYTES
 from super_node.status.problems import Code, Problem
 
+if TYPE_CHECKING:  # `status` must start quickly
+    from super_node.ledger.points.claims import PayoutRecord
+
 MAX_DATABASE_LAG = 50_000  # rows: more than one interval queues for MongoDB
 _CLOCK_TOLERANCE_S = 4
+_NAMED_PAYOUTS = 3
+_IF_RESTORED = (
+    "If the cluster has already been restored elsewhere, keep these nodes and their `notify` stopped"
+)
 _DATABASE_BLOCKED = {
     "refused": ("MongoDB rejects the leader's writes", "The leader's log has the cause"),
     "foreign": (
@@ -81,25 +89,43 @@ def diagnose(cluster: ClusterFacts, now_s: float) -> list[Problem]:
     return found
 
 
-def superseded(successor: Successor, since: int, settings: Settings) -> Problem:
-    """Return the problem of a cluster that has been restored elsewhere."""
+def superseded(
+    successor: Successor, since: int, settings: Settings, payouts: Sequence[PayoutRecord]
+) -> Problem:
+    """Return the problem of a cluster that has been restored elsewhere. payouts: its own."""
     machine = managed_machine(settings)
-    stop = "Stop the node on each machine of this old cluster, and keep it from starting again"
+    hosts = ", ".join(dict.fromkeys(member.host for member in settings.cluster.nodes))
+    place = "has taken over MongoDB" if successor.place == IN_MONGODB else "answers at web.url"
+    detail = (
+        f"a cluster that was restored from its books {place}. So the old cluster, on {hosts}, makes no more "
+        "payouts, payment files, mails, heartbeats or backups. It deletes nothing"
+    )
+
+    steps = []
+    if latest := _latest_payouts(payouts):
+        steps.append(
+            "First check that `payouts` on the restored cluster lists the latest payouts of this one: "
+            f"{latest}. If one is missing, it would be paid again: see docs/operating/backup.md"
+        )
+    stop = "Stop any separate `notify`, and the node on each machine of this old cluster, for good"
     if machine is not None and machine.is_service:
         stop += ": `sudo systemctl disable --now super-node@N`, with the node's id for N"
-    hosts = ", ".join(dict.fromkeys(member.host for member in settings.cluster.nodes))
     words = ("cli", "NODE", "OVERRULE", successor.cluster_id)
     overrule = machine.command(*words) if machine else " ".join((PROGRAM, *words))
-    place = "has taken over MongoDB" if successor.place == IN_MONGODB else "answers at web.url"
-    return Problem(
-        code=Code.SUPERSEDED,
-        since=since,
-        text="This cluster is superseded, and must be stopped",
-        detail=f"a cluster that was restored from its books {place}. So the old cluster, on {hosts}, makes "
-        "no more payouts, payment files, mails, heartbeats or backups. It deletes nothing",
-        fix=f"{stop}. Do not point the domain back at it. Only if the restored cluster was a mistake and has "
-        f"paid nobody, stop that one instead, and run `{overrule}` here",
-    )
+    steps += [
+        stop,
+        "Do not point the domain back at it",
+        "Only if the restored cluster was a mistake and has paid nobody, stop that one instead, and run "
+        f"`{overrule}` here",
+    ]
+    text = "This cluster is superseded, and must be stopped"
+    return Problem(code=Code.SUPERSEDED, since=since, text=text, detail=detail, fix=". ".join(steps))
+
+
+def _latest_payouts(payouts: Sequence[PayoutRecord]) -> str:
+    standing = [payout for payout in payouts if payout.undone is None]
+    standing.sort(key=lambda payout: payout.begun_at, reverse=True)
+    return ", ".join(f"{it.name} ({utc_minute(it.begun_at)})" for it in standing[:_NAMED_PAYOUTS])
 
 
 def rejected(sites: Sites, node: int, refusal: str, fix: str = "") -> Problem:
@@ -162,7 +188,7 @@ def _availability(cluster: ClusterFacts) -> Iterator[Problem]:
             code=Code.NO_LEADER,
             text="No leader with a quorum",
             detail=f"{cluster.no_leader}. Writes fail, and nothing is measured",
-            fix=_fix_no_leader(cluster),
+            fix=f"{_fix_no_leader(cluster)}. {_IF_RESTORED}",
         )
     rejections = []
     for node in cluster.nodes:

@@ -106,6 +106,7 @@ class Shared(msgspec.Struct, frozen=True):
     differing: list[_Differing] = []
     calendar_pending: bool = False
     upgraded: bool = False
+    superseded: bool = False  # see ledger/lineage.py
     former_urls: list[_FormerUrl] | None = None  # None until every node is upgraded
 
     @property

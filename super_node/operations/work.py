@@ -109,7 +109,7 @@ class Task(NamedTuple):
 
 
 def decode_facts(reply: str) -> WorkFacts | None:
-    """Decode the reply to NOTICE WORK. It has no facts during an upgrade, or while a payout is booked."""
+    """Decode the reply to NOTICE WORK. It has no facts in an upgrade, during booking, or when superseded."""
     facts: WorkFacts | None = msgspec.json.decode(reply, type=WorkFacts | None)
     return facts
 

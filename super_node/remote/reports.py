@@ -46,6 +46,14 @@ _JUDGED_HERE = (
 )
 
 
+def problems_in(info: dict[str, str]) -> list[Problem]:
+    """Return the problems in a node's RAFT INFO."""
+    try:
+        return msgspec.json.decode(info.get("problems", "[]"), type=list[Problem])
+    except msgspec.DecodeError:
+        return []
+
+
 class NodeReport(msgspec.Struct, frozen=True):
     """One node's reply to RAFT INFO (`info`), or why there is none (`problem` in words, and `failure`)."""
 
@@ -66,10 +74,7 @@ class NodeReport(msgspec.Struct, frozen=True):
 
     def problems(self) -> list[Problem]:
         """Return the node's own list. Releases before 0.11.0 have none."""
-        try:
-            return msgspec.json.decode(self.info.get("problems", "[]"), type=list[Problem])
-        except msgspec.DecodeError:
-            return []
+        return problems_in(self.info)
 
     def sites(self) -> dict[int, str]:
         """Return the site names that the node knows."""

@@ -142,6 +142,7 @@ class Assembly:
                 lambda: self.ingress_watch.is_answered_by_another,
                 lambda: self.projector.successor_id,
             )
+            node.fleet.first_commands = self.successor_watch.due_commands
             self.notifier = NotifierSupervisor(
                 node, self._directory, self.clients.asker_for, self.problems.current
             )

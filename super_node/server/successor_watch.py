@@ -10,19 +10,22 @@ import logging
 import threading
 import time
 from collections.abc import Callable
+from concurrent.futures import as_completed
 from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
-from super_node.commands import RefusedError
+from super_node.commands import RefusedError, Words
+from super_node.database.later import stored_ledger
+from super_node.database.successors import succeeds
 from super_node.ledger.lineage import AT_WEB_URL, IN_MONGODB, Lineage, Successor
 from super_node.operations.diagnosis import superseded
 from super_node.operations.lineage import HangingHandshakeError, find_relative
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.runtime.asking import Asker
-from super_node.runtime.rules import Rules
+from super_node.runtime.threads import DaemonThreads
 from super_node.security.quiet_log import QuietLog
 from super_node.server.notifier import MailingNode
 from super_node.status import why_no_quorum
@@ -33,23 +36,29 @@ log = logging.getLogger(__name__)
 
 CACHE = "lineage.json"
 POLL_S = 0.5
-PAUSE_S = 20.0  # between two requests to web.url
+PAUSE_S = 20.0  # between two looks
+FIRST_LOOK_S = 2.0  # for how long a server that does not respond may delay a node's first election
 
 
 class _Known(msgspec.Struct, frozen=True):
-    """What the node knows after the entry `index`."""
+    """What the node knows after the entry `index`. has_database: the cluster has written to MongoDB."""
 
     index: int
     cluster_id: str
     url: str | None
+    has_database: bool
     lineage: Lineage
+
+    def is_successor(self, cluster_id: str) -> bool:
+        """Whether a later cluster with this id counts."""
+        return cluster_id not in ("", self.cluster_id, *self.lineage.overruled)
 
 
 class SuccessorWatch:
-    """The body of the successor thread. Any thread may call problems().
+    """The body of the successor thread. Any thread may call the other public methods.
 
     is_answered_by_another(): whether the leader's test of web.url has reached another server.
-    in_mongodb(): the id of the successor that has taken the database over, or ""."""
+    in_mongodb(): the id of the successor that the leader's projector has found, or ""."""
 
     def __init__(
         self,
@@ -68,16 +77,22 @@ class SuccessorWatch:
         with suppress(OSError, ValueError):
             self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Known)
         self._found: Successor | None = None  # by this node
+        self._has_looked = threading.Event()
         self._ask_at = 0.0
         self._handshake_at = 0.0  # after a handshake has hung, a node without a leader waits until then
         self._warnings = QuietLog(log, interval_s=600)
 
     def run(self, stopping: threading.Event) -> None:
-        """Look until the node stops. The first look precedes the election, and so any mail or payout."""
+        """Look until the node stops."""
         while True:
             self.step(time.monotonic())
+            self._has_looked.set()
             if stopping.wait(POLL_S):
                 return
+
+    def wait_for_first_look(self) -> None:
+        """Keep a starting node from leading at once. A payout that waits for the node would be faster."""
+        self._has_looked.wait(FIRST_LOOK_S)
 
     def step(self, now: float) -> None:
         """Look for a successor if there is a reason to, and log one that the ledger lacks."""
@@ -87,15 +102,22 @@ class SuccessorWatch:
             self._found = None
             return
 
-        if self._found is None or self._found.cluster_id in known.lineage.overruled:
+        if self._found is None or not known.is_successor(self._found.cluster_id):
             self._found = self._look(known, now)
             if self._found is not None:
                 log.error("%s", self._problem(self._found, 0).sentence())
 
-        status = self._node.status()
-        if self._found is not None and status.rules >= Rules.SUCCESSORS and not why_no_quorum(status):
-            with suppress(RefusedError):  # the next step repeats it
-                self._cluster.ask("~SUPERSEDED", msgspec.json.encode(self._found).decode())
+        if not why_no_quorum(self._node.status()):
+            for command in self.due_commands():
+                with suppress(RefusedError):  # the next step repeats it
+                    self._cluster.ask(*(word.decode() for word in command))
+
+    def due_commands(self) -> list[Words]:
+        """Return what this node has to log. A new leader does so before any client's command."""
+        found = self._found
+        if found is None or not self._known().lineage.secret:  # the secret shows that the rules allow it
+            return []
+        return [[b"~SUPERSEDED", msgspec.json.encode(found)]]
 
     def problems(self) -> list[Problem]:
         """Return the problem `superseded` if the ledger or this node knows of a successor."""
@@ -106,19 +128,28 @@ class SuccessorWatch:
         return [self._problem(successor, lineage.superseded_at)]
 
     def _problem(self, successor: Successor, since: int) -> Problem:
-        return superseded(successor, since, self._node.current_settings())
+        payouts = list(self._node.parts.machine.ledger.payout_records.values())
+        return superseded(successor, since, self._node.current_settings(), payouts)
 
     def _look(self, known: _Known, now: float) -> Successor | None:
-        cluster_id = self._in_mongodb()
-        if cluster_id and cluster_id not in known.lineage.overruled:
+        if known.is_successor(cluster_id := self._in_mongodb()):
             return Successor(cluster_id, 0, IN_MONGODB)
+        if now < self._ask_at:
+            return None
 
+        is_cut_off = bool(why_no_quorum(self._node.status()))
+        looks = []
+        if self._is_answered_by_another() or (is_cut_off and now >= self._handshake_at):
+            looks.append(DaemonThreads().submit(self._look_at_url, known, now))
+        if is_cut_off and known.has_database:
+            looks.append(DaemonThreads().submit(self._look_in_mongodb, known))
+        if looks:
+            self._ask_at = now + PAUSE_S
+        return next(filter(None, (look.result() for look in as_completed(looks))), None)
+
+    def _look_at_url(self, known: _Known, now: float) -> Successor | None:
         if not known.url or not known.lineage.secret:
             return None
-        is_cut_off = bool(why_no_quorum(self._node.status())) and now >= self._handshake_at
-        if now < self._ask_at or not (is_cut_off or self._is_answered_by_another()):
-            return None
-        self._ask_at = now + PAUSE_S
         try:
             relative = find_relative(known.url, known.lineage.secret)
         except OSError as error:
@@ -126,23 +157,31 @@ class SuccessorWatch:
                 self._handshake_at = now + LONGEST_PAUSE_S
             return None
 
-        if relative is None or relative.cluster_id in (known.cluster_id, *known.lineage.overruled):
+        if relative is None or not known.is_successor(relative.cluster_id):
             return None
         if relative.restored_at <= known.lineage.restored_at:
             return None
         return Successor(relative.cluster_id, relative.restored_at, AT_WEB_URL)
+
+    def _look_in_mongodb(self, known: _Known) -> Successor | None:
+        settings = self._node.current_settings()
+        cluster_id = stored_ledger(settings.database, settings.cluster.name).cluster_id
+        if known.is_successor(cluster_id) and succeeds(cluster_id, known.cluster_id):
+            return Successor(cluster_id, 0, IN_MONGODB)
+        return None
 
     def _known(self) -> _Known:
         machine = self._node.parts.machine
         index, cached = machine.applied_index, self._cached
         if cached is not None and index < cached.index:
             return cached
-        url = self._node.current_settings().web.url
-        return _Known(index, self._node.status().cluster_id, url, machine.ledger.lineage)
+        settings, ledger = self._node.current_settings(), machine.ledger
+        has_database = settings.database.enabled and ledger.outbox.projected_index > 0
+        return _Known(index, self._node.status().cluster_id, settings.web.url, has_database, ledger.lineage)
 
     def _save(self, known: _Known) -> None:
         if self._cached is None:
-            is_outdated = bool(known.url or known.lineage.successor)
+            is_outdated = bool(known.url or known.has_database or known.lineage.successor)
         else:
             is_outdated = msgspec.structs.replace(self._cached, index=known.index) != known
         if not is_outdated:

@@ -15,6 +15,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from super_node.settings.keys import Settings
+from super_node.settings.loading import PREFIX
 
 CA, NETWORKS, RETENTION = "checks.ca", "checks.networks", "database.intervals_ttl_days"
 CLUSTER_NAME, DATABASE_NAME = "cluster.name", "database.name"
@@ -83,6 +84,11 @@ MACHINE_KEYS = (*_INSTALLED_KEYS, *TUNED_KEYS)
 def value_of(settings: Settings, key: str) -> Any:
     """Return the value of a key such as checks.ca."""
     return attrgetter(key)(settings)
+
+
+def variable_of(key: str) -> str:
+    """Return the environment variable that sets a key."""
+    return PREFIX + key.upper().replace(".", "__")
 
 
 def is_default(settings: Settings, key: str) -> bool:

@@ -161,7 +161,7 @@ class IngressWatch:
             if fault.is_handshake:
                 fix = _handshake_fix(probe.backoff.wait_s, fix)
             if fault.is_stranger:
-                fix = f"{_IF_REPLACED}. {fix}"
+                fix = f"{_IF_REPLACED}. Only if none of that applies: {fix}"
             detail = f"{url}{TEST_PATH}: {fault.text}"
             found.append(Problem(code=Code.SITE_DOWN, text="web.url does not answer", detail=detail, fix=fix))
         return found

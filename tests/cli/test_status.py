@@ -7,6 +7,7 @@ import json
 from collections.abc import Iterator
 from pathlib import Path
 
+import msgspec
 import pytest
 from msgspec.structs import replace
 from rich.console import Console
@@ -14,12 +15,14 @@ from rich.console import Console
 import super_node
 from super_node.cli.output import styled
 from super_node.cli.status import missing, to_table, to_tree
+from super_node.notify.alerts import alerts_of
 from super_node.remote.link import Failure
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster, judge
 from super_node.runtime.asking import parse_info
 from super_node.runtime.formatting import duration
 from super_node.settings import Member, Settings, load_settings, settings_from
 from super_node.settings.managed import ManagedMachine
+from super_node.status.problems import Code, Problem
 from tests.support.fake_nodes import FakeCluster, fake_cluster
 
 
@@ -323,6 +326,18 @@ def test_a_lost_majority_is_restored_from_a_survivor_before_any_backup() -> None
     assert fix.index("/etc/super-node/data/node-3 on Sion") < fix.index("backup")
     assert "`sudo super-node setup --restore COPY --database URI`" in fix
     assert "data directory of a surviving node" in judge(reports(None, None, survivor)).problems[0].fix
+
+
+def test_a_superseded_cluster_gets_no_advice_to_start_its_other_nodes_and_no_all_clear() -> None:
+    problem = Problem(code=Code.SUPERSEDED, text="Superseded", fix="Stop it")
+    own = f"{info(1)}\r\nproblems:{msgspec.json.encode([problem]).decode()}"
+    cluster = judge(reports(own, None, None), managed=SERVICE)
+    assert cluster.problems == (problem,)
+    assert missing(cluster, Settings(), Path("config.yaml")) == []
+
+    stopped = judge(reports(None, None, None), managed=SERVICE)
+    active = alerts_of(cluster.problems)
+    assert active[0] in alerts_of(stopped.problems, active)
 
 
 def test_a_machine_that_does_not_respond_is_checked_before_it_is_restored() -> None:

@@ -50,12 +50,12 @@ def test_every_key_belongs_to_the_cluster_or_to_the_machine() -> None:
     assert sorted(decided) == sorted(leaf_keys(Settings())), "add the key to a list in settings/scopes.py"
 
 
-def test_nodes_that_disagree_are_a_problem_that_shows_no_value() -> None:
+def test_nodes_that_disagree_are_a_problem_that_shows_no_secret() -> None:
     own = {"checks": WIDE | {"reference": ["https://example.org/?key=s3cret"]}}
     ledger = cluster_with({}, {}, own).machine.ledger
     (problem,) = config_problems(ledger, Settings())
     assert problem.code == "config_differs"
-    assert "checks.networks (node-1, node-2 / node-3)" in problem.detail
+    assert 'networks (node-1, node-2: ["public"] / node-3: ["public","10.0.0.0/8"])' in problem.detail
     assert "checks.reference" in problem.detail
     assert "s3cret" not in problem.sentence()
 

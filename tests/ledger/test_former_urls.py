@@ -108,6 +108,7 @@ def test_owners_are_told_once_and_never_of_a_mistyped_url() -> None:
     fleet.set_url(NEW)
     fleet.push(5, a="old.test", b="old.test")
     assert fleet.told() == [("a", f"{OLD} {NEW}"), ("b", f"{OLD} {NEW}")]
+    assert list(fleet.ledger.pushes.former_urls) == [OLD]
 
 
 def test_each_job_keeps_its_own_url_through_several_changes() -> None:

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from super_node.commands import Error
-from super_node.ledger.lineage import AT_WEB_URL, Lineage, Successor
+from super_node.commands import COMMANDS, Error
+from super_node.ledger.lineage import AT_WEB_URL, REFUSED_COMMANDS, Lineage, Successor
 from tests.support.local_cluster import IBAN, LocalCluster
 from tests.support.local_network import LocalNetwork
 
@@ -70,6 +70,25 @@ def test_no_payment_file_is_written(
     assert not (tmp_path / "again.xml").exists()
     for older_program in (("PREPARE", "p", "run", 0, "[]"), ("EXPORT", "p", "run", 1, 0, "{}")):
         assert "superseded" in str(local.cluster.do("MONEY", *older_program))
+
+
+def test_nobody_is_asked_to_pay_by_hand_or_can_write_into_the_old_books(
+    local: LocalNetwork, period: str
+) -> None:
+    assert local.run("payout", "p", "--period", period).code == 0
+    treasurer = local.visitor("treasurer")
+    assert "Send the payments" in treasurer.get("/").text
+    local.cluster.ok("~SUPERSEDED", FOUND)
+
+    assert "Send the payments" not in treasurer.get("/").text
+    for path in ("/", "/payouts", "/payouts/p"):
+        assert "restored elsewhere" in treasurer.get(path).text
+    for words in (("payouts",), ("payout", "p", "--json"), ("money", "balances")):
+        done = local.run(*words)
+        assert (done.code, "do not pay" in done.err) == (0, True)
+    assert local.run("payout", "p", "--paid").code == 1
+    assert local.run("money", "adjust", "ann", "5", "--reason", "bonus", "--id", "1").code == 1
+    assert COMMANDS.keys() >= REFUSED_COMMANDS
 
 
 def test_the_owners_mails_wait_until_the_operator_overrules(local: LocalNetwork) -> None:

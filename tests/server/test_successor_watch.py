@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import urllib.request
 from pathlib import Path
 from types import SimpleNamespace
@@ -137,6 +138,16 @@ def test_a_node_that_restarts_without_a_quorum_finds_the_successor(old: OldNode)
     old.start()
     assert old.look() == ["superseded"]
     assert old.cluster.machine.ledger.lineage.successor is None
+    assert [command[0] for command in old.watch.due_commands()] == [b"~SUPERSEDED"]
+
+
+def test_the_alert_names_the_latest_payouts_which_the_successor_may_lack(old: OldNode) -> None:
+    for name in ("first", "second", "third", "undone", "last"):
+        old.cluster.now_ms += 60_000
+        old.cluster.do("REWARD", "PAYOUT", name, 0)
+    old.cluster.do("REWARD", "UNDO", "undone", 0)
+    old.look()
+    assert re.findall(r"(\w+) \(20", old.watch.problems()[0].fix) == ["last", "third", "second"]
 
 
 def test_a_node_without_a_quorum_rarely_repeats_a_handshake_that_hangs(

@@ -31,6 +31,7 @@ from super_node.cli.output import (
     print_json,
     progress_bar,
 )
+from super_node.ledger.lineage import REFUSAL
 from super_node.raft.storage.disk import Disk, ReadOnlyDisk, ensure_directory
 from super_node.raft.storage.errors import CorruptFileError, DiskFullError, StorageError
 from super_node.raft.storage.retention import drop_oldest, new_name, of_other_clusters, origin_of, set_aside
@@ -49,10 +50,12 @@ from super_node.remote.link import (
     error_text,
     whole_number,
 )
+from super_node.remote.reports import problems_in
 from super_node.runtime.asking import TRY_AGAIN, parse_info
 from super_node.runtime.formatting import counted
 from super_node.runtime.program import PROGRAM
 from super_node.settings import SecuritySettings
+from super_node.status.problems import Code
 
 TAKE_S = 660.0  # for a snapshot: the node gives its own child ten minutes
 RESUMES = 6  # in a row without a new byte, then it is given up
@@ -82,6 +85,7 @@ class Backup(msgspec.Struct, frozen=True):
     seconds: float
     dropped: tuple[str, ...] = ()  # the files that --keep has removed
     of_other_clusters: tuple[str, ...] = ()  # backups beside it that were kept, newest first
+    superseded: bool = False  # the cluster has been restored elsewhere
 
 
 class Source:
@@ -91,6 +95,7 @@ class Source:
         self.address = address
         self._security = security
         self.node = node
+        self.is_superseded = False  # its cluster is
         self._link: Link | None = None
 
     def __str__(self) -> str:
@@ -176,7 +181,9 @@ def find_source(cluster: ClusterClient) -> tuple[Source, int]:
     except UnavailableError as error:
         raise BackupError(f"no node can serve a read: {error}") from error
     applied = max(0, whole_number(info.get("applied_index", "")) or 0)
-    return Source(cluster.address, info.get("node_id", "?"), cluster.security), applied
+    source = Source(cluster.address, info.get("node_id", "?"), cluster.security)
+    source.is_superseded = any(problem.code == Code.SUPERSEDED for problem in problems_in(info))
+    return source, applied
 
 
 def _info_after_read(link: Link) -> dict[str, str]:
@@ -209,7 +216,16 @@ def back_up(file: Path, cluster: ClusterClient, *, force: bool, stage: Stage, ad
     seconds = round(time.monotonic() - started, 3)
     address = f"{host}:{port}"
     return Backup(
-        str(file), header.cluster, index, term, size, source.node, address, seconds, of_other_clusters=kept
+        file=str(file),
+        cluster=header.cluster,
+        index=index,
+        term=term,
+        bytes=size,
+        node=source.node,
+        address=address,
+        seconds=seconds,
+        of_other_clusters=kept,
+        superseded=source.is_superseded,
     )
 
 
@@ -375,6 +391,8 @@ def run(options: argparse.Namespace) -> int:
             backup = _rotate(backup, options.keep)
     except BackupError as error:
         return failed("backup", error)
+    if backup.superseded:
+        print(f"warning: restore the successor's backups instead of this one: {REFUSAL}", file=sys.stderr)
     if backup.of_other_clusters:
         print(_other_clusters_warning(backup), file=sys.stderr)
     if options.json:

@@ -8,7 +8,14 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from super_node.fleet.cluster_keys import DIGEST, cluster_values, comparable, disagreements, recorded_values
+from super_node.fleet.cluster_keys import (
+    DIGEST,
+    NOT_SHOWN,
+    cluster_values,
+    comparable,
+    disagreements,
+    recorded_values,
+)
 from super_node.ledger.settings import Values
 from super_node.ledger.state import Ledger
 from super_node.security.pem import UnfitFileError
@@ -17,14 +24,11 @@ from super_node.settings.scopes import (
     CA,
     CLUSTER_KEYS,
     CLUSTER_NAME,
-    DATABASE_NAME,
     RETENTION,
     value_of,
     with_keys,
 )
 from super_node.settings.shared import to_json
-
-_NOT_SHOWN = (CA, "checks.reference")  # one is long, and the other may hold a secret
 
 
 class LostConfig(NamedTuple):
@@ -64,11 +68,12 @@ class LostConfig(NamedTuple):
             del current[CA]
         changes = []
         for key, value in self.values.items():
-            if key in (CLUSTER_NAME, DATABASE_NAME):  # the report has lines of their own for them
+            is_unused = key.startswith("database.") and not settings.database.enabled
+            if is_unused or key == CLUSTER_NAME:  # the report's first line has a new name
                 continue
             if key not in current or comparable(value) == comparable(current[key]):
                 continue
-            changes.append(key if key in _NOT_SHOWN else f"{key} (was {value}, is {current[key]})")
+            changes.append(key if key in NOT_SHOWN else f"{key} (was {value}, is {current[key]})")
         return tuple(changes)
 
 

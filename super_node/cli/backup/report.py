@@ -59,7 +59,7 @@ def what_is_back(restored: Restored) -> list[str]:
 def recovered_changes(later: RecoveredChanges) -> list[str]:
     """Return what MongoDB and the lists have added to the backup."""
     counts = (
-        (later.joined, "new service"),
+        (later.joined, "new follower"),
         (later.terms, "changed service"),
         (later.claims, "claim"),
         (later.adjustments + later.money_adjustments, "adjustment"),
@@ -198,12 +198,18 @@ def repeat_steps(restored: Restored, config: Path) -> list[str]:
         if restored.users:
             steps.append("Invite the people again who were invited after the backup: `audit` lists them")
     else:
-        step = "Repeat your changes since the backup to services, accounts, the plan and the books"
+        steps.append(
+            "Repeat your later changes to services, accounts, the plan and the books: "
+            "docs/operating/backup.md has the list"
+        )
         if restored.users:
-            step += ". Revoked users and old passwords work again"
+            listing = command_line(config, "cli", "ACL", "USERS")
+            steps.append(f"Revoked users and old passwords work again. To check the users: {listing}")
         if restored.push_tokens:
-            step += f". So do the revoked push tokens of: {', '.join(restored.push_tokens)}"
-        steps.append(f"{step}. docs/operating/backup.md has the list")
+            steps.append(
+                "Repeat each later `fleet push`: revoked tokens work again, and newer tokens do not. These "
+                f"services have a token: {', '.join(restored.push_tokens)}"
+            )
     if restored.addresses:
         listing = command_line(config, "cli", "NOTICE", "FOLLOWERS", "0")
         steps.append(

@@ -62,7 +62,7 @@ from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.runtime.formatting import listed
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.rules import OtherReleaseError
-from super_node.settings import Settings, load_settings
+from super_node.settings import Settings, is_loopback, load_settings
 
 TEMPORARY = ".restore-"
 
@@ -90,15 +90,18 @@ def restore(
     paid: Sequence[str] | None = None,
     *,
     is_drill: bool = False,
+    overrule: bool = False,
 ) -> Restored:
     """Makes the directories of all of the settings' nodes. Raises RestoreError; then nothing has changed.
 
     paid: the lists of payouts since the backup. None: take over neither them nor what MongoDB knows.
-    is_drill: the new cluster must notify nobody."""
+    is_drill: the new cluster must notify nobody. overrule: accept the backup of a superseded cluster."""
     data_dir = Path(settings.storage.data_dir)
     targets = _targets(file, settings, is_drill=is_drill)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{TEMPORARY}*")))
-    loaded, log, backup_at, later, audited, was_superseded = _recover(file, settings, paid, stage, advance)
+    recovered = _recover(file, settings, paid, stage, advance, overrule=overrule or is_drill)
+    loaded, log, backup_at, later, audited, was_superseded = recovered
+    del recovered
     continues_database = later is not None and later.database == "continued"
     # With long intervals, MongoDB does not show that the old cluster runs. Its database would be taken away.
     if continues_database and (why := why_in_use(loaded)):
@@ -172,9 +175,13 @@ def _recover(
     stage: Stage,
     advance: Advance,
     upto: int | None = None,
+    *,
+    overrule: bool,
 ) -> _Recovered:
     """Load the state and roll it forward. upto: see load_directory."""
     loaded, log = load_state(file, stage, advance, upto)
+    if not overrule:
+        refuse_superseded(file, loaded)
     backup_at = to_date(loaded.machine.at_ms)
     audited = loaded.machine.ledger.audit_trail.newest
     was_superseded = loaded.machine.ledger.lineage.successor is not None
@@ -183,11 +190,28 @@ def _recover(
         later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
     except SupersededError:
         assert log is not None
-        return _recover(file, settings, paid, stage, advance, log.committed_index)
+        return _recover(file, settings, paid, stage, advance, log.committed_index, overrule=overrule)
     except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
     after_restore(loaded.machine.directory(), audited)
     return _Recovered(loaded, log, backup_at, later, audited, was_superseded)
+
+
+def refuse_superseded(file: Path, loaded: LoadedFile) -> None:
+    """Raise RestoreError if the file's cluster had found its successor, which this restore would stop."""
+    successor = loaded.machine.ledger.lineage.successor
+    if successor is not None:
+        raise RestoreError(
+            f"{file}: is from a superseded cluster, and lacks all that its successor {successor.cluster_id} "
+            "has paid. Restore the successor's data directory or backup. Only if none is left, add "
+            "--overrule. Nothing was changed"
+        )
+
+
+def add_overrule(parser: argparse.ArgumentParser) -> None:
+    """Add --overrule."""
+    text = "restore the data of a superseded cluster, although it lacks what the successor has paid"
+    parser.add_argument("--overrule", action="store_true", help=text)
 
 
 def _take_over(ledger: Ledger, at_ms: int) -> None:
@@ -352,6 +376,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         help="a backup, a stopped node's data directory, or a snapshot-….snap file",
     )
     add_json(parser)
+    add_overrule(parser)
     later = parser.add_mutually_exclusive_group()
     later.add_argument(
         "--paid",
@@ -379,7 +404,15 @@ def run(options: argparse.Namespace) -> int:
     paid = None if options.backup_only or options.drill else options.paid
     try:
         with ended_by_sigterm(), progress_bar() as (stage, advance):
-            restored = restore(options.file, settings, stage, advance, paid, is_drill=options.drill)
+            restored = restore(
+                options.file,
+                settings,
+                stage,
+                advance,
+                paid,
+                is_drill=options.drill,
+                overrule=options.overrule,
+            )
     except RestoreError as error:
         return failed("restore", error)
     if restored.later is not None and restored.later.warning is not None:
@@ -400,7 +433,7 @@ def _next_steps(restored: Restored, settings: Settings, config: Path, *, is_dril
     if is_drill:
         steps = ["Leave the real cluster running, and make sure that the drill's nodes have other addresses"]
     else:
-        steps = ["Stop all nodes of the old cluster, which would keep serving their own clients"]
+        steps = ["Stop all nodes of the old cluster, and any separate `notify`. They would keep working"]
     steps += report.money_steps(restored, "remove the new directories")
     steps += report.config_steps(restored)
     if reviewed.unknown:
@@ -408,10 +441,14 @@ def _next_steps(restored: Restored, settings: Settings, config: Path, *, is_dril
             "The backup lacks these keys, so make sure that config.yaml has the lost cluster's values: "
             + ", ".join(reviewed.unknown)
         )
-    steps.append(report.database_advice(restored, settings.database.name))
+    if settings.database.enabled or not is_drill:
+        steps.append(report.database_advice(restored, settings.database.name))
 
     directories = "".join(f"\n   node {node.id}: {node.directory}" for node in restored.nodes)
-    steps.append(f"Move each directory to its node's host. Never use a directory on two hosts:{directories}")
+    if all(is_loopback(member.host) for member in settings.cluster.nodes):
+        steps.append(f"Leave the new directories where they are:{directories}")
+    else:
+        steps.append(f"Move each directory to its node's host, and never use it on two hosts:{directories}")
     steps.append(_start_step(restored, config))
     if is_drill:
         return steps

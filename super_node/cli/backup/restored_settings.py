@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from super_node.cli.backup.lost_config import read_lost_config
-from super_node.database.later import stored_retention_days
+from super_node.database.later import stored_ledger
 from super_node.fleet.shared_settings import due_update, settings_file, values_of
 from super_node.ledger.settings import AUDITED, FROM_SET, PLAN_KEYS, is_hidden, without_secret
 from super_node.machine.machine import Machine
@@ -52,10 +52,12 @@ def review_settings(
     sending = tuple(key for key in _SILENT if ledger.settings.get(key))
     web_url = ledger.settings.get("web.url")
     replaced = _replaced_values(machine, own)
+    if is_drill and not own.database.enabled and ledger.settings.get("database.enabled"):
+        sending += ("database.enabled",)
     if is_drill and sending:
         machine.applied_index += 1
         ledger.change_settings(
-            machine.context().by("(restore)"), {key: _SILENT[key] for key in sending}, FROM_SET
+            machine.context().by("(restore)"), {key: _SILENT.get(key, "false") for key in sending}, FROM_SET
         )
         return RestoredSettings(silenced=sending, web_url=web_url, replaced=replaced)
     changed = {}
@@ -68,7 +70,7 @@ def review_settings(
         return reviewed
 
     lost = read_lost_config(ledger)
-    stored_days = stored_retention_days(own.database) if continues_database else 0
+    stored_days = stored_ledger(own.database, own.cluster.name).retention_days if continues_database else 0
     return msgspec.structs.replace(
         reviewed,
         changed=lost.changes(own),

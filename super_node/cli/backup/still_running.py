@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from concurrent.futures import wait
-from contextlib import suppress
 
 from super_node.cli.backup.verify import LoadedFile
 from super_node.operations.joining import DIAL_S
 from super_node.operations.lineage import fetch, find_relative
-from super_node.raft.core.configuration import ConfigurationFormatError, Server, decode_configuration
+from super_node.raft.core.configuration import Configuration, ConfigurationFormatError, decode_configuration
 from super_node.runtime.formatting import listed, shown_address
 from super_node.runtime.threads import DaemonThreads
 from super_node.web.ingress_watch import TEST_PATH
@@ -16,20 +15,24 @@ from super_node.web.ingress_watch import TEST_PATH
 PATIENCE_S = 20.0  # for all replies
 
 
+def old_configuration(loaded: LoadedFile) -> Configuration:
+    """Return the backup's members and cluster id. The restore decides whether it can do without them."""
+    try:
+        return decode_configuration(loaded.header.configuration)
+    except ConfigurationFormatError:
+        return Configuration(())
+
+
 def why_in_use(loaded: LoadedFile) -> str | None:
     """Ask web.url and the members. Return the cause and the fix if a working cluster has these books."""
     ledger = loaded.machine.ledger
-    cluster_id = ""
-    servers: tuple[Server, ...] = ()
-    with suppress(ConfigurationFormatError):  # the restore decides whether it needs the configuration
-        configuration = decode_configuration(loaded.header.configuration)
-        cluster_id = configuration.cluster_id
-        servers = configuration.servers
+    old = old_configuration(loaded)
+    cluster_id = old.cluster_id
 
     places = {}  # by URL
     if url := ledger.settings.get("web.url"):  # a firewall may hide the members, but not the pages
         places[url] = url
-    for server in servers:
+    for server in old.servers:
         for scheme in ("https", "http"):
             places[f"{scheme}://{shown_address((server.host, server.http_port))}"] = server.host
 

@@ -14,7 +14,14 @@ import msgspec
 from super_node.cli.options import Between, add_config, add_csv, add_json, add_xlsx, command_line
 from super_node.cli.output import failed, print_json, print_table, printable, step_bar
 from super_node.cli.payouts import money_reports
-from super_node.cli.payouts.common import RETRY_S, payment_as_json, warn, warn_if_empty, with_advice
+from super_node.cli.payouts.common import (
+    RETRY_S,
+    payment_as_json,
+    warn,
+    warn_if_empty,
+    warn_if_superseded,
+    with_advice,
+)
 from super_node.cli.payouts.spreadsheet import SpreadsheetError
 from super_node.ledger.money.journal import PAID, RETURNED, exact
 from super_node.operations import books
@@ -112,6 +119,7 @@ def run(options: argparse.Namespace) -> int:
     warn_if_empty(options.config, settings)
     try:
         with connect(settings, RETRY_S) as cluster:
+            warn_if_superseded(cluster)
             options.handler(cluster, in_force(cluster, settings, keys_in(os.environ)), options)
     except ClusterError as error:
         return failed(command, printable(with_advice(error)))

@@ -28,6 +28,7 @@ from super_node.cli.payouts.common import (
     run_as_json,
     warn,
     warn_if_empty,
+    warn_if_superseded,
     with_advice,
 )
 from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
@@ -102,6 +103,7 @@ def run(options: argparse.Namespace) -> int:
         _check_options(options)
         warn_if_empty(options.config, settings)
         with gc_paused(), connect(settings, RETRY_S) as cluster:
+            warn_if_superseded(cluster)
             known = find_payout(cluster, name)
             if not (options.undo or options.paid or options.approve):
                 _warn_of_similar_names(cluster, name)

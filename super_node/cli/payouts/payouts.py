@@ -9,7 +9,13 @@ from typing import Any
 
 from super_node.cli.options import add_config, add_json, command_line
 from super_node.cli.output import failed, print_json, print_table, step_bar
-from super_node.cli.payouts.common import RETRY_S, payment_as_json, warn_if_empty, with_advice
+from super_node.cli.payouts.common import (
+    RETRY_S,
+    payment_as_json,
+    warn_if_empty,
+    warn_if_superseded,
+    with_advice,
+)
 from super_node.database.documents import to_date
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.operations.payouts.overview import WaitingClaim, mark_claim_paid, open_steps, read_overview
@@ -43,6 +49,7 @@ def run(options: argparse.Namespace) -> int:
     warn_if_empty(options.config, settings)
     try:
         with connect(settings, RETRY_S) as cluster, step_bar() as progress:
+            warn_if_superseded(cluster)
             paid_at = mark_claim_paid(cluster, *options.paid) if options.paid else None
             found, unpaid, waiting, left_due, owed = read_overview(cluster, progress)
             steps = {} if options.json else open_steps(cluster, found)

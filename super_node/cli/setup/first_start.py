@@ -84,9 +84,11 @@ class FirstStart:
             settings = _in_force(cluster, own)
             if is_new:
                 change(cluster, "database.enabled", own.database.enabled)
-                change(cluster, "notify.embedded", True)
-                # Last, so that the first backup has everything above.
-                change(cluster, "backup.keep", settings.backup.keep or BACKUPS)
+                chosen = read_shared(cluster).set_by_command  # before a restore
+                if "notify.embedded" not in chosen:
+                    change(cluster, "notify.embedded", True)
+                if "backup.keep" not in chosen:  # last, so that the first backup has everything above
+                    change(cluster, "backup.keep", settings.backup.keep or BACKUPS)
             self._warn_of_ignored(settings, progress.node_id, site)
             url = settings.web.url
             if url and self._uses_caddy and (is_new or url == self._answers.url):

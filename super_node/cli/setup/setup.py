@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import argparse
 import os
-import sys
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
@@ -15,9 +14,10 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
+from super_node.cli.backup.restore import add_overrule
 from super_node.cli.init.answers import new_settings
 from super_node.cli.init.files import OPERATOR_ONLY
-from super_node.cli.output import tell_step
+from super_node.cli.output import is_interactive, tell_step
 from super_node.cli.replace import make_directory
 from super_node.cli.setup import common, machine_checks
 from super_node.cli.setup.answers import Answers, ask_for_missing, from_options
@@ -35,7 +35,7 @@ from super_node.operations.fleet.undialable import address_warnings
 from super_node.security.authority import make_ca
 from super_node.settings import ConfigError, DatabaseSettings, Settings, load_settings
 from super_node.settings.managed import USERS_KEY
-from super_node.settings.scopes import CA
+from super_node.settings.scopes import CA, CLUSTER_KEYS, value_of, variable_of
 
 CA_DAYS = 40_200  # proxies and followers have copies of the CA, which no node could renew
 _CA_AGE = timedelta(days=3650)  # the CA must stay valid if a clock that was ahead is corrected
@@ -71,6 +71,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         metavar="[NAME=]FILE",
         help="with --restore: the list of a payout that was paid after the backup; may be repeated",
     )
+    add_overrule(parser)
     common.add_machine_options(parser)
 
 
@@ -87,17 +88,18 @@ def _prepare(installation: Installation, answers: Answers, options: argparse.Nam
     progress = installation.progress()
     source = " --paid ".join(map(str, (options.restore.resolve(), *options.paid))) if options.restore else ""
     _refuse_to_overwrite(installation, progress, source)
-    is_terminal = sys.stdin and sys.stdin.isatty() and sys.stdout.isatty()
+    is_terminal = is_interactive()
     if is_terminal and not progress.is_finished and not options.restore:
         ask_for_missing(answers)
     first_start = FirstStart(installation, answers, own_proxy=options.own_proxy)
     if installation.has_node():
         tell_step(f"node {progress.node_id} is already installed in {installation.directory}; its data stays")
+        _warn_of_unsaved_variables(installation)
         return first_start.finish
 
     answers.site = answers.site or common.default_site()
     try:
-        backup = read_backup(options.restore) if options.restore else None
+        backup = read_backup(options.restore, overrule=options.overrule) if options.restore else None
         settings = _new_settings(answers, backup)
         if backup:
             settings = with_lost_keys(settings, backup, answers)
@@ -106,7 +108,7 @@ def _prepare(installation: Installation, answers: Answers, options: argparse.Nam
             answers.url or (backup and backup.url) or None, answers.mail, is_restore=bool(backup)
         )
         if backup:
-            name_unknown_keys(backup, settings, answers, may_ask=bool(is_terminal))
+            name_unknown_keys(backup, settings, answers, may_ask=is_terminal)
     except SetupError as error:
         raise SetupError(f"{error}. Nothing was changed") from None
 
@@ -120,12 +122,27 @@ def _prepare(installation: Installation, answers: Answers, options: argparse.Nam
         installation.write(settings, files)
         tell_step(f"the configuration, certificates and users are in {installation.directory}")
         if backup:
-            restore_node(installation, options.restore, options.paid, backup)
+            restore_node(installation, options.restore, options.paid, backup, answers.url)
             for warning in address_warnings(backup.checks, settings.checks.networks):
                 common.warn(warning)
         else:
             make_directory(installation.data / f"node-{node.id}", settings.cluster.name, node.id, [node])
     return first_start.finish
+
+
+def _warn_of_unsaved_variables(installation: Installation) -> None:
+    """Only the first run writes the environment's settings into config.yaml."""
+    given = [key for key in CLUSTER_KEYS if variable_of(key) in os.environ]
+    if not given:
+        return
+    saved = load_settings(installation.config, {}, find_files=True)
+    current = installation.settings()
+    for key in given:
+        if value_of(saved, key) != value_of(current, key):
+            common.warn(
+                f"{variable_of(key)} is not saved: set {key} in {installation.config} on every machine, and "
+                "restart each node"
+            )
 
 
 def _refuse_to_overwrite(installation: Installation, progress: Progress, source: str) -> None:

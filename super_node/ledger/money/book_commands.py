@@ -326,7 +326,6 @@ def known_payment(ledger: Ledger, raw: bytes) -> BookedPayment:
     help="Records up to 500 recipients for a payment file",
 )
 def prepare(ledger: Ledger, context: Context, words: Words) -> Reply:
-    ledger.lineage.require_not_superseded()
     book, run = live_book(ledger, words[2]), arguments.claim_id(words[3], "run")
     page = arguments.integer(words[4], "page", low=0, high=len(book.payments))
     recipients = arguments.json(words[5], list[Recipient], "recipients")
@@ -371,7 +370,6 @@ def _may_export(payment: BookedPayment, account: str) -> bool:
 )
 def export(ledger: Ledger, context: Context, words: Words) -> Reply:
     """earlier: how many exports of the payout the client knows."""
-    ledger.lineage.require_not_superseded()
     book, run = live_book(ledger, words[2]), arguments.claim_id(words[3], "run")
     pages = arguments.integer(words[4], "pages", low=1, high=len(book.payments))
     earlier = arguments.integer(words[5], "earlier", low=0)

@@ -123,7 +123,6 @@ def _address_of(ledger: Ledger, follower_id: str) -> tuple[str, bool]:
 def list_notices(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Of each: the fields of a Notice; then, as they are now, its follower's address, state, whether it has a
     check, and what the nodes saw at its last miss. For an outage, the last is the notice's reason."""
-    ledger.lineage.require_not_superseded()  # so a notifier of any release sends nothing but alerts
     after, notices = integer(words[2], "after", low=0), ledger.notices
     skipped = max(0, len(notices.kept) - max(0, notices.newest - after))
     page = list(islice(notices.kept, skipped, skipped + NOTICES_A_PAGE))

@@ -106,7 +106,7 @@ class WorkFacts(msgspec.Struct, frozen=True, kw_only=True):
     help="Returns the periods, payouts, owners and requests that wait for the staff as JSON",
 )
 def show_work(ledger: Ledger, context: Context, _words: Words) -> Reply:
-    if ledger.books.queue or context.rules < Rules.PENDING_WORK:
+    if ledger.books.queue or context.rules < Rules.PENDING_WORK or ledger.lineage.successor is not None:
         return b"null"
     in_force = (each for each in reversed(ledger.books.payouts.values()) if not each.undone)
     books = [*islice(in_force, MOST_PAYOUTS)]

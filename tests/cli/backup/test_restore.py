@@ -393,7 +393,10 @@ def test_the_new_cluster_is_the_successor_and_resolves_no_alert_of_the_old_one(
     data("~SUPERSEDED", json.dumps({"cluster_id": "other", "restored_at": 2**45, "place": "web.url"}))
     data.machine.ledger.notices.marks = {"troubles ops": '["Node 1 is away"]', "place": "3"}
     (tmp_path / "node").mkdir()
-    restored = run(write_snapshot(SnapshotStore.open(tmp_path / "node", "old"), data.machine), settings)
+    file = write_snapshot(SnapshotStore.open(tmp_path / "node", "old"), data.machine)
+    with pytest.raises(RestoreError, match="superseded"):
+        run(file, settings)
+    restored = restore(file, settings, lambda _what, _total: None, lambda _more: None, overrule=True)
     assert restored.settings.was_superseded
     storage, machine = opened(settings, 1)
     storage.close()

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import shlex
 import subprocess
 from contextlib import chdir
 from pathlib import Path
+from unittest import mock
+from urllib.parse import urlsplit
 
 import pytest
 import yaml
@@ -18,6 +21,7 @@ from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.from_backup import name_unknown_keys, read_backup
 from super_node.database.client import new_client
 from super_node.database.documents import retention_days
+from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.runtime.program import ROOT, START
@@ -64,27 +68,35 @@ def test_the_clusters_keys_come_back_and_the_old_cluster_finds_its_successor_in_
     with new_client(server.uri) as client:
         database = client["restored_keys"]
         eventually(lambda: database["summary"].find_one(), "an interval in MongoDB")
+        old.json("settings", "set", "notify.embedded", "false")
         old.json("backup", "old.backup")
         old.kill()
+        other_fleet = LedgerWriter(client, "other_fleet", "super-node", 1)
+        other_fleet.ensure_indexes(5000)
+        other_fleet.write_checkpoint(1, 0, expected=None, cluster_id="ab" * 16)
+        uri = urlsplit(server.uri)._replace(path="/other_fleet").geturl()
 
         new.environment = {"SUPER_NODE_REWARDS__REWARD": "10", "SUPER_NODE_DATABASE__INTERVALS_TTL_DAYS": "9"}
-        printed = new.start("setup", "--restore", "old.backup", "--database", server.uri)
+        printed = new.start("setup", "--restore", "old.backup", "--database", uri)
         new_id = new.json("status")["nodes"][0]["info"]["cluster_id"]
         eventually(lambda: database["projection"].find_one()["cluster_id"] == new_id, "the takeover")
         assert retention_days(database) == 3650
 
     before, after = (yaml.safe_load(each.config.read_text()) for each in (old, new))
-    assert after["database"] == before["database"]
+    assert after["database"] == before["database"] | {"uri": uri}
+    assert new.json("settings", "show", "notify.embedded")["settings"][0]["value"] is False
     assert after["checks"] == before["checks"] | {"ca": "checks-ca.pem"}
     assert (new.directory / "checks-ca.pem").read_text() == (tmp_path / "ca.pem").read_text()
     assert after["rewards"] == {"interval_ms": 500}
     for named in ("rewards.reward (was 7, is 10)", "limits.max_clients", "never shortens"):
         assert named in printed
 
-    old.start("setup")
+    old.launch("setup")
+    waiting = old.run("payout", "again")  # it is sent as soon as the node leads
+    assert (waiting.returncode, "superseded" in waiting.stderr) == (1, True)
     eventually(lambda: codes(old) == ["superseded"], "the old cluster's problem")
-    eventually(lambda: "superseded" in old.run("payout", "again").stderr, "the refusal")
     assert old.run("status").returncode == 1
+    assert "superseded" in old.run("backup", "stale.backup").stderr
     assert "superseded" not in codes(new)
 
 
@@ -102,11 +114,20 @@ def test_a_restore_asks_the_domain_for_the_old_cluster_and_for_a_successor(
     old.start("setup")
     eventually(lambda: codes(old) == ["superseded"], "the old cluster's problem")
     (problem,) = json.loads(old.run("status", "--json").stdout)["problems"]
-    overrule = shlex.split(re.findall(r"`(.*? OVERRULE .*?)`", problem["fix"])[0])
+    overrule = shlex.split(re.findall(r"`([^`]* OVERRULE [^`]*)`", problem["fix"])[0])
     new.kill()
     eventually(lambda: run_program(*overrule[1:]).code == 0, "the overrule")
     eventually(lambda: "superseded" not in codes(old), "the end of the problem")
     assert old.run("payout", "again").returncode == 0
+
+
+def test_a_repeat_says_that_it_does_not_save_a_variable(machines: Machines) -> None:
+    first = machines["Bern"]
+    first.environment = {"SUPER_NODE_REWARDS__REWARD": "7"}
+    first.start("setup")
+    first.kill()
+    first.environment["SUPER_NODE_CHECKS__AT_ONCE"] = "5"
+    assert re.findall(r"(\w+) is not saved", first.start("setup")) == ["SUPER_NODE_CHECKS__AT_ONCE"]
 
 
 def test_the_keys_that_an_older_backup_lacks_are_named_and_a_terminal_asks(
@@ -126,8 +147,11 @@ def test_the_keys_that_an_older_backup_lacks_are_named_and_a_terminal_asks(
         name_unknown_keys(backup, Settings(), Answers(), may_ask=True)
 
 
-def test_the_manuals_drill_leaves_production_alone(machines: Machines, tmp_path: Path) -> None:
+def test_the_manuals_drill_leaves_production_alone(
+    machines: Machines, server: EmbeddedServer, tmp_path: Path
+) -> None:
     production = machines["Bern"]
+    production.environment = {"SUPER_NODE_DATABASE__URI": server.uri, "SUPER_NODE_DATABASE__NAME": "drilled"}
     production.start("setup")
     production.json("settings", "set", "web.url", pages_of(production))
     production.json("settings", "set", "notify.heartbeat_url", "http://127.0.0.1:9/beat")
@@ -138,7 +162,8 @@ def test_the_manuals_drill_leaves_production_alone(machines: Machines, tmp_path:
     section = section.replace("/path/to", str(tmp_path)).replace("8201", str(free_client_port()))
     init, restore, start, *comparisons = map(shlex.split, re.findall(r"(?m)^super-node (.*)", section))
     (tmp_path / "laptop").mkdir()
-    with chdir(tmp_path / "laptop"):
+    variables = dict(re.findall(r"(?m)^export (\w+)=(.*)", section))
+    with chdir(tmp_path / "laptop"), mock.patch.dict(os.environ, variables):
         for words in (init, restore):
             done = run_program(*words)
             assert done.code == 0, done.err
@@ -147,9 +172,11 @@ def test_the_manuals_drill_leaves_production_alone(machines: Machines, tmp_path:
                 eventually(lambda: run_program("status").code == 0, "the drill")
                 assert "roof" in run_program(*comparisons[0]).out
                 assert all(run_program(*words).code == 0 for words in comparisons)
-                shown = run_program("settings", "show", "notify", "--json").json["settings"]
+                shown = run_program("settings", "show", "--json").json["settings"]
                 assert not [
-                    row for row in shown if row["key"].endswith(("embedded", "_url")) and row["value"]
+                    row
+                    for row in shown
+                    if row["key"].endswith(("embedded", "_url", "enabled")) and row["value"]
                 ]
                 assert run_program("backup", "drill.backup").code == 0
             finally:

@@ -128,10 +128,10 @@ def test_the_printed_advice_leaves_one_cluster_with_all_history_and_no_second_pa
     heartbeats.clear()
     for host in (berlin, paris):
         host.boot()
-    stop = internet.mailed(OPERATOR, r"sudo systemctl disable --now super-node@N", 120)
-    code, printed = berlin.attempt(PAY_BONUS)
+    code, printed = berlin.attempt(PAY_BONUS)  # as a job at boot, which waits for the election
     assert code != 0 and "superseded" in printed
     berlin.type("test ! -e bonus.xml")
+    stop = internet.mailed(OPERATOR, r"sudo systemctl disable --now super-node@N", 120)
     time.sleep(QUIET_S)
     assert [text.splitlines()[0] for _, text in internet.mails] == [
         "super-node: This cluster is superseded, and must be stopped"

@@ -81,8 +81,9 @@ def test_nobody_is_asked_to_pay_by_hand_or_can_write_into_the_old_books(
     local.cluster.ok("~SUPERSEDED", FOUND)
 
     assert "Send the payments" not in treasurer.get("/").text
-    for path in ("/", "/payouts", "/payouts/p"):
-        assert "restored elsewhere" in treasurer.get(path).text
+    for path in ("/", "/payouts", "/payouts/payout?name=p"):
+        page = treasurer.get(path)
+        assert (page.code, "restored elsewhere" in page.text) == (200, True)
     for words in (("payouts",), ("payout", "p", "--json"), ("money", "balances")):
         done = local.run(*words)
         assert (done.code, "do not pay" in done.err) == (0, True)

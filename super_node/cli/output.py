@@ -40,6 +40,11 @@ def is_interactive() -> bool:
     return bool(sys.stdin and sys.stdin.isatty() and sys.stdout.isatty())
 
 
+def ask_yes_or_no(question: str) -> bool:
+    """Return whether the answer is yes. The default is no. Raises EOFError."""
+    return input(f"{question} [y/N] ").strip().lower() in ("y", "yes")
+
+
 def console() -> Console:
     """Return the console for styled text. In a file or a pipe, it wraps only very long lines."""
     from rich.console import Console

@@ -8,7 +8,7 @@ import sys
 from typing import Any
 
 from super_node.cli.options import add_config, add_json
-from super_node.cli.output import failed, is_interactive, print_json, print_table, printable
+from super_node.cli.output import ask_yes_or_no, failed, is_interactive, print_json, print_table, printable
 from super_node.cli.payouts.common import RETRY_S, warn
 from super_node.database.documents import to_date
 from super_node.ledger.money.plans import CONFIG_USER
@@ -135,7 +135,7 @@ def _set(cluster: Asker, own: Settings, options: argparse.Namespace) -> int:
 def _is_confirmed(failure: str) -> bool:
     print(printable(failure))
     try:
-        return input("Save it anyway? [y/N] ").strip().lower() in ("y", "yes")
+        return ask_yes_or_no("Save it anyway?")
     except EOFError:
         return False
 

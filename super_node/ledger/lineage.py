@@ -1,8 +1,9 @@
 """How a cluster recognizes its successor, which is a cluster that was restored from the same books.
 
 The first leader logs a secret, so every backup has it. A restore keeps the secret, and records its own time.
-Of two clusters that know the secret, the one with the later time has the books. The other is superseded: it
-keeps measuring, but it must not pay or mail anybody. server/successor_watch.py looks for a successor.
+If two clusters know the secret, the cluster that was restored later is authoritative. The earlier cluster is
+superseded: it keeps measuring, but it must not pay or mail anybody. server/successor_watch.py looks for a
+successor.
 """
 
 from __future__ import annotations
@@ -11,8 +12,11 @@ import msgspec
 
 from super_node.commands import RefusedError
 
-AT_WEB_URL, IN_MONGODB = "web.url", "MongoDB"
-SUPERSEDED, OVERRULED = "superseded", "overruled"  # the actions in the audit trail
+AT_WEB_URL = "web.url"
+IN_MONGODB = "MongoDB"
+# The actions in the audit trail.
+SUPERSEDED = "superseded"
+OVERRULED = "overruled"
 
 REFUSAL = (
     "this cluster is superseded: it has been restored elsewhere, so it pays and notifies nobody. Use the "
@@ -47,13 +51,13 @@ class Lineage(msgspec.Struct, frozen=True):
     overruled: tuple[str, ...] = ()
 
     def taken_over(self, at_ms: int) -> Lineage:
-        """Return the lineage of a cluster that has the books from now on, even if a clock is behind."""
+        """Return the lineage of a cluster that is authoritative from now on, even if a clock is behind."""
         latest = self.restored_at
         if self.successor is not None:
             latest = max(latest, self.successor.restored_at)
         return Lineage(self.secret, max(at_ms, latest + 1), overruled=self.overruled)
 
     def require_not_superseded(self) -> None:
-        """Raise RefusedError if another cluster has the books."""
+        """Raise RefusedError if this cluster has a successor."""
         if self.successor is not None:
             raise RefusedError(f"ERR {REFUSAL}")

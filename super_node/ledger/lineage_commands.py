@@ -31,8 +31,8 @@ def supersede(ledger: Ledger, context: Context, words: Words) -> Reply:
     lineage = ledger.lineage
     if lineage.successor is None and successor.cluster_id not in lineage.overruled:
         ledger.lineage = replace(lineage, successor=successor, superseded_at=context.at_ms)
-        found = {"successor": successor.cluster_id, "place": successor.place}
-        ledger.audit(context.by("(cluster)"), SUPERSEDED, None, found)
+        details = {"successor": successor.cluster_id, "place": successor.place}
+        ledger.audit(context.by("(cluster)"), SUPERSEDED, None, details)
     return OK
 
 

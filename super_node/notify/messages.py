@@ -226,8 +226,8 @@ def _headline(events: Sequence[Event], network: Network) -> tuple[str, int]:
     if services > 1 and worst.kind in _OF_ENROLLMENT:
         return f"{services:,} services were {_OF_ENROLLMENT[worst.kind][0]}", alike
     if worst.kind == notices.MOVED:
-        which = f"{services:,} services" if services > 1 else as_text(network.name(worst.about))
-        return f"please change the push URL of {which}", alike
+        affected = f"{services:,} services" if services > 1 else as_text(network.name(worst.about))
+        return f"please change the push URL of {affected}", alike
     return _told(worst, network)[0], 1
 
 

@@ -125,7 +125,8 @@ def superseded(
 def _latest_payouts(payouts: Sequence[PayoutRecord]) -> str:
     standing = [payout for payout in payouts if payout.undone is None]
     standing.sort(key=lambda payout: payout.begun_at, reverse=True)
-    return ", ".join(f"{it.name} ({utc_minute(it.begun_at)})" for it in standing[:_NAMED_PAYOUTS])
+    latest = standing[:_NAMED_PAYOUTS]
+    return ", ".join(f"{payout.name} ({utc_minute(payout.begun_at)})" for payout in latest)
 
 
 def rejected(sites: Sites, node: int, refusal: str, fix: str = "") -> Problem:

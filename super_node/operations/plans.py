@@ -63,17 +63,8 @@ def choose_plan(
         )
         return Chosen(plan_of(settings, pool), settings.period, warnings)
     variables, ignored = effective_variables(planned, settings, pool, variables)
-    if ignored and not _keeps_jobs_of_0_10(planned, variables):
-        problem = (
-            "repeats config.yaml, whose plan `plan set` has replaced: unset it to pay the period's plan, or "
-            "give --pool to pay another amount"
-        )
-        raise ConfigError(ignored, problem, "environment")
     if ignored:
-        warnings.append(
-            f"the environment ({ignored}) only repeats config.yaml, so it does not change the plan of period "
-            f"{planned.period}: unset it. To pay other amounts, give --pool or use `plan set`"
-        )
+        warnings.append(_repetition_warning(planned, variables, ignored))
 
     chosen, unit = variables.apply(plan, settings, pool), planned.change.unit
     may_be_outdated = planned.is_set_by_command and variables.configure_nodes(settings, planned.configured)
@@ -126,6 +117,20 @@ def effective_variables(
     if is_same:
         return variables, ""
     return effective, PlanVariables(variables.keys - effective.keys).names
+
+
+def _repetition_warning(planned: PeriodPlan, variables: PlanVariables, ignored: str) -> str:
+    """Return the warning about ignored variables. Raises ConfigError unless the cluster has been upgraded."""
+    if not _keeps_jobs_of_0_10(planned, variables):
+        problem = (
+            "repeats config.yaml, whose plan `plan set` has replaced: unset it to pay the period's plan, or "
+            "give --pool to pay another amount"
+        )
+        raise ConfigError(ignored, problem, "environment")
+    return (
+        f"the environment ({ignored}) only repeats config.yaml, so it does not change the plan of period "
+        f"{planned.period}: unset it. To pay other amounts, give --pool or use `plan set`"
+    )
 
 
 def _keeps_jobs_of_0_10(planned: PeriodPlan, variables: PlanVariables) -> bool:

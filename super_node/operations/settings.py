@@ -280,7 +280,7 @@ def show(cluster: Asker, keys: Sequence[str] = SHARED_KEYS) -> tuple[list[Row], 
         for key in (*PLAN_KEYS, APPROVAL):
             if values[key] != to_json(rows[key].value):
                 rows[key] = Row(key, msgspec.json.decode(values[key]), change.source, change.user, change.at)
-    warnings = [_differing_warning(shared, each) for each in shared.differing]
+    warnings = [_differing_warning(shared, differing) for differing in shared.differing]
     if WEB_URL in keys:
         warnings += _former_urls(shared)
     return [rows[key] for key in keys], warnings

@@ -173,7 +173,7 @@ class PayoutState(msgspec.Struct, frozen=True):
     exports: list[Transaction]
     has_unrecorded_files: bool = False
     approval: Approval | None = None  # None under rules 10
-    is_superseded: bool = False  # the cluster is: see ledger/lineage.py
+    is_superseded: bool = False  # whether the cluster has a successor: see ledger/lineage.py
 
     @property
     def is_approved(self) -> bool:

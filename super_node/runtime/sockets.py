@@ -253,3 +253,12 @@ def give_way(nice: int) -> None:
             os.write(score, b"1000")
         finally:
             os.close(score)
+
+
+def is_own_address(address: str) -> bool:
+    """Return whether this machine can listen on an IP address."""
+    try:
+        try_port(address, 0)
+    except OSError:
+        return False
+    return True

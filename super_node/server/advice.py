@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Container
-from contextlib import suppress
 from ipaddress import ip_address
 
 from super_node.operations.joining import unreachable_ports
 from super_node.raft.core.configuration import Configuration
 from super_node.runtime.program import PROGRAM
-from super_node.runtime.sockets import try_port
+from super_node.runtime.sockets import is_own_address
 from super_node.settings import ClusterSettings, Member
 
 
@@ -39,12 +38,8 @@ def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> st
 
 def why_address_is_lost(cluster: ClusterSettings, me: Member) -> str | None:
     """Why even this machine's commands may not reach its managed node. Asks DNS: not for the worker."""
-    if not cluster.managed:
+    if not cluster.managed or any(map(is_own_address, _addresses(me.host))):
         return None
-    for address in _addresses(me.host):
-        with suppress(OSError):
-            try_port(address, 0)
-            return None
     if not unreachable_ports(me):  # NAT leads back here
         return None
     return (

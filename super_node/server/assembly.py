@@ -181,7 +181,8 @@ class Assembly:
 
     def check_address(self) -> None:
         """Log a warning if other nodes cannot reach the address that this node listens on. Queries DNS."""
-        cluster, me = self._node.settings.cluster, self._node.member
+        cluster = self._node.settings.cluster
+        me = self._node.member
         reason = why_unreachable(cluster, me, self.network.address[0]) or why_address_is_lost(cluster, me)
         if reason is not None:
             log.warning("%s", reason)
@@ -191,7 +192,8 @@ class Assembly:
         self._opened.close()
 
     def _ledger_problems(self, now_ms: int) -> list[Problem]:
-        ledger, settings = self._node.parts.machine.ledger, self._node.current_settings()
+        ledger = self._node.parts.machine.ledger
+        settings = self._node.current_settings()
         return [*config_problems(ledger, settings), *mail_problems(ledger, settings, now_ms)]
 
     def _publish(self, channel: str, payload: str) -> None:

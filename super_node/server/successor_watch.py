@@ -40,7 +40,7 @@ PAUSE_S = 20.0  # between two looks
 FIRST_LOOK_S = 2.0  # for how long a server that does not respond may delay a node's first election
 
 
-class _Known(msgspec.Struct, frozen=True):
+class _Facts(msgspec.Struct, frozen=True):
     """What the node knows after the entry `index`. has_database: the cluster has written to MongoDB."""
 
     index: int
@@ -73,10 +73,10 @@ class SuccessorWatch:
         self._cluster = cluster
         self._is_answered_by_another = is_answered_by_another
         self._in_mongodb = in_mongodb
-        self._cached: _Known | None = None
+        self._cached: _Facts | None = None
         with suppress(OSError, ValueError):
-            self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Known)
-        self._found: Successor | None = None  # by this node
+            self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Facts)
+        self._successor: Successor | None = None  # that this node has found
         self._has_looked = threading.Event()
         self._ask_at = 0.0
         self._handshake_at = 0.0  # after a handshake has hung, a node without a leader waits until then
@@ -96,16 +96,16 @@ class SuccessorWatch:
 
     def step(self, now: float) -> None:
         """Look for a successor if there is a reason to, and log one that the ledger lacks."""
-        known = self._known()
-        self._save(known)
-        if known.lineage.successor is not None:
-            self._found = None
+        facts = self._facts()
+        self._save(facts)
+        if facts.lineage.successor is not None:
+            self._successor = None
             return
 
-        if self._found is None or not known.is_successor(self._found.cluster_id):
-            self._found = self._look(known, now)
-            if self._found is not None:
-                log.error("%s", self._problem(self._found, 0).sentence())
+        if self._successor is None or not facts.is_successor(self._successor.cluster_id):
+            self._successor = self._look(facts, now)
+            if self._successor is not None:
+                log.error("%s", self._problem(self._successor, 0).sentence())
 
         if not why_no_quorum(self._node.status()):
             for command in self.due_commands():
@@ -114,15 +114,15 @@ class SuccessorWatch:
 
     def due_commands(self) -> list[Words]:
         """Return what this node has to log. A new leader does so before any client's command."""
-        found = self._found
-        if found is None or not self._known().lineage.secret:  # the secret shows that the rules allow it
+        successor = self._successor
+        if successor is None or not self._facts().lineage.secret:  # the secret shows that the rules allow it
             return []
-        return [[b"~SUPERSEDED", msgspec.json.encode(found)]]
+        return [[b"~SUPERSEDED", msgspec.json.encode(successor)]]
 
     def problems(self) -> list[Problem]:
         """Return the problem `superseded` if the ledger or this node knows of a successor."""
-        lineage = self._known().lineage
-        successor = lineage.successor or self._found
+        lineage = self._facts().lineage
+        successor = lineage.successor or self._successor
         if successor is None or successor.cluster_id in lineage.overruled:
             return []
         return [self._problem(successor, lineage.superseded_at)]
@@ -131,8 +131,8 @@ class SuccessorWatch:
         payouts = list(self._node.parts.machine.ledger.payout_records.values())
         return superseded(successor, since, self._node.current_settings(), payouts)
 
-    def _look(self, known: _Known, now: float) -> Successor | None:
-        if known.is_successor(cluster_id := self._in_mongodb()):
+    def _look(self, facts: _Facts, now: float) -> Successor | None:
+        if facts.is_successor(cluster_id := self._in_mongodb()):
             return Successor(cluster_id, 0, IN_MONGODB)
         if now < self._ask_at:
             return None
@@ -140,54 +140,56 @@ class SuccessorWatch:
         is_cut_off = bool(why_no_quorum(self._node.status()))
         looks = []
         if self._is_answered_by_another() or (is_cut_off and now >= self._handshake_at):
-            looks.append(DaemonThreads().submit(self._look_at_url, known, now))
-        if is_cut_off and known.has_database:
-            looks.append(DaemonThreads().submit(self._look_in_mongodb, known))
+            looks.append(DaemonThreads().submit(self._look_at_url, facts, now))
+        if is_cut_off and facts.has_database:
+            looks.append(DaemonThreads().submit(self._look_in_mongodb, facts))
         if looks:
             self._ask_at = now + PAUSE_S
         return next(filter(None, (look.result() for look in as_completed(looks))), None)
 
-    def _look_at_url(self, known: _Known, now: float) -> Successor | None:
-        if not known.url or not known.lineage.secret:
+    def _look_at_url(self, facts: _Facts, now: float) -> Successor | None:
+        if not facts.url or not facts.lineage.secret:
             return None
         try:
-            relative = find_relative(known.url, known.lineage.secret)
+            relative = find_relative(facts.url, facts.lineage.secret)
         except OSError as error:
             if isinstance(error, HangingHandshakeError):
                 self._handshake_at = now + LONGEST_PAUSE_S
             return None
 
-        if relative is None or not known.is_successor(relative.cluster_id):
+        if relative is None or not facts.is_successor(relative.cluster_id):
             return None
-        if relative.restored_at <= known.lineage.restored_at:
+        if relative.restored_at <= facts.lineage.restored_at:
             return None
         return Successor(relative.cluster_id, relative.restored_at, AT_WEB_URL)
 
-    def _look_in_mongodb(self, known: _Known) -> Successor | None:
+    def _look_in_mongodb(self, facts: _Facts) -> Successor | None:
         settings = self._node.current_settings()
         cluster_id = stored_ledger(settings.database, settings.cluster.name).cluster_id
-        if known.is_successor(cluster_id) and succeeds(cluster_id, known.cluster_id):
+        if facts.is_successor(cluster_id) and succeeds(cluster_id, facts.cluster_id):
             return Successor(cluster_id, 0, IN_MONGODB)
         return None
 
-    def _known(self) -> _Known:
+    def _facts(self) -> _Facts:
         machine = self._node.parts.machine
-        index, cached = machine.applied_index, self._cached
+        index = machine.applied_index
+        cached = self._cached
         if cached is not None and index < cached.index:
             return cached
-        settings, ledger = self._node.current_settings(), machine.ledger
+        settings = self._node.current_settings()
+        ledger = machine.ledger
         has_database = settings.database.enabled and ledger.outbox.projected_index > 0
-        return _Known(index, self._node.status().cluster_id, settings.web.url, has_database, ledger.lineage)
+        return _Facts(index, self._node.status().cluster_id, settings.web.url, has_database, ledger.lineage)
 
-    def _save(self, known: _Known) -> None:
+    def _save(self, facts: _Facts) -> None:
         if self._cached is None:
-            is_outdated = bool(known.url or known.has_database or known.lineage.successor)
+            is_outdated = bool(facts.url or facts.has_database or facts.lineage.successor)
         else:
-            is_outdated = msgspec.structs.replace(self._cached, index=known.index) != known
+            is_outdated = msgspec.structs.replace(self._cached, index=facts.index) != facts
         if not is_outdated:
             return
         try:
-            replace_file(Disk(), self._file, msgspec.json.encode(known))
-            self._cached = known
+            replace_file(Disk(), self._file, msgspec.json.encode(facts))
+            self._cached = facts
         except (DiskFullError, StorageError) as error:
             self._warnings.warning("cache", "lineage", str(error))

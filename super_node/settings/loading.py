@@ -141,7 +141,12 @@ def parse_value(text: str, key: str) -> Any:
     return parse_yaml(text) if is_yaml else text
 
 
+def variable_of(key: str) -> str:
+    """Return the environment variable that sets a key."""
+    return PREFIX + key.upper().replace(".", "__")
+
+
 def _meant_variable(variable: str) -> str | None:
     """Ours with nearly this name. Kubernetes' own, such as SUPER_NODE_RAFT_PORT, are not near any."""
     key = meant_key(re.sub("_+", "_", variable[len(PREFIX) :]), "", cutoff=0.87)
-    return PREFIX + key.upper().replace(".", "__") if key and "." in key else None
+    return variable_of(key) if key and "." in key else None

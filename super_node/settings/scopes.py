@@ -15,7 +15,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from super_node.settings.keys import Settings
-from super_node.settings.loading import PREFIX
+from super_node.settings.loading import settings_from
 
 CA, NETWORKS, RETENTION = "checks.ca", "checks.networks", "database.intervals_ttl_days"
 CLUSTER_NAME, DATABASE_NAME = "cluster.name", "database.name"
@@ -86,9 +86,15 @@ def value_of(settings: Settings, key: str) -> Any:
     return attrgetter(key)(settings)
 
 
-def variable_of(key: str) -> str:
-    """Return the environment variable that sets a key."""
-    return PREFIX + key.upper().replace(".", "__")
+def checked_value(key: str, given: Any) -> Any:
+    """Return what a value would mean in config.yaml. The key has two levels. Raises ConfigError."""
+    section, name = key.split(".")
+    return value_of(settings_from({section: {name: given}}, source=""), key)
+
+
+def cluster_keys_in_use(*, has_database: bool) -> list[str]:
+    """Return the CLUSTER_KEYS, without those of MongoDB if it is disabled."""
+    return [key for key in CLUSTER_KEYS if has_database or not key.startswith("database.")]
 
 
 def is_default(settings: Settings, key: str) -> bool:

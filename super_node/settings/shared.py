@@ -12,11 +12,11 @@ from typing import Any
 import msgspec
 import yaml
 from msgspec import inspect
-from msgspec.structs import replace
 
 from super_node.settings.amounts import iso_currency
 from super_node.settings.keys import ConfigError, Settings
-from super_node.settings.loading import PREFIX, parse_value, settings_from
+from super_node.settings.loading import PREFIX, parse_value, variable_of
+from super_node.settings.scopes import checked_value, with_keys
 from super_node.settings.values import all_keys, bare, meant_key
 from super_node.settings.written import is_written
 
@@ -40,7 +40,7 @@ DEFAULTS = {key: to_json(attrgetter(key)(Settings())) for key in SHARED_KEYS}
 def keys_in(environ: Mapping[str, str]) -> list[str]:
     """Return the shared keys that environment variables set."""
     names = {name.upper() for name in environ if name.startswith(PREFIX)}
-    return [key for key in SHARED_KEYS if PREFIX + key.upper().replace(".", "__") in names]
+    return [key for key in SHARED_KEYS if variable_of(key) in names]
 
 
 def shared_values(settings: Settings) -> dict[str, str]:
@@ -58,17 +58,14 @@ def with_values(settings: Settings, values: Mapping[str, str]) -> Settings:
     """Return the settings with these values. A key or a value that this release cannot use is skipped."""
     for key, value in values.items():
         with suppress(ConfigError):
-            valid = valid_value(key, msgspec.json.decode(value))
-            section, name = key.split(".")
-            settings = replace(settings, **{section: replace(getattr(settings, section), **{name: valid})})
+            settings = with_keys(settings, {key: valid_value(key, msgspec.json.decode(value))})
     return settings
 
 
 def valid_value(key: str, given: Any) -> Any:
     """Return what a value would mean in config.yaml. Raises ConfigError."""
     require_shared(key)
-    section, name = key.split(".")
-    return attrgetter(key)(settings_from({section: {name: given}}, source=""))
+    return checked_value(key, given)
 
 
 def typed_value(key: str, text: str) -> Any:

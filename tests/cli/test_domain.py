@@ -55,7 +55,7 @@ def test_only_a_name_that_clearly_leads_elsewhere_is_an_error(
     monkeypatch: pytest.MonkeyPatch, own: str | None, addresses: list[str], warnings: int | None
 ) -> None:
     monkeypatch.setattr(domain, "resolve", lambda _: addresses)
-    monkeypatch.setattr(domain, "_is_own", lambda address: address == own)
+    monkeypatch.setattr(domain, "is_own_address", lambda address: address == own)
     monkeypatch.setattr(domain, "source_for", lambda _: own)
     assert domain.check_name(URL, is_served_here=False) == []
     if warnings is None:

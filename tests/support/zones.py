@@ -5,7 +5,6 @@ from __future__ import annotations
 import struct
 import sys
 import time
-from bisect import bisect_right
 from collections.abc import Callable
 from datetime import date, timedelta
 from pathlib import Path
@@ -55,21 +54,6 @@ def ending_on_demand(file: Path) -> Callable[..., Planned]:
 def node_ending_on_demand(file: Path) -> list[str]:
     """Return the command of a node with that calendar."""
     return node_with_calendar("ending_on_demand", file)
-
-
-def ending_as_listed(file: Path) -> Callable[..., Planned]:
-    """Return a replacement for period_at. The file lists the ends of the first days."""
-
-    def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> Planned:
-        ends = [*map(int, file.read_text().split())]
-        while not ends or ends[-1] <= at_ms:
-            ends.append(max([started_ms, *ends]) + 1000 * _DAY_S)
-        number = bisect_right(ends, at_ms)
-        name = (date(2000, 1, 1) + timedelta(days=number)).isoformat()
-        return Planned(name, ends[number], zone.key, 1000 * _DAY_S)
-
-    started_ms = round(1000 * time.time())
-    return period_at
 
 
 def node_with_calendar(function: str, file: Path) -> list[str]:

@@ -95,7 +95,7 @@ class Source:
         self.address = address
         self._security = security
         self.node = node
-        self.is_superseded = False  # its cluster is
+        self.is_superseded = False  # whether the node's cluster has a successor
         self._link: Link | None = None
 
     def __str__(self) -> str:

@@ -19,13 +19,14 @@ from super_node.fleet.cluster_keys import (
 from super_node.ledger.settings import Values
 from super_node.ledger.state import Ledger
 from super_node.security.pem import UnfitFileError
-from super_node.settings import ConfigError, Settings, settings_from
+from super_node.settings import ConfigError, Settings
 from super_node.settings.scopes import (
     CA,
     CLUSTER_KEYS,
     CLUSTER_NAME,
     RETENTION,
-    value_of,
+    checked_value,
+    cluster_keys_in_use,
     with_keys,
 )
 from super_node.settings.shared import to_json
@@ -50,9 +51,8 @@ class LostConfig(NamedTuple):
         for key, value in self.values.items():
             if key == CA:
                 continue
-            section, name = key.split(".")
             with suppress(ConfigError):  # changes() then names it
-                usable[key] = value_of(settings_from({section: {name: msgspec.json.decode(value)}}), key)
+                usable[key] = checked_value(key, msgspec.json.decode(value))
         return usable
 
     def certificates(self) -> str:
@@ -60,16 +60,16 @@ class LostConfig(NamedTuple):
         return str(msgspec.json.decode(self.values.get(CA, "null")) or "")
 
     def changes(self, settings: Settings) -> tuple[str, ...]:
-        """Return, for people, where these settings measure or pay differently."""
+        """Describe each key with which these settings measure or pay differently."""
         try:
             current = cluster_values(settings)
         except UnfitFileError:  # checks.ca may exist only on the nodes' machines
             current = cluster_values(with_keys(settings, {CA: None}))
             del current[CA]
+        in_use = cluster_keys_in_use(has_database=settings.database.enabled)
         changes = []
         for key, value in self.values.items():
-            is_unused = key.startswith("database.") and not settings.database.enabled
-            if is_unused or key == CLUSTER_NAME:  # the report's first line has a new name
+            if key not in in_use or key == CLUSTER_NAME:  # the report's first line has a new name
                 continue
             if key not in current or comparable(value) == comparable(current[key]):
                 continue
@@ -89,9 +89,8 @@ def read_lost_config(ledger: Ledger) -> LostConfig:
     if DIGEST in values.get(CA, ""):
         del values[CA]
 
-    keys = [key for key in CLUSTER_KEYS if key != CLUSTER_NAME]
-    if ledger.outbox.is_paused:
-        keys = [key for key in keys if not key.startswith("database.")]
+    keys = cluster_keys_in_use(has_database=not ledger.outbox.is_paused)
+    keys.remove(CLUSTER_NAME)
     tuned = {key for file in ledger.settings.files.values() for key in file.tuned_keys}
     return LostConfig(
         values=values,

@@ -64,7 +64,7 @@ def recovered_changes(later: RecoveredChanges) -> list[str]:
         (later.claims, "claim"),
         (later.adjustments + later.money_adjustments, "adjustment"),
     )
-    changes = [counted(number, thing) for number, thing in counts if number]
+    changes = [counted(number, noun) for number, noun in counts if number]
     lines = []
     if later.known_until is not None:
         changes.insert(0, f"the measurements until {later.known_until:{_TIME}}")
@@ -126,7 +126,7 @@ def _later_payouts(restored: Restored, later: RecoveredChanges) -> str:
 
 
 def payout_warning(later: RecoveredChanges) -> str:
-    """Return the warning for programs and logs about a restore that may lack payouts."""
+    """Return the warning on standard error if the restore may lack payouts."""
     return (
         f"{later.warning}. Payouts and claims since the backup would be paid again, unless their lists were "
         "given with --paid FILE"

@@ -28,7 +28,7 @@ import msgspec
 
 from super_node.cli.backup import report
 from super_node.cli.backup.restored import Restored, RestoredNode
-from super_node.cli.backup.restored_settings import review_settings
+from super_node.cli.backup.restored_settings import RestoredSettings, review_settings
 from super_node.cli.backup.roll_forward import RecoveredChanges, RollForwardError, roll_forward
 from super_node.cli.backup.still_running import why_in_use
 from super_node.cli.backup.survivor import ReplayedLog, load_directory
@@ -78,8 +78,7 @@ class _Recovered(NamedTuple):
     log: ReplayedLog | None
     backup_at: datetime
     later: RecoveredChanges | None
-    audited: int  # the serial number of the backup's last audit entry
-    was_superseded: bool
+    settings: RestoredSettings
 
 
 def restore(
@@ -99,20 +98,10 @@ def restore(
     data_dir = Path(settings.storage.data_dir)
     targets = _targets(file, settings, is_drill=is_drill)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{TEMPORARY}*")))
-    recovered = _recover(file, settings, paid, stage, advance, overrule=overrule or is_drill)
-    loaded, log, backup_at, later, audited, was_superseded = recovered
-    del recovered
-    continues_database = later is not None and later.database == "continued"
-    # With long intervals, MongoDB does not show that the old cluster runs. Its database would be taken away.
-    if continues_database and (why := why_in_use(loaded)):
-        raise RestoreError(f"{why}. Nothing was restored")
-    reviewed = review_settings(
-        loaded.machine, settings, audited, is_drill=is_drill, continues_database=continues_database
+    loaded, log, backup_at, later, reviewed = _recover(
+        file, settings, paid, stage, advance, is_drill=is_drill, overrule=overrule
     )
-    reviewed = msgspec.structs.replace(reviewed, was_superseded=was_superseded)
     header, machine = loaded.header, loaded.machine
-    if is_drill:  # without the secret, it can never pass for a successor
-        machine.ledger.lineage = Lineage()
     backup_of, machine.cluster_name = machine.cluster_name, settings.cluster.name
     configuration = new_configuration(settings, later.predecessor if later else "")
     try:
@@ -176,11 +165,12 @@ def _recover(
     advance: Advance,
     upto: int | None = None,
     *,
+    is_drill: bool,
     overrule: bool,
 ) -> _Recovered:
-    """Load the state and roll it forward. upto: see load_directory."""
+    """Load the state, roll it forward, and review its settings. upto: see load_directory."""
     loaded, log = load_state(file, stage, advance, upto)
-    if not overrule:
+    if not (overrule or is_drill):
         refuse_superseded(file, loaded)
     backup_at = to_date(loaded.machine.at_ms)
     audited = loaded.machine.ledger.audit_trail.newest
@@ -190,11 +180,25 @@ def _recover(
         later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
     except SupersededError:
         assert log is not None
-        return _recover(file, settings, paid, stage, advance, log.committed_index, overrule=overrule)
+        return _recover(
+            file, settings, paid, stage, advance, log.committed_index, is_drill=is_drill, overrule=overrule
+        )
     except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
     after_restore(loaded.machine.directory(), audited)
-    return _Recovered(loaded, log, backup_at, later, audited, was_superseded)
+
+    continues_database = later is not None and later.database == "continued"
+    # With long intervals, MongoDB does not show that the old cluster runs. Its database would be taken away.
+    if continues_database and (why := why_in_use(loaded)):
+        raise RestoreError(f"{why}. Nothing was restored")
+
+    reviewed = review_settings(
+        loaded.machine, settings, audited, is_drill=is_drill, continues_database=continues_database
+    )
+    reviewed = msgspec.structs.replace(reviewed, was_superseded=was_superseded)
+    if is_drill:  # without the secret, it can never pass for a successor
+        loaded.machine.ledger.lineage = Lineage()
+    return _Recovered(loaded, log, backup_at, later, reviewed)
 
 
 def refuse_superseded(file: Path, loaded: LoadedFile) -> None:

@@ -9,7 +9,6 @@ from __future__ import annotations
 import argparse
 import os
 import shlex
-import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
@@ -41,7 +40,7 @@ from super_node.cli.init.files import (
     write_machine,
 )
 from super_node.cli.options import Between, add_json, config_file
-from super_node.cli.output import ended_by_sigterm, failed, print_json
+from super_node.cli.output import ended_by_sigterm, failed, is_interactive, print_json
 from super_node.runtime.program import INSTALLED, PROGRAM, START
 from super_node.settings import (
     ConfigError,
@@ -182,7 +181,7 @@ def _answers(options: argparse.Namespace) -> tuple[Settings, bool]:
         uri = _given("--database", options.database, database_uri)
     elif os.environ.get(_URI_VARIABLE):
         uri = _given(_URI_VARIABLE, os.environ[_URI_VARIABLE], database_uri)
-    if nodes is None and not options.json and sys.stdin and sys.stdin.isatty() and sys.stdout.isatty():
+    if nodes is None and not options.json and is_interactive():
         print("Which machines run the nodes? Three survive the loss of one: 10.0.0.1, 10.0.0.2, 10.0.0.3")
         nodes = asked("Hosts [only this machine]", lambda typed: members(typed, port))
         if nodes is not None:

@@ -14,10 +14,10 @@ from super_node.database.documents import to_date
 from super_node.ledger.lineage import REFUSAL
 from super_node.operations.payouts.concern import Concern, by_code
 from super_node.operations.payouts.runs import Run
-from super_node.operations.settings import read_if_possible
+from super_node.operations.settings import Shared
 from super_node.pay.books import PaymentState
 from super_node.remote.cluster import ClusterError, UnavailableError
-from super_node.runtime.asking import Asker, OldRulesError
+from super_node.runtime.asking import OldRulesError
 from super_node.settings import Settings, read_yaml
 
 RETRY_S = 30.0  # for each command
@@ -108,7 +108,7 @@ def payment_as_json(payment: PaymentState) -> dict[str, Any]:
     return shown | {"at": to_date(payment.at), "overpaid": [*map(to_date, payment.overpaid)]}
 
 
-def warn_if_superseded(cluster: Asker) -> None:
+def warn_if_superseded(shared: Shared) -> None:
     """The lists of such a cluster can still be read, and must not be paid by hand."""
-    if read_if_possible(cluster).superseded:
+    if shared.superseded:
         warn(f"do not pay from these books: {REFUSAL}")

@@ -26,7 +26,7 @@ from super_node.cli.payouts.spreadsheet import SpreadsheetError
 from super_node.ledger.money.journal import PAID, RETURNED, exact
 from super_node.operations import books
 from super_node.operations.reconcile import Reconciliation, reconcile
-from super_node.operations.settings import in_force
+from super_node.operations.settings import read_if_possible
 from super_node.pay.bank_replies import MOST_BYTES, BankReplyError
 from super_node.pay.money import display
 from super_node.remote.cluster import ClusterError, connect
@@ -34,7 +34,7 @@ from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted
 from super_node.settings import Settings
-from super_node.settings.shared import keys_in
+from super_node.settings.shared import keys_in, with_values
 
 _Handler = Callable[[Asker, Settings, argparse.Namespace], None]
 _OWNER = "an owner's id or name"
@@ -119,8 +119,10 @@ def run(options: argparse.Namespace) -> int:
     warn_if_empty(options.config, settings)
     try:
         with connect(settings, RETRY_S) as cluster:
-            warn_if_superseded(cluster)
-            options.handler(cluster, in_force(cluster, settings, keys_in(os.environ)), options)
+            shared = read_if_possible(cluster)
+            warn_if_superseded(shared)
+            taken = shared.taken_by(settings, keys_in(os.environ))
+            options.handler(cluster, with_values(settings, taken), options)
     except ClusterError as error:
         return failed(command, printable(with_advice(error)))
     except BankReplyError as error:

@@ -40,6 +40,7 @@ from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.points_payout import pay_points, preview_points
 from super_node.operations.payouts.runs import Run, mark_paid, similar_payouts, undo
 from super_node.operations.payouts.statements import StatementError
+from super_node.operations.settings import read_if_possible
 from super_node.pay.compute import PlanError
 from super_node.pay.reading import Payout, find_payout
 from super_node.remote.cluster import connect
@@ -103,7 +104,7 @@ def run(options: argparse.Namespace) -> int:
         _check_options(options)
         warn_if_empty(options.config, settings)
         with gc_paused(), connect(settings, RETRY_S) as cluster:
-            warn_if_superseded(cluster)
+            warn_if_superseded(read_if_possible(cluster))
             known = find_payout(cluster, name)
             if not (options.undo or options.paid or options.approve):
                 _warn_of_similar_names(cluster, name)

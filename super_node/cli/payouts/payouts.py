@@ -19,6 +19,7 @@ from super_node.cli.payouts.common import (
 from super_node.database.documents import to_date
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.operations.payouts.overview import WaitingClaim, mark_claim_paid, open_steps, read_overview
+from super_node.operations.settings import read_if_possible
 from super_node.pay.books import Balance, PaymentState
 from super_node.pay.money import display
 from super_node.pay.reading import Payout, Period, totals_of
@@ -49,7 +50,7 @@ def run(options: argparse.Namespace) -> int:
     warn_if_empty(options.config, settings)
     try:
         with connect(settings, RETRY_S) as cluster, step_bar() as progress:
-            warn_if_superseded(cluster)
+            warn_if_superseded(read_if_possible(cluster))
             paid_at = mark_claim_paid(cluster, *options.paid) if options.paid else None
             found, unpaid, waiting, left_due, owed = read_overview(cluster, progress)
             steps = {} if options.json else open_steps(cluster, found)

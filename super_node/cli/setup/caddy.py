@@ -169,7 +169,7 @@ def _install_site(site: CaddySite) -> None:
     others = _other_sites()
     taken = _served_names(others)  # the operator may have given a former domain a site of its own
     site = msgspec.structs.replace(
-        site, former_names=tuple(it for it in site.former_names if it not in taken)
+        site, former_names=tuple(name for name in site.former_names if name not in taken)
     )
     _validate(site.name, site.caddyfile(directory), others)
     _write(INSTALLED_SITE, site.caddyfile(directory))

@@ -17,7 +17,7 @@ import msgspec
 from super_node.checks.names import ascii_host, resolve
 from super_node.cli.init.answers import in_url
 from super_node.cli.setup.errors import SetupError
-from super_node.runtime.sockets import try_port
+from super_node.runtime.sockets import is_own_address
 from super_node.settings.keys import WebUrl
 
 HTTPS_PATIENCE_S = 60.0
@@ -45,7 +45,7 @@ def check_name(url: str, *, is_served_here: bool) -> list[str]:
     addresses = _addresses_of(name, "this machine" if is_served_here else "the machine that serves the pages")
     if not is_served_here:
         return []
-    foreign = {address: source_for(address) for address in addresses if not _is_own(address)}
+    foreign = {address: source_for(address) for address in addresses if not is_own_address(address)}
     if len(foreign) < len(addresses):
         return [
             f"{name} also leads to {address}. Remove that DNS record unless it reaches this machine"
@@ -75,7 +75,7 @@ def check_name_of_cluster(url: str, hosts: Sequence[str]) -> list[str]:
         with suppress(OSError):
             members.update(resolve(host))
 
-    foreign = [address for address in addresses if address not in members and not _is_own(address)]
+    foreign = [address for address in addresses if address not in members and not is_own_address(address)]
     if len(foreign) < len(addresses):
         return [
             f"{name} also leads to {address}. Remove that DNS record unless it reaches the cluster"
@@ -112,14 +112,6 @@ def source_for(host: str) -> str | None:
             return str(sock.getsockname()[0])
     except OSError:
         return None
-
-
-def _is_own(address: str) -> bool:
-    try:
-        try_port(address, 0)
-    except OSError:
-        return False
-    return True
 
 
 def wait_for_https(url: str, patience_s: float = HTTPS_PATIENCE_S) -> str | None:

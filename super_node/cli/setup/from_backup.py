@@ -17,7 +17,7 @@ from super_node.cli.backup import report, restore
 from super_node.cli.backup.lost_config import LostConfig, read_lost_config
 from super_node.cli.backup.restored import Restored
 from super_node.cli.backup.still_running import old_configuration, why_in_use
-from super_node.cli.output import progress_bar
+from super_node.cli.output import ask_yes_or_no, progress_bar
 from super_node.cli.setup.answers import Answers
 from super_node.cli.setup.common import typed_here, warn
 from super_node.cli.setup.errors import SetupError
@@ -27,6 +27,7 @@ from super_node.database.successors import are_related
 from super_node.ledger.measurement.check_types import Check
 from super_node.runtime.formatting import listed
 from super_node.settings import Settings
+from super_node.settings.loading import variable_of
 from super_node.settings.managed import COPIED_FILES
 from super_node.settings.scopes import (
     CA,
@@ -34,9 +35,9 @@ from super_node.settings.scopes import (
     DATABASE_NAME,
     NETWORKS,
     RETENTION,
+    cluster_keys_in_use,
     is_default,
     value_of,
-    variable_of,
     with_keys,
 )
 from super_node.settings.shared import to_json
@@ -121,9 +122,8 @@ def _with_retention(settings: Settings, stored_days: int) -> Settings:
 
 def name_unknown_keys(backup: Backup, settings: Settings, answers: Answers, *, may_ask: bool) -> None:
     """Name the keys that a backup from before 0.12.0 lacks. Raises SetupError and EOFError."""
-    unknown = [key for key in backup.config.unknown if not _is_given(key, answers)]
-    if not settings.database.enabled:
-        unknown = [key for key in unknown if not key.startswith("database.")]
+    in_use = cluster_keys_in_use(has_database=settings.database.enabled)
+    unknown = [key for key in backup.config.unknown if key in in_use and not _is_given(key, answers)]
     if not unknown:
         return
     fix = "To change a key, edit config.yaml on this machine, and restart the node"
@@ -135,7 +135,7 @@ def name_unknown_keys(backup: Backup, settings: Settings, answers: Answers, *, m
     ]
     lines += [f"  {key}: {to_json(value_of(settings, key))}  ({variable_of(key)}=…)" for key in unknown]
     warn("\n".join(lines))
-    if may_ask and input("Continue with these values? [y/N] ").strip().lower() not in ("y", "yes"):
+    if may_ask and not ask_yes_or_no("Continue with these values?"):
         raise SetupError("repeat this command with the variables that you need")
 
 

@@ -35,7 +35,6 @@ from super_node.server import caddy_site
 from super_node.settings import SERVICE_CONFIG, Settings, load_settings
 from super_node.settings.managed import COPIED_FILES, MEMBERS_FILE, without_defaults
 
-SERVICE_DATA = Path("/var/lib/super-node")
 _SERVICE_USER = "super-node"
 _OWN_VARIABLES = re.compile("SUPER_NODE_(STORAGE__DATA_DIR|CLUSTER__(NODES|MANAGED)|SECURITY__)")
 _SCRIPT = "install.sh"
@@ -65,8 +64,8 @@ class Installation:
         self.is_service = directory is None
         self.directory = (directory or SERVICE_CONFIG.parent).absolute()
         self.config = self.directory / SERVICE_CONFIG.name
-        self.data = SERVICE_DATA if self.is_service else self.directory / "data"
-        self.certs = (SERVICE_DATA if self.is_service else self.directory) / "certs"
+        self.data = caddy_site.SYSTEM_DATA_DIR if self.is_service else self.directory / "data"
+        self.certs = (caddy_site.SYSTEM_DATA_DIR if self.is_service else self.directory) / "certs"
         self._progress_file = self.directory / PROGRESS_FILE
 
     # --- What is there

@@ -34,8 +34,9 @@ from super_node.cli.setup.installation import Installation, Progress
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.security.authority import make_ca
 from super_node.settings import ConfigError, DatabaseSettings, Settings, load_settings
+from super_node.settings.loading import variable_of
 from super_node.settings.managed import USERS_KEY
-from super_node.settings.scopes import CA, CLUSTER_KEYS, value_of, variable_of
+from super_node.settings.scopes import CA, CLUSTER_KEYS, value_of
 
 CA_DAYS = 40_200  # proxies and followers have copies of the CA, which no node could renew
 _CA_AGE = timedelta(days=3650)  # the CA must stay valid if a clock that was ahead is corrected

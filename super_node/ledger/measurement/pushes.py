@@ -176,7 +176,7 @@ class Pushes:
 
         jobs = [job for job in self.jobs.values() if job.key and (job.issued_at or 0) <= at_ms]
         self.former_urls.pop(new_url, None)
-        # Nobody has been given a URL that was corrected before the owners were told.
+        # No job uses a URL that was replaced before the owners were notified of it.
         if old_url and not all(job.former_url and job.told_url for job in jobs):
             tested = self.ingress if self.ingress.url == old_url else Ingress()
             self.former_urls[old_url] = FormerUrl(at_ms, tested.has_passed, tested.is_failing)

@@ -26,8 +26,8 @@ from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, Window
 from super_node.ledger.field_types import MAX_LONG, Long, Spans, Time
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.daily import Day, sum_of
+from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Outage, Totals, Untimed
 from super_node.ledger.money.journal import Transaction
@@ -175,8 +175,8 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
         return "owners", _document(row.id, Owner, row)
     if isinstance(row, Window):
         return "windows", _document(row.id, Window, row)
-    if isinstance(row, CorrectionRow):
-        return "corrections", _correction_document(row)
+    if isinstance(row, ExcuseRow):
+        return "corrections", _excuse_document(row)
     if isinstance(row, Claim):
         claim = _document({"node": row.node, "claim": row.id}, ClaimRow, row)
         claim |= {"owner": row.owner} if isinstance(row, OwnClaim) else {}
@@ -208,11 +208,11 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
     return "days", day if row.time is None else day | _time_fields(row.time)
 
 
-def _correction_document(row: CorrectionRow) -> Document:
+def _excuse_document(row: ExcuseRow) -> Document:
     key: Document = {"node": row.node, "from": to_date(row.changed[0][0])}
     if row.revision:  # without a withdrawal, a moment is excused only once
         key["revision"] = Int64(row.revision)
-    return _document(key, CorrectionRow, row)
+    return _document(key, ExcuseRow, row)
 
 
 def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[str, Document]:

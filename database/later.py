@@ -32,7 +32,7 @@ from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Away, FormerOwner, Terms, Window
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet, Totals
 from super_node.ledger.money.journal import Booking, Entry, PaymentFile, Transaction, pack
@@ -285,7 +285,7 @@ def _records(found: dict[str, list[Document]]) -> dict[str, Any]:
         "paid_claims": [_row(PaidClaim, each) for each in found["paid_claims"]],
         "owners": [_row(Owner, each) for each in found["owners"]],
         "windows": [_row(Window, each, spans=spans_of(each)) for each in found["windows"]],
-        "corrections": [_correction(each) for each in found["corrections"]],
+        "excuses": [_excuse(each) for each in found["corrections"]],
         "periods": [_row(Period, each) for each in found["periods"]],
         "figures": [_figures(each) for each in found["shares"]],
         "pay_pages": [_page(each) for each in found["payments"]],
@@ -386,9 +386,9 @@ def _figures(document: Document) -> FiguresRow:
     return _row(FiguresRow, document, figures=figures, cut=_row(Cut, document["cut"]))
 
 
-def _correction(document: Document) -> CorrectionRow:
+def _excuse(document: Document) -> ExcuseRow:
     spans = {field: spans_of(document, field) for field in ("spans", "withdrawn")}
-    return _row(CorrectionRow, document, reason_ids=tuple(plain(document.get("reason_ids", ()))), **spans)
+    return _row(ExcuseRow, document, reason_ids=tuple(plain(document.get("reason_ids", ()))), **spans)
 
 
 def _page(document: Document) -> PageRow:

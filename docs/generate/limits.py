@@ -43,14 +43,14 @@ from super_node.ledger.measurement import (
     check_options,
     check_parser,
     check_types,
-    correction_commands,
+    excuse_commands,
     intervals,
     pushes,
     uptime,
     why,
     windows,
 )
-from super_node.ledger.money import amendments, book_commands, periods, plan_commands, plans
+from super_node.ledger.money import book_commands, corrections, periods, plan_commands, plans
 from super_node.ledger.notification import announcement_commands, announcements, notice_commands, notices
 from super_node.machine import logins, scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier
@@ -159,11 +159,11 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         (
             "Corrections of one service by `fleet correct`, in the kept periods",
-            amendments.MAX_KEPT,
+            corrections.MAX_KEPT,
             _REJECTED,
         ),
-        ("Excuses of one service that can be withdrawn", amendments.MAX_KEPT, "The oldest becomes final"),
-        ("Corrections by `fleet excuse`", correction_commands.MAX_CORRECTIONS, _REJECTED),
+        ("Excuses of one service that can be withdrawn", corrections.MAX_KEPT, "The oldest becomes final"),
+        ("Corrections by `fleet excuse`", excuse_commands.MAX_EXCUSES, _REJECTED),
         ("Open requests of one owner", requests.MAX_OPEN_EACH, _REJECTED),
         ("Requests of one owner in 24 hours", requests.MAX_A_DAY, _REJECTED),
         ("Open requests of all owners", requests.MAX_OPEN, _REJECTED),

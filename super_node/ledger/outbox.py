@@ -30,7 +30,7 @@ from super_node.ledger.enrollment.followers import OUTCOME_NAMES, Follower
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Terms, Window
 from super_node.ledger.field_types import DAY_MS, Long, Time, day_of
-from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Outage, Timesheet, Totals
 from super_node.ledger.measurement.why import Why
@@ -148,9 +148,7 @@ class Pause(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 _OfBooks = PlanChange | Transaction
-_AlwaysKept = (
-    PayoutRecord | PaidClaim | Adjustment | Owner | Window | CorrectionRow | Period | PageRow | _OfBooks
-)
+_AlwaysKept = PayoutRecord | PaidClaim | Adjustment | Owner | Window | ExcuseRow | Period | PageRow | _OfBooks
 Row = Claim | PayoutClaim | OwnClaim | _AlwaysKept | BanRow | DayRow | OutageRow | AuditEntry | FiguresRow
 
 

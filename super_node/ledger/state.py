@@ -29,8 +29,8 @@ from super_node.ledger.enrollment.terms import AllTerms, AwayRules, Terms, Windo
 from super_node.ledger.events import Events
 from super_node.ledger.field_types import DAY_MS, Spans, day_of
 from super_node.ledger.lineage import Lineage
-from super_node.ledger.measurement.corrections import Correction
 from super_node.ledger.measurement.daily import DailyTotals
+from super_node.ledger.measurement.excuses import Excuse
 from super_node.ledger.measurement.interruptions import note_interruption
 from super_node.ledger.measurement.intervals import (
     PIECE,
@@ -57,8 +57,8 @@ from super_node.ledger.measurement.uptime import (
     Untimed,
 )
 from super_node.ledger.measurement.why import Trail
-from super_node.ledger.money.amendments import Amendment, Amendments
 from super_node.ledger.money.books import Books, CheckedPage
+from super_node.ledger.money.corrections import Correction, Corrections
 from super_node.ledger.money.journal import Transaction
 from super_node.ledger.money.payments import PageRow
 from super_node.ledger.money.periods import Period, Periods
@@ -152,8 +152,8 @@ REPLICATED: dict[str, Any] = {
     "timeline": Annotated[Timeline, Rules.UPTIME],
     "owners": dict[str, Owner],
     "audit_trail.entries": list[AuditEntry],
-    "corrections": dict[str, Correction],
-    "amendments.by_follower": dict[str, tuple[Amendment, ...]],
+    "corrections": dict[str, Excuse],
+    "amendments.by_follower": dict[str, tuple[Correction, ...]],
     "amendments.first_enrolled": dict[str, int],
     "terms.windows": dict[str, Window],
     "fleet_lease": Annotated[Lease | None, Rules.OWNERS],
@@ -188,6 +188,12 @@ REPLICATED: dict[str, Any] = {
     "books.journal": list[Transaction],
     "books.queue": list[str],
     "books.checked": dict[int, CheckedPage],
+}
+# A snapshot contains the paths above, so they cannot change. These tables have another attribute in the code.
+ATTRIBUTE_OF_PATH = {
+    "corrections": "excuses",
+    "amendments.by_follower": "corrections.by_follower",
+    "amendments.first_enrolled": "corrections.first_enrolled",
 }
 
 MAX_DAYS_AT_ONCE = 31  # rows of one follower after a long gap; earlier time counts for the first of them
@@ -284,8 +290,8 @@ class Ledger:
         self.audit_trail = AuditTrail()
         self.edits = Edits()
         self.announcements = Announcements()
-        self.corrections: dict[str, Correction] = {}  # by id, for ever
-        self.amendments = Amendments()
+        self.excuses: dict[str, Excuse] = {}  # by id, for ever
+        self.corrections = Corrections()
         self.fleet_lease: Lease | None = None
         self.upgraded_at = 0  # to rules 11; 0 in a cluster that began with them
         self.followers_of_0_9 = 0  # how many had joined when an upgrade from 0.9.0 skipped 0.10.0
@@ -357,7 +363,7 @@ class Ledger:
             self.notices.forget(follower)
             self.refused_claims.pop(follower.id, None)
             self.terms.forget(follower.id)
-            self.amendments.forget(follower.id)
+            self.corrections.forget(follower.id)
             self.pushes.put(follower.id, None)
             self.edits.forget(FOLLOWER, follower.id)
             self.trails.pop(follower.id, None)
@@ -526,8 +532,8 @@ class Ledger:
         timesheet.removed &= absence is not None and absence.reason == HAS_LEFT
         if retired != timesheet.retired:
             if timesheet.retired and context.rules >= Rules.DRAFT_PERIODS:
-                since = self.amendments.enrolled_since(follower.id, timesheet)
-                self.amendments.first_enrolled[follower.id] = since
+                since = self.corrections.enrolled_since(follower.id, timesheet)
+                self.corrections.first_enrolled[follower.id] = since
             self._extend(follower, context, timesheet, timesheet.until, UNKNOWN, 0)
             timesheet.retired, timesheet.until, timesheet.lasted_ms = retired, context.at_ms, 0
             self.notices.watched.pop(follower.id, None)
@@ -587,7 +593,7 @@ class Ledger:
             tally.cut.gained = figures.gained()
             if context.rules >= Rules.DRAFT_PERIODS and period.number >= DETAILED_PERIODS:
                 old = self.periods.in_order[period.number - DETAILED_PERIODS]
-                is_corrected = any(each.corrects(old) for each in self.amendments.of(follower.id))
+                is_corrected = any(each.corrects(old) for each in self.corrections.of(follower.id))
                 if not is_corrected and tally.join_parts(old, self.terms.of(follower.id)):
                     changed.append(old)
         if figures.parts:

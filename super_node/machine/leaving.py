@@ -91,7 +91,7 @@ def _ever_owned(ledger: Ledger, owner: str) -> Iterator[str]:
     for name, terms in ledger.terms.latest.items():
         if terms.owner == owner or owner in [each.owner for each in terms.former_owners]:
             yield name
-    for name, records in ledger.amendments.by_follower.items():
+    for name, records in ledger.corrections.by_follower.items():
         if any(each.values and each.values.owner == owner for each in records):
             yield name
 

@@ -37,14 +37,14 @@ from super_node.commands import (
 from super_node.ledger import lineage_commands, node_invitation_commands, settings_commands, sites  # noqa: F401
 from super_node.ledger.enrollment import audit_commands, owner_commands, request_commands, roster, services  # noqa: F401
 from super_node.ledger.lineage import REFUSED_COMMANDS
-from super_node.ledger.measurement import away, correction_commands  # noqa: F401
+from super_node.ledger.measurement import away, excuse_commands  # noqa: F401
 from super_node.ledger.measurement.push_commands import catch_up_with_url
 from super_node.ledger.measurement.pushes import Ingress
 from super_node.ledger.money import (  # noqa: F401
-    amendment_queries,
     bank_commands,
     book_queries,
     booking,
+    correction_queries,
     period_payouts,
     plan_commands,
 )

@@ -90,7 +90,8 @@ _encode, _encode_into = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Encode
 _any_head = msgspec.msgpack.Decoder(list[Any])
 _head = msgspec.msgpack.Decoder(tuple[str, int, str, int])
 _frame = msgspec.msgpack.Decoder(tuple[str, msgspec.Raw])
-_getters = {path: attrgetter(path) for path in REPLICATED}
+_attributes = {f"ledger.{path}": f"ledger.{name}" for path, name in ledger_state.ATTRIBUTE_OF_PATH.items()}
+GETTERS = {path: attrgetter(_attributes.get(path, path)) for path in REPLICATED}
 _tables = {path for path, kind in REPLICATED.items() if get_origin(kind) in (dict, list)}
 _since = {path: versioned.split(kind)[1] for path, kind in REPLICATED.items()}
 _sha256 = hashlib.sha256()  # to be copied: OpenSSL takes locks to find it, which a forked child must not
@@ -127,7 +128,7 @@ def digest(machine: State) -> str:
 
 def row_count(machine: State) -> int:
     """How many rows dump() will tell of."""
-    return sum(len(_getters[path](machine)) for path in _tables)
+    return sum(len(GETTERS[path](machine)) for path in _tables)
 
 
 def dump(machine: State, on_progress: Progress | None = None) -> Iterator[bytes]:
@@ -157,7 +158,7 @@ def _with_digest(machine: State, on_progress: Progress | None) -> Iterator[bytes
 def _contents(machine: State) -> Iterator[tuple[int, bytes]]:
     """(rows, content) of each frame but the last."""
     yield 0, _encode((MAGIC, machine.rules + _BEFORE_FIRST, machine.cluster_name, row_count(machine)))
-    for path, get in _getters.items():
+    for path, get in GETTERS.items():
         value = get(machine)
         if path in _tables:
             if value:
@@ -263,7 +264,7 @@ def _put(machine: State, path: str, value: msgspec.Raw) -> int:
         owner, _, name = path.rpartition(".")
         setattr(attrgetter(owner)(machine) if owner else machine, name, decoded)
         return 0
-    table = _getters[path](machine)
+    table = GETTERS[path](machine)
     if isinstance(table, MutableMapping):
         table.update(decoded)
     else:

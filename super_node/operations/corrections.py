@@ -13,8 +13,8 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.field_types import LAST_MS
-from super_node.ledger.money.amendment_queries import MAX_PREVIEWED
-from super_node.ledger.money.amendments import Amendment, Values
+from super_node.ledger.money.correction_queries import MAX_PREVIEWED
+from super_node.ledger.money.corrections import Correction, Values
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import Share
 from super_node.operations.effects import Basis, Preview, Pricing, compared
@@ -39,7 +39,7 @@ _MOST_SHOWN = 10  # in a sentence
 _SETTINGS = ("weight", "group", "owner")
 
 
-class Correction(NamedTuple):
+class CorrectionRequest(NamedTuple):
     """What the services of one correction share. begin: in Unix milliseconds; 0 for the
     period's start. onward: it also holds for the later periods, and from now on."""
 
@@ -75,10 +75,10 @@ class Correction(NamedTuple):
 class Listed(NamedTuple):
     """A correction or an excuse, with its record for each service."""
 
-    records: dict[str, Amendment]
+    records: dict[str, Correction]
 
     @property
-    def first(self) -> Amendment:
+    def first(self) -> Correction:
         """A record for the id, the user, the reason and the withdrawal."""
         return next(iter(self.records.values()))
 
@@ -126,7 +126,7 @@ class Listed(NamedTuple):
 
 class _Row(msgspec.Struct):
     follower: str
-    record: Amendment
+    record: Correction
 
 
 class _Rows(Paged):
@@ -201,7 +201,7 @@ def _has_window(cluster: Asker, listed: Listed) -> bool:
 # --- Previews
 
 
-def span_of(cluster: Asker, correction: Correction) -> tuple[int, int]:
+def span_of(cluster: Asker, correction: CorrectionRequest) -> tuple[int, int]:
     """Return the time for which a correction holds."""
     period = next((each for each in list_periods(cluster) if each.name == correction.period), None)
     if period is None:
@@ -213,7 +213,7 @@ def span_of(cluster: Asker, correction: Correction) -> tuple[int, int]:
 
 
 def preview_correction(
-    cluster: Asker, correction: Correction, values: Mapping[str, Values], progress: Progress = quiet
+    cluster: Asker, correction: CorrectionRequest, values: Mapping[str, Values], progress: Progress = quiet
 ) -> tuple[list[Preview], list[str]]:
     """Return who gains and loses in the time so far, and warnings. values: by service."""
     span = span_of(cluster, correction)
@@ -239,7 +239,11 @@ def _erased_gainers(cluster: Asker, previews: Sequence[Preview]) -> list[str]:
 
 
 def preview_onward(
-    cluster: Asker, roster: Roster, correction: Correction, values: Mapping[str, Values], progress: Progress
+    cluster: Asker,
+    roster: Roster,
+    correction: CorrectionRequest,
+    values: Mapping[str, Values],
+    progress: Progress,
 ) -> tuple[list[Preview], list[str]]:
     """Return who gains and loses in the next period, and warnings, if a correction holds from now on."""
     if not correction.onward and correction.period != list_periods(cluster)[0].name:

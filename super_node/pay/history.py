@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from super_node.ledger.enrollment.owner_commands import abbreviated
-from super_node.ledger.money.amendments import CORRECTED, WITHDRAWN, Values
+from super_node.ledger.money.corrections import CORRECTED, WITHDRAWN, Values
 from super_node.pay.compute import Result
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Change, Downtime, total_ms

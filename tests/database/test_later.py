@@ -184,7 +184,7 @@ def test_a_restored_ledger_is_as_the_lost_one_was(
     assert restored.terms.latest == lost.ledger.terms.latest
     assert (restored.owners, restored.terms.windows) == (lost.ledger.owners, lost.ledger.terms.windows)
     excused = [
-        {name: each.excused_ms for name, each in its.corrections.items()} for its in (restored, lost.ledger)
+        {name: each.excused_ms for name, each in its.excuses.items()} for its in (restored, lost.ledger)
     ]
     assert excused[0] == excused[1]
     assert restored.audit_trail.entries == lost.ledger.audit_trail.entries

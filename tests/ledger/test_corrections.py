@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from super_node.ledger.enrollment.services import to_test
-from super_node.ledger.measurement import correction_commands, uptime
+from super_node.ledger.measurement import excuse_commands, uptime
 from tests.ledger.findings_support import allow_maintenance, check, close, judge, last
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_uptime import outages, times
@@ -39,7 +39,7 @@ def test_downtime_in_the_window_becomes_maintenance_once_and_points_stay(book: D
 def test_a_group_or_all_are_excused_in_pieces(
     book: Driver, monkeypatch: pytest.MonkeyPatch, scope: tuple[str, ...], expected: str
 ) -> None:
-    monkeypatch.setattr(correction_commands, "_PIECE", 30)
+    monkeypatch.setattr(excuse_commands, "_PIECE", 30)
     book.take_office("node-1")
     check(book, *"abcd")
     for name in "acd":

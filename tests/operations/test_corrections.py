@@ -16,10 +16,10 @@ from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.enrollment.erasure import erase
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.money.amendments import Values
+from super_node.ledger.money.corrections import Values
 from super_node.ledger.state import Context
 from super_node.operations import corrections, requests
-from super_node.operations.corrections import Correction
+from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.effects import Preview
 from super_node.operations.fleet import forecast
 from super_node.operations.fleet.forecast import NewTerms
@@ -94,7 +94,7 @@ class Fleet(FragileCluster):
             }
 
     def correct(self, values: Values, number: int = 1, its_id: str = "fix", **options: Any) -> None:
-        correction = Correction(its_id, self.period(number).name, "a typo", **options)
+        correction = CorrectionRequest(its_id, self.period(number).name, "a typo", **options)
         commands = [correction.command("a", values)]
         previews, self.warnings = corrections.preview_correction(self, correction, {"a": values})
         self.as_previewed(previews, lambda: corrections.send(self, commands))
@@ -492,7 +492,7 @@ def test_the_commands_preview_correct_and_withdraw(tmp_path: Path) -> None:
 
 def test_giving_money_to_an_erased_owner_causes_a_warning() -> None:
     fleet = Fleet()
-    wrong = Correction("wrong", fleet.period(0).name, "typo")
+    wrong = CorrectionRequest("wrong", fleet.period(0).name, "typo")
     fleet.ask(*wrong.command("a", Values(weight=0)))
     machine = fleet.machine
     erase(machine.ledger, Context(machine.applied_index, 1, fleet.now_ms, NEWEST), "ann")

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from super_node.ledger.money.amendments import Values
+from super_node.ledger.money.corrections import Values
 from super_node.operations.fleet import forecast
 from super_node.operations.fleet.maintenance import announce_window, excuse_downtime
 from super_node.operations.fleet.roster import read_roster

@@ -31,8 +31,8 @@ from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Away, AwayRules, Terms, Window
 from super_node.ledger.field_types import Long, Time
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.daily import DailyTotals
+from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Timesheet
 from super_node.ledger.measurement.why import Why
@@ -61,7 +61,13 @@ from super_node.server.caddy_site import CaddySite
 FILE = Path(__file__).with_name("formats.yaml")
 IN_MONGODB = {Time: "date", Long: "int64"}
 Fields = dict[str, Any]
-RECORDED_AS = {"Timesheet": "Account"}  # the name of an untagged struct is not stored, so it may change
+# The name of a class is not stored, so it may change. A struct's tag is recorded among its fields.
+RECORDED_AS = {
+    "Timesheet": "Account",
+    "Excuse": "Correction",
+    "ExcuseRow": "CorrectionRow",
+    "Correction": "Amendment",
+}
 # Structs and paths that came with a version of the rules.
 SINCE = {
     "PayoutClaim": 3,
@@ -177,7 +183,7 @@ def grows() -> dict[str, Fields]:
             "outages": in_mongodb(OutageRow) | {"code": "str", "reason": "str"},
             "owners": in_mongodb(Owner),
             "audit": in_mongodb(AuditEntry),
-            "corrections": in_mongodb(CorrectionRow),
+            "corrections": in_mongodb(ExcuseRow),
             "windows": in_mongodb(Window),
             "periods": in_mongodb(Period),
             "plans": in_mongodb(PlanChange),
@@ -246,7 +252,9 @@ def text(kind: Any, names: Mapping[Any, str] = {}) -> str:
         return " | ".join(text(each, names) for each in parts)
     if origin is not None:
         return f"{origin.__name__}[{', '.join(text(each, names) for each in parts)}]"
-    return {None: "None", NoneType: "None", ...: "..."}.get(kind) or str(kind.__name__)
+    return {None: "None", NoneType: "None", ...: "..."}.get(kind) or RECORDED_AS.get(
+        kind.__name__, kind.__name__
+    )
 
 
 def broken(before: Any, now: Any, name: str) -> Iterator[str]:

@@ -16,7 +16,7 @@ from super_node.cli.fleet.plan_text import as_json, conflict_problem, print_plan
 from super_node.cli.gc_pause import gc_paused
 from super_node.cli.options import add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
-from super_node.operations.corrections import Correction
+from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.conflicts import Overwrite
 from super_node.operations.fleet.plan import Plan
@@ -200,13 +200,13 @@ def _apply(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluste
         raise
 
 
-def _correction(options: argparse.Namespace, cluster: BatchAsker) -> Correction | None:
+def _correction(options: argparse.Namespace, cluster: BatchAsker) -> CorrectionRequest | None:
     if options.from_period is None:
         if options.begin:
             raise ConfigError("--from", "requires --from-period", "fleet apply")
         return None
     period, reason = options.from_period
-    return Correction(
+    return CorrectionRequest(
         f"sheet-{secrets.token_hex(6)}", find_period(cluster, period).name, reason, start_of(options)
     )
 

@@ -8,7 +8,7 @@ from super_node.cli.fleet.effects import add_dry_run, print_outcome
 from super_node.cli.fleet.moments import EXAMPLES, add_timezone, start_of
 from super_node.cli.options import add_json
 from super_node.cli.output import step_bar
-from super_node.ledger.money.amendments import Values
+from super_node.ledger.money.corrections import Values
 from super_node.operations import corrections
 from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.operations.payouts.periods import find_period
@@ -54,7 +54,7 @@ def run(options: argparse.Namespace) -> int:
         values = Values(
             options.weight, options.group and roster.spelled(options.group), owner, options.enrolled
         )
-        correction = corrections.Correction(
+        correction = corrections.CorrectionRequest(
             options.correction, period.name, options.reason, begin, options.onward
         )
         by_service = {roster.follower(each).id: values for each in options.follower}

@@ -12,7 +12,7 @@ from super_node.commands import MOST, READ, Reach, Reply, Words, command
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.tenure import Tenure, restricted_owner, tenure_of
-from super_node.ledger.money.amendments import CORRECTED, EXCUSED_AGAIN, WITHDRAWN
+from super_node.ledger.money.corrections import CORRECTED, EXCUSED_AGAIN, WITHDRAWN
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -75,9 +75,9 @@ def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | No
         return entry
     if entry.owner != owner and (entry.owner or not Tenure.of(terms, owner).contains(entry.at)):
         return None
-    if entry.action == "excuse":  # a correction can be for the time of a former owner
-        correction = ledger.corrections.get(msgspec.json.decode(entry.new)["id"])
-        if correction is None or not Tenure.of(terms, owner).overlaps(correction.begins_at, correction.until):
+    if entry.action == "excuse":  # an excuse can be for the time of a former owner
+        excuse = ledger.excuses.get(msgspec.json.decode(entry.new)["id"])
+        if excuse is None or not Tenure.of(terms, owner).overlaps(excuse.begins_at, excuse.until):
             return None
     if entry.action in (CORRECTED, WITHDRAWN, EXCUSED_AGAIN):
         span = msgspec.json.decode(entry.new)

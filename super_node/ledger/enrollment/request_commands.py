@@ -22,7 +22,7 @@ from super_node.ledger.enrollment import owner_commands, requests, roster
 from super_node.ledger.enrollment.requests import ACCEPTED, ACCOUNT, DISPUTE, OPEN, URL, Request
 from super_node.ledger.enrollment.tenure import tenure_of
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.measurement import correction_commands, evidence
+from super_node.ledger.measurement import evidence, excuse_commands
 from super_node.ledger.measurement.check_parser import parse_check, words_keeping_secrets
 from super_node.ledger.measurement.check_types import Check, target_of
 from super_node.ledger.measurement.why import Why
@@ -228,7 +228,7 @@ def _carry_out(ledger: Ledger, context: Context, request: Request) -> None:
     if request.kind == DISPUTE:
         correction = excuse_id(request), request.begins_at, request.until
         words = _words("FLEET", "EXCUSE", *correction, request.reason or "dispute accepted")
-        correction_commands.excuse(ledger, context, words + _words("FOLLOWER", request.follower))
+        excuse_commands.excuse(ledger, context, words + _words("FOLLOWER", request.follower))
     elif request.kind == ACCOUNT:
         words = _words("OWNER", "SET", request.owner, "ACCOUNT", request.value, "HOLDER", request.holder)
         owner_commands.set_owner(ledger, context, words)

@@ -48,7 +48,7 @@ def tenure_of(ledger: Ledger, follower_id: str, owner: str) -> Tenure:
     """Return an owner's tenure, with the time that corrections have given to that owner."""
     tenure = Tenure.of(ledger.terms.of(follower_id), owner)
     records = (
-        each for each in ledger.amendments.of(follower_id) if each.values and each.values.owner == owner
+        each for each in ledger.corrections.of(follower_id) if each.values and each.values.owner == owner
     )
     given = [(each.begins_at, each.counts_until) for each in records if each.begins_at < each.counts_until]
     if tenure is ALWAYS or not given:

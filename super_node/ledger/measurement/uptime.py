@@ -2,7 +2,7 @@
 
 A turn's measurement covers the time since the follower's previous turn. Two kinds of time are cut out of that
 span exactly: announced maintenance, and gaps in which the cluster ran no interval. Points, excuses and bans
-never change a timesheet. Only an admin's correction does (ledger/measurement/correction_commands.py).
+never change a timesheet. Only an admin's correction does (ledger/measurement/excuse_commands.py).
 """
 
 from __future__ import annotations

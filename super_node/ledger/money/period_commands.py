@@ -239,7 +239,7 @@ def list_shares(ledger: Ledger, context: Context, words: Words) -> Reply:
         if own:  # a correction may name another owner
             found_shares = [replace(each, corrections="") for each in found_shares if each.owner == own]
         shares += found_shares
-        work += _HEAVY * len(ledger.amendments.of(follower.id))
+        work += _HEAVY * len(ledger.corrections.of(follower.id))
         if with_outages and any(each.down_ms for each in found_shares):
             figures = reader.figures(follower)
             found = ((owner, each) for owner, each in reader.outages(follower, figures) if own in ("", owner))

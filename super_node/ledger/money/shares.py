@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.field_types import MAX_LONG
 from super_node.ledger.measurement.uptime import Outage
-from super_node.ledger.money.amendments import Amendment, corrected
+from super_node.ledger.money.corrections import Correction, corrected
 from super_node.ledger.money.payments import MAX_NOTE, Share
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import Figures, Part, Tally, counted_until
@@ -39,7 +39,7 @@ class PeriodReader:
 
     def figures(self, follower: Follower) -> Figures:
         """Return a follower's figures with its corrections."""
-        figures, records = self.measured(follower), self._ledger.amendments.of(follower.id)
+        figures, records = self.measured(follower), self._ledger.corrections.of(follower.id)
         return corrected(figures, self.period, records) if records else figures
 
     def measured(self, follower: Follower) -> Figures:
@@ -92,7 +92,7 @@ class PeriodReader:
         self,
         follower: Follower,
         measured: Figures,
-        records: Sequence[Amendment] | None = None,
+        records: Sequence[Correction] | None = None,
         *,
         full: bool = False,
     ) -> list[Share]:
@@ -100,7 +100,7 @@ class PeriodReader:
 
         records: instead of the follower's own. full: with groups and excused time."""
         if records is None:
-            records = self._ledger.amendments.of(follower.id)
+            records = self._ledger.corrections.of(follower.id)
         if not records:  # nearly always
             return self._shares(follower, measured, full)
         figures = corrected(measured, self.period, records)
@@ -163,7 +163,7 @@ def _added_points(measured: Figures, figures: Figures) -> Counter[str]:
     return added
 
 
-def _note(records: Sequence[Amendment]) -> str:
+def _note(records: Sequence[Correction]) -> str:
     """Return Share.corrections."""
     text = "; ".join(f"{it.values.in_words()} by {it.user}: {it.reason}" for it in records if it.values)
     return text if len(text) <= MAX_NOTE else f"…{text[1 - MAX_NOTE :]}"

@@ -147,7 +147,7 @@ def _unpaid(ledger: Ledger) -> Iterator[Item]:
     first = next((each for each in ledger.followers.in_order if each.kind == OUTSIDE), None)
     if first is None:
         return
-    since = ledger.amendments.enrolled_since(first.id, ledger.timesheet_of(first))
+    since = ledger.corrections.enrolled_since(first.id, ledger.timesheet_of(first))
     for period in reversed(ledger.periods.in_order):
         if period.until <= since or period.expired_at:
             return

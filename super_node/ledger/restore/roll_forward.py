@@ -31,9 +31,9 @@ from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Terms, Window
 from super_node.ledger.field_types import DAY_MS, day_of
 from super_node.ledger.measurement import pushes
-from super_node.ledger.measurement.correction_commands import new_correction
-from super_node.ledger.measurement.corrections import CorrectionRow
 from super_node.ledger.measurement.daily import DailyTotals
+from super_node.ledger.measurement.excuse_commands import new_excuse
+from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
 from super_node.ledger.measurement.push_commands import repeat_url_change
 from super_node.ledger.measurement.uptime import UNKNOWN, Measured, Outage, Timesheet, overlap_ms
@@ -55,8 +55,8 @@ from super_node.ledger.points.claims import (
     PayoutRecord,
     key,
 )
-from super_node.ledger.restore.later_amendments import take_amendments
 from super_node.ledger.restore.later_books import take_books
+from super_node.ledger.restore.later_corrections import take_corrections
 from super_node.ledger.state import Context, InvariantError, Ledger
 from super_node.runtime.rules import Rules
 
@@ -84,7 +84,7 @@ class Later(NamedTuple):
     outages: Sequence[OutageRow] = ()
     owners: Sequence[Owner] = ()
     windows: Sequence[Window] = ()
-    corrections: Sequence[CorrectionRow] = ()
+    excuses: Sequence[ExcuseRow] = ()
     audit: Sequence[AuditEntry] = ()  # in order
     periods: Sequence[Period] = ()
     figures: Sequence[FiguresRow] = ()
@@ -118,9 +118,9 @@ def apply_history(ledger: Ledger, later: Later, context: Context) -> None:
     _take_records(ledger, later)
     _take_timesheets(ledger, later, context)
     _take_pushes(ledger, later, context)
-    _take_corrections(ledger, later)
+    _take_excuses(ledger, later)
     _take_periods(ledger, later, context)
-    take_amendments(ledger, later.audit, later.corrections)
+    take_corrections(ledger, later.audit, later.excuses)
     _continue_daily_totals(ledger, later, in_backup)
     claims = sorted(later.claims, key=lambda each: each.applied_index)
     ledger.claims.update({key(each.node, each.id): each for each in claims if each.accepted})
@@ -240,9 +240,7 @@ def _take_records(ledger: Ledger, later: Later) -> None:
             # The id stays taken. A retry begins again, and finds only what is not excused yet.
             new = msgspec.json.decode(entry.new)
             span, group = (new["from"], new["until"]), new["group"] or ""
-            ledger.corrections[new["id"]] = new_correction(
-                ledger, span, b"%d %d" % span, new["reason"], name, group
-            )
+            ledger.excuses[new["id"]] = new_excuse(ledger, span, b"%d %d" % span, new["reason"], name, group)
 
 
 def _take_pushes(ledger: Ledger, later: Later, context: Context) -> None:
@@ -259,15 +257,15 @@ def _take_pushes(ledger: Ledger, later: Later, context: Context) -> None:
             ledger.pushes.put(name, pushes.Job(job.every_s, job.grace_s))
 
 
-def _take_corrections(ledger: Ledger, later: Later) -> None:
-    """The database has the outages as they were measured. A follower's row that is older than a correction
+def _take_excuses(ledger: Ledger, later: Later) -> None:
+    """The database has the outages as they were measured. A follower's row that is older than an excuse
     also has the uncorrected totals."""
     row_indexes = {each.id: each.applied_index for each in later.followers}
-    for row in sorted(later.corrections, key=lambda each: each.applied_index):
+    for row in sorted(later.excuses, key=lambda each: each.applied_index):
         follower = ledger.followers.by_id.get(row.node)
-        if row.spans and (correction := ledger.corrections.get(row.id)):
-            correction.followers += 1
-            correction.excused_ms += overlap_ms(row.spans, row.at)
+        if row.spans and (excuse := ledger.excuses.get(row.id)):
+            excuse.followers += 1
+            excuse.excused_ms += overlap_ms(row.spans, row.at)
         if follower is None or not follower.timesheet:
             continue
         timesheet = ledger.timesheet_of(follower)
@@ -282,8 +280,8 @@ def _take_corrections(ledger: Ledger, later: Later) -> None:
 def _continue_daily_totals(ledger: Ledger, later: Later, in_backup: Mapping[str, Timesheet]) -> None:
     """Leave recovered time out of the daily totals if it passes a midnight. The pages read those days from
     the database."""
-    excused: dict[str, list[CorrectionRow]] = {}
-    for row in sorted(later.corrections, key=lambda each: each.applied_index):
+    excused: dict[str, list[ExcuseRow]] = {}
+    for row in sorted(later.excuses, key=lambda each: each.applied_index):
         excused.setdefault(row.node, []).append(row)
     for name, old in in_backup.items():
         follower = ledger.known(name)
@@ -311,15 +309,15 @@ def _take_timesheets(ledger: Ledger, later: Later, context: Context) -> None:
             continue
         before = ledger.timesheet_of(follower)
         timesheet = msgspec.structs.replace(later.timesheets.get(follower.id, before), outages=before.outages)
-        since = ledger.amendments.enrolled_since(follower.id, before)
-        was_retired = since < ledger.amendments.enrolled_since(follower.id, timesheet)
+        since = ledger.corrections.enrolled_since(follower.id, before)
+        was_retired = since < ledger.corrections.enrolled_since(follower.id, timesheet)
         if was_retired and context.rules >= Rules.DRAFT_PERIODS:
-            ledger.amendments.first_enrolled[follower.id] = since
+            ledger.corrections.first_enrolled[follower.id] = since
         kept_until = before.since if follower.timesheet else 0
         for row in outages.get(follower.id, ()):
             if kept_until <= row.begins_at and row.until <= timesheet.since:
                 ledger.keep_outage(follower, timesheet, Outage(row.begins_at, row.until, row.reason))
-                kept_until = row.until  # a rewritten database also has what a correction left of an outage
+                kept_until = row.until  # a rewritten database also has what an excuse left of an outage
         timesheet.removed &= follower.state == LEFT or follower.departed
         if timesheet.retired and follower.state != LEFT:  # FOLLOWER CHECK has enrolled it again
             timesheet.retired, timesheet.until, timesheet.lasted_ms = False, context.at_ms, 0
@@ -344,9 +342,9 @@ def _take_periods(ledger: Ledger, later: Later, context: Context) -> None:
     for row in later.figures:
         if row.figures.period in by_name:
             rows.setdefault(row.node, []).append(row)
-    corrections: dict[str, list[CorrectionRow]] = {}
-    for correction in sorted(later.corrections, key=lambda each: each.applied_index):
-        corrections.setdefault(correction.node, []).append(correction)
+    excuses: dict[str, list[ExcuseRow]] = {}
+    for excuse in sorted(later.excuses, key=lambda each: each.applied_index):
+        excuses.setdefault(excuse.node, []).append(excuse)
     closed_until = periods.ends[periods.closed - 1] if periods.closed else 0
     for follower in ledger.followers.in_order:
         if not follower.timesheet and follower.id not in rows:
@@ -356,8 +354,8 @@ def _take_periods(ledger: Ledger, later: Later, context: Context) -> None:
             for row in sorted(rows.get(follower.id, ()), key=_cut_order):
                 tally.cut, indexes[row.figures.period] = row.cut, row.applied_index
                 tally.keep(by_name[row.figures.period], row.figures)
-            for correction in corrections.get(follower.id, ()):
-                _correct_again(ledger, tally, correction, indexes, context)
+            for excuse in excuses.get(follower.id, ()):
+                _excuse_again(ledger, tally, excuse, indexes, context)
             _align(ledger, follower, tally, context)
         last_end = periods.last_boundary(follower.updated_at) if periods.number_at(follower.updated_at) else 0
         until = max(follower.judged_at, closed_until, last_end)
@@ -365,10 +363,10 @@ def _take_periods(ledger: Ledger, later: Later, context: Context) -> None:
             ledger.count_until(follower, context, until, Measured(UNKNOWN))
 
 
-def _correct_again(
-    ledger: Ledger, tally: Tally, row: CorrectionRow, indexes: Mapping[str, int], context: Context
+def _excuse_again(
+    ledger: Ledger, tally: Tally, row: ExcuseRow, indexes: Mapping[str, int], context: Context
 ) -> None:
-    """Apply a correction to the figures that are older. indexes: of the database's figures, by period."""
+    """Apply an excuse to the figures that are older. indexes: of the database's figures, by period."""
     periods = ledger.periods
     older = [
         each for each in periods.overlapping(row.changed) if indexes.get(each.name, 0) < row.applied_index

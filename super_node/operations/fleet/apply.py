@@ -13,7 +13,7 @@ from functools import partial
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.enrollment.terms import MOST_POINTS
-from super_node.operations.corrections import Correction
+from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.fleet.conflicts import Overwrite, keep_all
 from super_node.operations.fleet.lease import Lease, RejectedError
 from super_node.operations.fleet.pay_changes import add_previews, backdate
@@ -44,7 +44,7 @@ def plan_sheet(
     prune: bool = False,
     sharing: Collection[str] = (),
     overwrite: Overwrite = keep_all,
-    correction: Correction | None = None,
+    correction: CorrectionRequest | None = None,
     progress: Progress = quiet,
 ) -> Plan:
     """Return what apply_sheet would do now, and change nothing. Raises ClusterError.
@@ -65,7 +65,7 @@ def apply_sheet(
     prune: bool = False,
     sharing: Collection[str] = (),
     overwrite: Overwrite = keep_all,
-    correction: Correction | None = None,
+    correction: CorrectionRequest | None = None,
     progress: Progress = quiet,
     on_wait: Callable[[], None] = lambda: None,
     on_plan: Callable[[Plan], None] = lambda _plan: None,
@@ -137,7 +137,7 @@ def _compare(
 
 
 def _price(
-    cluster: BatchAsker, roster: Roster, plan: Plan, correction: Correction | None, progress: Progress
+    cluster: BatchAsker, roster: Roster, plan: Plan, correction: CorrectionRequest | None, progress: Progress
 ) -> None:
     if not plan.errors:
         add_previews(cluster, roster, plan, progress)

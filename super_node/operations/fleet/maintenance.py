@@ -17,7 +17,7 @@ from super_node.runtime.formatting import counted, duration
 from super_node.runtime.progress import Progress, quiet
 
 
-class Excuse(NamedTuple):
+class ExcuseResult(NamedTuple):
     """A complete correction of past downtime."""
 
     from_ms: int
@@ -66,14 +66,14 @@ def excuse_downtime(
     follower: str | None = None,
     group: str | None = None,
     progress: Progress = quiet,
-) -> Excuse:
+) -> ExcuseResult:
     """Turn past downtime into maintenance, for a follower (name or id), a group, or else all followers.
 
     Each id applies once, so calling this again finishes an interrupted correction."""
     words = ["FLEET", "EXCUSE", correction_id, begin, until, reason, *_scope(cluster, follower, group)]
     while (state := fields(cluster.ask(*words)))["done"] < state["total"]:
         progress("excusing downtime", state["done"], state["total"])
-    return Excuse(
+    return ExcuseResult(
         state["from"],
         state["until"],
         state["followers"],

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from super_node.ledger.money.amendments import Values
-from super_node.operations.corrections import Correction, preview_correction, span_of
+from super_node.ledger.money.corrections import Values
+from super_node.operations.corrections import CorrectionRequest, preview_correction, span_of
 from super_node.operations.effects import Basis
 from super_node.operations.fleet.forecast import SAME_TERMS, forecast
 from super_node.operations.fleet.plan import ADD, OWNER, RETIRE, Plan
@@ -32,7 +32,9 @@ def add_previews(cluster: Asker, roster: Roster, plan: Plan, progress: Progress 
     plan.warnings += [Problem(None, None, each) for each in lost_maintenance(cluster, roster, groups)]
 
 
-def backdate(cluster: Asker, roster: Roster, plan: Plan, correction: Correction, progress: Progress) -> None:
+def backdate(
+    cluster: Asker, roster: Roster, plan: Plan, correction: CorrectionRequest, progress: Progress
+) -> None:
     """Make the plan's weights, groups, owners and re-enrollments count from a time in an unpaid period.
 
     A service that was added since then, and that the plan retires, earns nothing. Each correction also sets

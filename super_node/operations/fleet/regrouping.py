@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from super_node.ledger.money.amendments import EXCUSED_AGAIN, WITHDRAWN
+from super_node.ledger.money.corrections import EXCUSED_AGAIN, WITHDRAWN
 from super_node.operations.fleet.maintenance import list_windows
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import some

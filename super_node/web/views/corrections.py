@@ -9,9 +9,9 @@ from wtforms.validators import DataRequired, Optional
 
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.services import MAX_WEIGHT
-from super_node.ledger.money.amendments import Values
+from super_node.ledger.money.corrections import Values
 from super_node.operations import corrections
-from super_node.operations.corrections import Correction, Listed
+from super_node.operations.corrections import CorrectionRequest, Listed
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
 from super_node.operations.own_maintenance import local_ms
 from super_node.operations.payouts.money_list import some
@@ -100,7 +100,7 @@ def new() -> Response:
     )
 
 
-def _correction(form: CorrectionForm, roster: Roster) -> tuple[Correction, dict[str, Values]]:
+def _correction(form: CorrectionForm, roster: Roster) -> tuple[CorrectionRequest, dict[str, Values]]:
     """Return the correction and its values by service, and refuse each field that is invalid."""
     services, begin, values = [], 0, _values(form, roster)
     with refusals(form, form.services):
@@ -109,7 +109,9 @@ def _correction(form: CorrectionForm, roster: Roster) -> tuple[Correction, dict[
     if form.begins.data:
         with refusals(form, form.begins):
             begin = local_ms(form.begins.data, visit.zone)
-    correction = Correction(visit.short_key, form.period.data, form.data["reason"], begin, form.onward.data)
+    correction = CorrectionRequest(
+        visit.short_key, form.period.data, form.data["reason"], begin, form.onward.data
+    )
     return correction, dict.fromkeys(services, values)
 
 

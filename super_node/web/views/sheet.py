@@ -24,7 +24,7 @@ from wtforms.validators import Optional
 
 from super_node.database.xlsx import XLSX
 from super_node.ledger.arguments import MAX_REASON_BYTES
-from super_node.operations.corrections import Correction, unpaid_periods
+from super_node.operations.corrections import CorrectionRequest, unpaid_periods
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
 from super_node.operations.fleet.plan import Plan
@@ -191,7 +191,7 @@ def _run(operation: Callable[..., Plan], form: SheetForm, sheet: Sheet) -> Plan:
     chosen = set(request.form.getlist("overwrite"))
     begin = local_ms(form.since.data, visit.zone) if form.since.data else 0
     correction = (
-        Correction(visit.short_key, form.correct.data, form.data["reason"], begin)
+        CorrectionRequest(visit.short_key, form.correct.data, form.data["reason"], begin)
         if form.correct.data
         else None
     )

@@ -7,7 +7,7 @@ import random
 from dataclasses import dataclass, field
 
 from super_node.commands import Words
-from super_node.ledger.measurement.corrections import CorrectionRow
+from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.state import Ledger
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.roster import UNKNOWN, Roster
@@ -133,7 +133,7 @@ class Office:
     def _compare_corrections(self, ledger: Ledger, index: int) -> None:
         """Check that a correction excuses exactly the downtime already counted within its windows."""
         rows = [
-            row for row in ledger.outbox.rows if isinstance(row, CorrectionRow) and row.applied_index == index
+            row for row in ledger.outbox.rows if isinstance(row, ExcuseRow) and row.applied_index == index
         ]
         for name, old in self.times.timesheets.items():
             if any(row.withdrawn for row in rows if row.node == name):
@@ -157,7 +157,7 @@ class Office:
             else:
                 self.excuses.append((row.id, row.node))
 
-    def _reinstate(self, row: CorrectionRow) -> None:
+    def _reinstate(self, row: ExcuseRow) -> None:
         """A withdrawal puts back downtime only within its excuse's window, and only once."""
         down_ms = sum(end - begin for begin, end in row.withdrawn)
         window = self.windows[row.id.encode()]

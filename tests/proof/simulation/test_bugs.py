@@ -10,15 +10,15 @@ import pytest
 from super_node.fleet import shared_settings
 from super_node.ledger.enrollment import erasure
 from super_node.ledger.money import (
-    amendment_commands,
     approval,
     book_commands,
     booking,
     budget,
+    correction_commands,
     period_payouts,
 )
-from super_node.ledger.money.amendments import Amendment
 from super_node.ledger.money.books import Books
+from super_node.ledger.money.corrections import Correction
 from super_node.ledger.settings import SettingsFile, SharedSettings, Values
 from super_node.ledger.state import Ledger
 from super_node.raft.worker import placement
@@ -41,8 +41,8 @@ BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
     "is booked twice": (is_for_checks, book_commands, "_is_repeated", lambda *_: False),
     "without an approval": (is_for_checks, approval, "lacks_approval", lambda *_: False),
     "the books lag": (is_for_checks, booking, "_cancel_page", lambda *_: False),
-    "changes a period that has": (is_for_checks, amendment_commands, "require_correctable", lambda *_: None),
-    "the corrected figures": (is_for_checks, Amendment, "counts_until", property(lambda it: it.until)),
+    "changes a period that has": (is_for_checks, correction_commands, "require_correctable", lambda *_: None),
+    "the corrected figures": (is_for_checks, Correction, "counts_until", property(lambda it: it.until)),
     "of the erased owner": (is_for_checks, erasure, "erase_history", lambda *_: None),
     "a minority's files": (is_for_checks, shared_settings, "_agreed", _any_file),
     "after a restore the settings": (is_for_checks, SharedSettings, "recover", lambda *_: None),

@@ -17,7 +17,6 @@ import sys
 import threading
 from collections import Counter, deque
 from collections.abc import Mapping
-from operator import attrgetter
 from typing import Any, get_origin
 
 import msgspec
@@ -27,7 +26,7 @@ from super_node.checks.process import ChildTester
 from super_node.checks.rounds import Round
 from super_node.cli.main import main
 from super_node.ledger.measurement.findings import Saw, pack
-from super_node.machine.snapshot import REPLICATED
+from super_node.machine.snapshot import GETTERS, REPLICATED
 from super_node.raft.node import RaftNode
 from super_node.raft.worker import child
 from super_node.raft.worker.clock import LogClock, SystemClock
@@ -124,7 +123,7 @@ def _sizes(node: RaftNode) -> dict[str, Any]:
     """Return the packed bytes of each part of the state. The history inside a part has a line of its own."""
     parts: Counter[str] = Counter()
     for path, kind in REPLICATED.items():
-        value = attrgetter(path)(node.machine)
+        value = GETTERS[path](node.machine)
         rows = value.items() if isinstance(value, Mapping) else value if get_origin(kind) is list else [value]
         parts[path.removeprefix("ledger.")] = sum(len(msgspec.msgpack.encode(row)) for row in rows)
     ledger, followers = node.machine.ledger, node.machine.ledger.followers.in_order

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from super_node.commands import MOST
 from super_node.ledger.money import journal
-from super_node.ledger.money.amendments import WITHDRAWN
+from super_node.ledger.money.corrections import WITHDRAWN
 from super_node.ledger.money.plans import read_plan
 from super_node.operations.payouts.concern import Code, Concern
 from super_node.operations.payouts.concerns.corrections import corrections_in

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from super_node.ledger.money.amendments import CORRECTED, WITHDRAWN, Values
+from super_node.ledger.money.corrections import CORRECTED, WITHDRAWN, Values
 from super_node.operations.payouts.concern import Code, Concern
 from super_node.operations.payouts.money_list import some
 from super_node.operations.payouts.period_payout import PeriodPayout

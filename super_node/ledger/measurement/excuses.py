@@ -10,7 +10,7 @@ from super_node.ledger.field_types import Long, Spans, Time
 from super_node.runtime.rules import Rules
 
 
-class Correction(msgspec.Struct, array_like=True, gc=False):
+class Excuse(msgspec.Struct, array_like=True, gc=False):
     """A past window that an admin has excused, and how far that has got. follower, group: both empty for all.
 
     done, total: ordinals. incomplete: followers whose kept outages do not reach back to begins_at."""
@@ -28,8 +28,8 @@ class Correction(msgspec.Struct, array_like=True, gc=False):
     incomplete: int = 0
 
 
-class CorrectionRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="correction"):
-    """One follower's downtime that a correction has turned into maintenance: a document of `corrections`.
+class ExcuseRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="correction"):
+    """One follower's downtime that an excuse has turned into maintenance: a document of `corrections`.
 
     The row of a withdrawal has `withdrawn` instead of `spans`. reason_ids: of the outages in either.
     revision: tells the documents for one moment apart; 0 unless the follower has had a withdrawal."""

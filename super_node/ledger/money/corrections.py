@@ -56,7 +56,7 @@ class Withdrawal(msgspec.Struct, frozen=True, gc=False):
     begins_at: int = msgspec.field(name="from")
 
 
-class Amendment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class Correction(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A correction, which has `values`, or an excuse, which has `outages`.
 
     usual_weight: the follower's at that moment, for a part of a period in which it was never enrolled."""
@@ -83,41 +83,41 @@ class Amendment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.values is not None and overlaps
 
 
-class Amendments:
+class Corrections:
     """by_follower: oldest first. first_enrolled: when each follower began that has since been retired and
     enrolled again."""
 
     def __init__(self) -> None:
-        self.by_follower: dict[str, tuple[Amendment, ...]] = {}
+        self.by_follower: dict[str, tuple[Correction, ...]] = {}
         self.first_enrolled: dict[str, int] = {}
 
-    def of(self, name: str) -> tuple[Amendment, ...]:
+    def of(self, name: str) -> tuple[Correction, ...]:
         """Return a follower's records."""
         return self.by_follower.get(name, ())
 
-    def find(self, name: str, its_id: str) -> Amendment | None:
+    def find(self, name: str, its_id: str) -> Correction | None:
         """Return a follower's latest record with this id."""
         return next((each for each in reversed(self.of(name)) if each.id == its_id), None)
 
-    def unexpired(self, name: str, periods: Periods) -> list[Amendment]:
+    def unexpired(self, name: str, periods: Periods) -> list[Correction]:
         """Return a follower's records that concern a period whose figures are kept."""
         return [each for each in self.of(name) if periods.overlapping(((each.begins_at, each.until),))]
 
-    def add(self, name: str, amendment: Amendment, periods: Periods) -> None:
+    def add(self, name: str, correction: Correction, periods: Periods) -> None:
         """Keep a new record, and forget the expired records and the oldest excuse beyond the bound."""
-        key = amendment.id, amendment.at  # a restore finds two forms of an excuse that overlaps another
-        kept = [*(each for each in self.unexpired(name, periods) if (each.id, each.at) != key), amendment]
+        key = correction.id, correction.at  # a restore finds two forms of an excuse that overlaps another
+        kept = [*(each for each in self.unexpired(name, periods) if (each.id, each.at) != key), correction]
         excuses = [each for each in kept if each.outages and not each.withdrawal]
         if len(excuses) > MAX_KEPT:
             kept.remove(excuses[0])
         self.by_follower[name] = tuple(kept)
 
-    def withdraw(self, name: str, amendment: Amendment, withdrawal: Withdrawal) -> None:
+    def withdraw(self, name: str, correction: Correction, withdrawal: Withdrawal) -> None:
         """Add a withdrawal to one of a follower's records."""
-        withdrawn = replace(amendment, withdrawal=withdrawal)
-        self.by_follower[name] = tuple(withdrawn if each is amendment else each for each in self.of(name))
+        withdrawn = replace(correction, withdrawal=withdrawal)
+        self.by_follower[name] = tuple(withdrawn if each is correction else each for each in self.of(name))
 
-    def excused(self, name: str, begin: int, end: int, besides: Amendment | None = None) -> list[Downtime]:
+    def excused(self, name: str, begin: int, end: int, besides: Correction | None = None) -> list[Downtime]:
         """Return the outages in a window that a follower's excuses cover. Excuses may overlap."""
         outages = (
             (first, min(last, each.counts_until, end), reason)
@@ -132,7 +132,7 @@ class Amendments:
                 begin = last
         return found
 
-    def uncovered(self, name: str, excuse: Amendment, begin: int) -> list[Downtime]:
+    def uncovered(self, name: str, excuse: Correction, begin: int) -> list[Downtime]:
         """Return an excuse's outages from a moment on, without what another excuse covers too."""
         covered = [(0, begin), *(each[:2] for each in self.excused(name, begin, excuse.until, excuse))]
         return [(*span, it[2]) for it in excuse.outages for span in without([it[:2]], covered)]
@@ -147,27 +147,27 @@ class Amendments:
         self.first_enrolled.pop(name, None)
 
 
-def corrected(figures: Figures, period: Period, amendments: Iterable[Amendment]) -> Figures:
+def corrected(figures: Figures, period: Period, corrections: Iterable[Correction]) -> Figures:
     """Return a follower's figures with its corrections. The result has the same number of parts."""
     parts = [*map(copy, figures.parts)]
-    for amendment in amendments:
-        begin = max(period.begins_at, amendment.begins_at)
-        for part in parts if amendment.corrects(period) else ():
-            if amendment.begins_at < part.until <= amendment.counts_until:
-                _correct(part, part.until - begin, amendment)
+    for correction in corrections:
+        begin = max(period.begins_at, correction.begins_at)
+        for part in parts if correction.corrects(period) else ():
+            if correction.begins_at < part.until <= correction.counts_until:
+                _correct(part, part.until - begin, correction)
                 begin = part.until
     return Figures(figures.period, figures.gained_before, parts)
 
 
-def _correct(part: Part, length_ms: int, amendment: Amendment) -> None:
-    values, enrolled_ms = amendment.values or Values(), part.enrolled_ms
+def _correct(part: Part, length_ms: int, correction: Correction) -> None:
+    values, enrolled_ms = correction.values or Values(), part.enrolled_ms
     if values.enrolled and length_ms > enrolled_ms:
         retired_ms = length_ms - enrolled_ms
         part.maintenance_ms += retired_ms
         if enrolled_ms:
             part.add_weight_ms(part.exact_weight_ms * retired_ms // enrolled_ms)
         else:
-            part.add_weight_ms(amendment.usual_weight * retired_ms)
+            part.add_weight_ms(correction.usual_weight * retired_ms)
     if values.weight is not None:
         part.add_weight_ms(values.weight * part.enrolled_ms - part.exact_weight_ms)
     if values.group is not None:

@@ -12,9 +12,9 @@ from msgspec.structs import replace
 from super_node.commands import READ, Error, RefusedError, Reply, Words, command, lookup
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import Follower
-from super_node.ledger.measurement import correction_commands
-from super_node.ledger.money import amendment_commands
-from super_node.ledger.money.amendments import Amendment
+from super_node.ledger.measurement import excuse_commands
+from super_node.ledger.money import correction_commands
+from super_node.ledger.money.corrections import Correction
 from super_node.ledger.money.payments import Share
 from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.shares import PeriodReader
@@ -47,9 +47,9 @@ _read = partial(
     granted_with="period|page",
     help="Returns the next followers' corrections and excuses that no payout includes yet, as JSON",
 )
-def list_amendments(ledger: Ledger, _context: Context, words: Words) -> Reply:
+def list_corrections(ledger: Ledger, _context: Context, words: Words) -> Reply:
     cursor = arguments.integer(words[2], "cursor", low=0, high=2**31)
-    by_follower, payouts = ledger.amendments.by_follower, amendment_commands.Payouts(ledger)
+    by_follower, payouts = ledger.corrections.by_follower, correction_commands.Payouts(ledger)
     rows, examined = [], 0
     for name, records in islice(by_follower.items(), cursor, None):
         cursor += 1
@@ -83,41 +83,43 @@ def preview(ledger: Ledger, context: Context, words: Words) -> Reply:
     return msgspec.json.encode({"before": before, "after": after})
 
 
-_Outcome = tuple[Follower, Figures, tuple[Amendment, ...]]
+_Outcome = tuple[Follower, Figures, tuple[Correction, ...]]
 
 
 def _corrected(ledger: Ledger, context: Context, reader: PeriodReader, words: Words) -> _Outcome:
-    follower, amendment, _ = amendment_commands.parse_correction(ledger, context, words)
-    figures, records = reader.measured(follower), ledger.amendments.of(follower.id)
+    follower, correction, _ = correction_commands.parse_correction(ledger, context, words)
+    figures, records = reader.measured(follower), ledger.corrections.of(follower.id)
     timesheet = ledger.timesheet_of(follower)
     if not timesheet.retired:  # the time since its latest turn is not counted yet
-        amendment = replace(amendment, until=min(amendment.until, timesheet.until))
-    if amendment_commands.is_recorded(ledger, follower, amendment) or not amendment.corrects(reader.period):
+        correction = replace(correction, until=min(correction.until, timesheet.until))
+    if correction_commands.is_recorded(ledger, follower, correction) or not correction.corrects(
+        reader.period
+    ):
         return follower, figures, records
-    amendment_commands.require_correctable(ledger, follower, amendment)
-    amendment_commands.require_divisible(ledger, follower, amendment, figures)
-    figures = amendment_commands.aligned(ledger, follower, amendment, reader.period, figures)
-    return follower, figures, (*records, amendment)
+    correction_commands.require_correctable(ledger, follower, correction)
+    correction_commands.require_divisible(ledger, follower, correction, figures)
+    figures = correction_commands.aligned(ledger, follower, correction, reader.period, figures)
+    return follower, figures, (*records, correction)
 
 
 def _excused(ledger: Ledger, context: Context, reader: PeriodReader, words: Words) -> _Outcome:
-    excuse = correction_commands.parse_excuse(ledger, context, words)
+    excuse = excuse_commands.parse_excuse(ledger, context, words)
     if not excuse.follower:
         raise RefusedError("ERR FLEET PREVIEW takes an excuse for one follower: add FOLLOWER name")
     follower = ledger.known(excuse.follower)
     figures = reader.measured(follower)
     outages = ledger.timesheet_of(follower).outages_within(excuse.begins_at, excuse.until)
     figures.excuse(tuple(each[:2] for each in outages), reader.period, context.rules)
-    return follower, figures, ledger.amendments.of(follower.id)
+    return follower, figures, ledger.corrections.of(follower.id)
 
 
 def _withdrawn(ledger: Ledger, context: Context, reader: PeriodReader, words: Words) -> _Outcome:
-    follower, amendment, withdrawal = amendment_commands.parse_withdrawal(ledger, context, words)
-    figures, records = reader.measured(follower), ledger.amendments.of(follower.id)
+    follower, correction, withdrawal = correction_commands.parse_withdrawal(ledger, context, words)
+    figures, records = reader.measured(follower), ledger.corrections.of(follower.id)
     if withdrawal:
-        outages = ledger.amendments.uncovered(follower.id, amendment, withdrawal.begins_at)
+        outages = ledger.corrections.uncovered(follower.id, correction, withdrawal.begins_at)
         figures.excuse(tuple(each[:2] for each in outages), reader.period, context.rules, sign=-1)
-        records = tuple(replace(it, withdrawal=withdrawal) if it is amendment else it for it in records)
+        records = tuple(replace(it, withdrawal=withdrawal) if it is correction else it for it in records)
     return follower, figures, records
 
 

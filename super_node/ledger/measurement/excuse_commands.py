@@ -16,14 +16,14 @@ from super_node.ledger import arguments, times
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.terms import FormerOwner
 from super_node.ledger.measurement import windows
-from super_node.ledger.measurement.corrections import Correction, CorrectionRow
 from super_node.ledger.measurement.daily import DailyTotals
+from super_node.ledger.measurement.excuses import Excuse, ExcuseRow
 from super_node.ledger.measurement.uptime import DOWN, overlap_ms
-from super_node.ledger.money.amendments import EXCUSED_AGAIN, Amendment, Downtime
+from super_node.ledger.money.corrections import EXCUSED_AGAIN, Correction, Downtime
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-MAX_CORRECTIONS = 100_000
+MAX_EXCUSES = 100_000
 # The work of one piece. A follower counts 1, more for its kept outages, and _CHANGE more if it changes.
 _PIECE, _CHANGE, _TIMESHEET_BYTES = 2000, 20, 150
 
@@ -41,7 +41,7 @@ _PIECE, _CHANGE, _TIMESHEET_BYTES = 2000, 20, 150
 )
 def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
     correction_id, wanted = arguments.claim_id(words[2], "correction"), parse_excuse(ledger, context, words)
-    correction = ledger.corrections.get(correction_id)
+    correction = ledger.excuses.get(correction_id)
     if correction is None:
         correction = _begin(ledger, context, correction_id, wanted)
     elif _request(correction) != _request(wanted):
@@ -53,7 +53,7 @@ def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
         in_group = follower.kind == OUTSIDE and correction.group in ("", ledger.terms.of(follower.id).group)
         if follower.id == correction.follower or (in_group and not correction.follower):
             work += 1 + len(follower.timesheet) // _TIMESHEET_BYTES
-            covered = ledger.amendments.excused(follower.id, correction.begins_at, correction.until)
+            covered = ledger.corrections.excused(follower.id, correction.begins_at, correction.until)
             work += _CHANGE * _correct(ledger, context, follower, correction_id, correction)
             if covered:
                 _excuse_again(ledger, context, follower.id, correction_id, correction)
@@ -67,7 +67,7 @@ def excuse(ledger: Ledger, context: Context, words: Words) -> Reply:
     }
 
 
-def parse_excuse(ledger: Ledger, context: Context, words: Words) -> Correction:
+def parse_excuse(ledger: Ledger, context: Context, words: Words) -> Excuse:
     """Return what FLEET EXCUSE asks for. Raises RefusedError."""
     begins_at, until = times.moment(words[3], context), times.moment(words[4], context)
     reason = arguments.reason(words[5])
@@ -83,17 +83,15 @@ def parse_excuse(ledger: Ledger, context: Context, words: Words) -> Correction:
         for word, at in zip(words[3:5], (begins_at, until), strict=True)
     ]
     group = "" if name else windows.parse_group(given)
-    return new_correction(
-        ledger, (begins_at, min(until, context.at_ms)), b" ".join(typed), reason, name, group
-    )
+    return new_excuse(ledger, (begins_at, min(until, context.at_ms)), b" ".join(typed), reason, name, group)
 
 
-def new_correction(
+def new_excuse(
     ledger: Ledger, window: tuple[int, int], typed: bytes, reason: str, name: str, group: str
-) -> Correction:
+) -> Excuse:
     """Return a correction that has not begun. name: of a known follower, or empty."""
     first = ledger.followers.by_id[name].ordinal if name else 0
-    return Correction(
+    return Excuse(
         *window, typed, reason, name, group, first, first + 1 if name else len(ledger.followers.in_order)
     )
 
@@ -101,11 +99,11 @@ def new_correction(
 _request = attrgetter("typed", "reason", "follower", "group")  # the same for a retry
 
 
-def _begin(ledger: Ledger, context: Context, correction_id: str, correction: Correction) -> Correction:
+def _begin(ledger: Ledger, context: Context, correction_id: str, correction: Excuse) -> Excuse:
     windows.require_group(ledger, correction.group)
-    if len(ledger.corrections) >= MAX_CORRECTIONS:
-        raise RefusedError(f"ERR the ledger is full: it holds {MAX_CORRECTIONS} corrections")
-    ledger.corrections[correction_id] = correction
+    if len(ledger.excuses) >= MAX_EXCUSES:
+        raise RefusedError(f"ERR the ledger is full: it holds {MAX_EXCUSES} corrections")
+    ledger.excuses[correction_id] = correction
     shown = {"id": correction_id, "from": correction.begins_at, "until": correction.until}
     shown |= {"reason": correction.reason, "group": correction.group or None}
     ledger.audit(context, "correction", None, shown, follower=correction.follower or None)
@@ -113,7 +111,7 @@ def _begin(ledger: Ledger, context: Context, correction_id: str, correction: Cor
 
 
 def _correct(
-    ledger: Ledger, context: Context, follower: Follower, correction_id: str, correction: Correction
+    ledger: Ledger, context: Context, follower: Follower, correction_id: str, correction: Excuse
 ) -> bool:
     """Excuse one follower's downtime in the window. Return whether its row has changed."""
     begin, end, timesheet = correction.begins_at, correction.until, ledger.timesheet_of(follower)
@@ -139,9 +137,7 @@ def _correct(
     if spans:
         correction.followers += 1
         correction.excused_ms += overlap_ms(spans, end)
-        row = CorrectionRow(
-            follower.id, correction_id, context.at_ms, correction.reason, spans, context.index
-        )
+        row = ExcuseRow(follower.id, correction_id, context.at_ms, correction.reason, spans, context.index)
         if context.rules >= Rules.DRAFT_PERIODS:
             row = _with_details(ledger, row, outages)
             keep_excuse(ledger, row, context.actor.user)
@@ -152,27 +148,27 @@ def _correct(
 
 
 def _excuse_again(
-    ledger: Ledger, context: Context, name: str, correction_id: str, correction: Correction
+    ledger: Ledger, context: Context, name: str, correction_id: str, correction: Excuse
 ) -> None:
     """Add the downtime that was excused already to an excuse's record, so that it outlasts the withdrawal of
     the earlier excuse."""
-    known = ledger.amendments.find(name, correction_id)
+    known = ledger.corrections.find(name, correction_id)
     if known and known.at < context.at_ms:  # a retry after a restore
         return
-    outages = tuple(ledger.amendments.excused(name, correction.begins_at, correction.until))
+    outages = tuple(ledger.corrections.excused(name, correction.begins_at, correction.until))
     span = outages[0][0], outages[-1][1]
-    record = Amendment(
+    record = Correction(
         correction_id, context.at_ms, context.actor.user, correction.reason, *span, outages=outages
     )
-    ledger.amendments.add(name, record, ledger.periods)
+    ledger.corrections.add(name, record, ledger.periods)
     ledger.audit(context, EXCUSED_AGAIN, None, record, follower=name)
 
 
-def keep_excuse(ledger: Ledger, row: CorrectionRow, user: str) -> None:
+def keep_excuse(ledger: Ledger, row: ExcuseRow, user: str) -> None:
     """Keep what a withdrawal of this excuse would need."""
     span = row.spans[0][0], row.spans[-1][1]
-    record = Amendment(row.id, row.at, user, row.reason, *span, outages=row.outages)
-    ledger.amendments.add(row.node, record, ledger.periods)
+    record = Correction(row.id, row.at, user, row.reason, *span, outages=row.outages)
+    ledger.corrections.add(row.node, record, ledger.periods)
 
 
 def reinstate(
@@ -189,17 +185,17 @@ def reinstate(
     timesheet.reinstate(outages)
     follower.timesheet = timesheet.encode()
     spans = tuple(each[:2] for each in outages)
-    row = CorrectionRow(follower.id, correction_id, context.at_ms, reason, (), context.index, withdrawn=spans)
+    row = ExcuseRow(follower.id, correction_id, context.at_ms, reason, (), context.index, withdrawn=spans)
     _apply(ledger, context, follower, _with_details(ledger, row, outages))
 
 
-def _with_details(ledger: Ledger, row: CorrectionRow, outages: Sequence[Downtime]) -> CorrectionRow:
-    has_withdrawal = any(each.withdrawal for each in ledger.amendments.of(row.node))
+def _with_details(ledger: Ledger, row: ExcuseRow, outages: Sequence[Downtime]) -> ExcuseRow:
+    has_withdrawal = any(each.withdrawal for each in ledger.corrections.of(row.node))
     revision = ledger.audit_trail.newest if has_withdrawal else 0
     return msgspec.structs.replace(row, reason_ids=tuple(each[2] for each in outages), revision=revision)
 
 
-def _apply(ledger: Ledger, context: Context, follower: Follower, row: CorrectionRow) -> None:
+def _apply(ledger: Ledger, context: Context, follower: Follower, row: ExcuseRow) -> None:
     """Make MongoDB, the periods, the days and the former owners follow a changed timesheet."""
     ledger.for_mongodb(row)
     ledger.correct_periods(follower, context, row.changed, row.sign)
@@ -211,7 +207,7 @@ def _apply(ledger: Ledger, context: Context, follower: Follower, row: Correction
     ledger.put_terms(follower, context, former_owners=tuple(_corrected(each, row) for each in formers))
 
 
-def _corrected(former: FormerOwner, row: CorrectionRow) -> FormerOwner:
+def _corrected(former: FormerOwner, row: ExcuseRow) -> FormerOwner:
     excused_ms = row.sign * overlap_ms(row.changed, former.until)
     return msgspec.structs.replace(
         former, down_ms=former.down_ms - excused_ms, maintenance_ms=former.maintenance_ms + excused_ms

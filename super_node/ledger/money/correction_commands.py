@@ -16,9 +16,9 @@ from super_node.ledger.enrollment import owner_commands, request_commands, roste
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.field_types import LAST_MS
-from super_node.ledger.measurement import correction_commands
-from super_node.ledger.money import amendments
-from super_node.ledger.money.amendments import MAX_KEPT, Amendment, Values, Withdrawal
+from super_node.ledger.measurement import excuse_commands
+from super_node.ledger.money import corrections
+from super_node.ledger.money.corrections import MAX_KEPT, Correction, Values, Withdrawal
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
@@ -43,35 +43,35 @@ _admin = partial(
 )
 def correct(ledger: Ledger, context: Context, words: Words) -> Reply:
     """Everything is validated before anything changes."""
-    follower, amendment, is_onward = parse_correction(ledger, context, words)
-    if is_recorded(ledger, follower, amendment):
+    follower, correction, is_onward = parse_correction(ledger, context, words)
+    if is_recorded(ledger, follower, correction):
         return OK
-    periods = ledger.periods.overlapping(((amendment.begins_at, amendment.until),))
-    if amendment.begins_at >= amendment.until or not periods:
+    periods = ledger.periods.overlapping(((correction.begins_at, correction.until),))
+    if correction.begins_at >= correction.until or not periods:
         return OK  # the follower was added after that time
-    require_correctable(ledger, follower, amendment)
-    require_divisible(ledger, follower, amendment, PeriodReader(ledger, periods[0]).measured(follower))
+    require_correctable(ledger, follower, correction)
+    require_divisible(ledger, follower, correction, PeriodReader(ledger, periods[0]).measured(follower))
     if is_onward:
-        _set_terms(ledger, context, follower, amendment.values or Values())
+        _set_terms(ledger, context, follower, correction.values or Values())
     ledger.count_time(follower, context)
     ledger.changed(follower, context)
     ledger.cut_running(follower, context)
     tally, terms = Tally.of(follower, ledger.periods), ledger.terms.of(follower.id)
     for period in periods:
-        figures = aligned(ledger, follower, amendment, period, tally.figures(period, terms))
-        if amendment.until < period.until:  # later time must not join a corrected part
-            figures.parts.append(Part(terms.owner, amendment.until, group=terms.group))
+        figures = aligned(ledger, follower, correction, period, tally.figures(period, terms))
+        if correction.until < period.until:  # later time must not join a corrected part
+            figures.parts.append(Part(terms.owner, correction.until, group=terms.group))
         tally.keep(period, figures)
     ledger.keep_tally(follower, context, tally, periods)
     ledger.mark_corrected(periods, context)
     ledger.events.worked_on += _WORK * len(periods)
-    _notify(ledger, context, follower, amendment, periods)
-    ledger.amendments.add(follower.id, amendment, ledger.periods)
-    ledger.audit(context, amendments.CORRECTED, None, amendment, follower=follower.id)
+    _notify(ledger, context, follower, correction, periods)
+    ledger.corrections.add(follower.id, correction, ledger.periods)
+    ledger.audit(context, corrections.CORRECTED, None, correction, follower=follower.id)
     return OK
 
 
-def parse_correction(ledger: Ledger, context: Context, words: Words) -> tuple[Follower, Amendment, bool]:
+def parse_correction(ledger: Ledger, context: Context, words: Words) -> tuple[Follower, Correction, bool]:
     """Return what FLEET CORRECT asks for, and whether it also holds from now on. Raises RefusedError."""
     its_id, reason = arguments.claim_id(words[2], "correction"), arguments.reason(words[5])
     follower = ledger.known(arguments.outside_id(words[3]))
@@ -88,22 +88,22 @@ def parse_correction(ledger: Ledger, context: Context, words: Words) -> tuple[Fo
     begins_at = times.moment(given["from"], context) if "from" in given else period.begins_at
     if not period.begins_at <= begins_at < min(period.until, context.at_ms):
         raise RefusedError(f"ERR the start must be in the past, and within period {period.name}")
-    begins_at = max(begins_at, ledger.amendments.enrolled_since(follower.id, ledger.timesheet_of(follower)))
+    begins_at = max(begins_at, ledger.corrections.enrolled_since(follower.id, ledger.timesheet_of(follower)))
     is_onward = "onward" in given or context.at_ms < period.until
     until = context.at_ms if is_onward else period.until
     weight = ledger.terms.of(follower.id).weight
     user = context.actor.user
     return (
         follower,
-        Amendment(its_id, context.at_ms, user, reason, begins_at, until, values, weight),
+        Correction(its_id, context.at_ms, user, reason, begins_at, until, values, weight),
         is_onward,
     )
 
 
-def is_recorded(ledger: Ledger, follower: Follower, wanted: Amendment) -> bool:
+def is_recorded(ledger: Ledger, follower: Follower, wanted: Correction) -> bool:
     """Whether a correction is a retry. Raises RefusedError if its id is taken."""
-    known = ledger.amendments.find(follower.id, wanted.id)
-    if known is None and wanted.id not in ledger.corrections:
+    known = ledger.corrections.find(follower.id, wanted.id)
+    if known is None and wanted.id not in ledger.excuses:
         return False
     number_at = ledger.periods.number_at
     is_same_period = known is not None and number_at(known.begins_at) == number_at(wanted.begins_at)
@@ -112,16 +112,16 @@ def is_recorded(ledger: Ledger, follower: Follower, wanted: Amendment) -> bool:
     return True
 
 
-def require_correctable(ledger: Ledger, follower: Follower, amendment: Amendment) -> None:
+def require_correctable(ledger: Ledger, follower: Follower, correction: Correction) -> None:
     """Raise RefusedError if a period has a payout, or if the follower has no room for a correction."""
     payouts = payouts_by_period(ledger)
-    for period in ledger.periods.overlapping(((amendment.begins_at, amendment.until),)):
+    for period in ledger.periods.overlapping(((correction.begins_at, correction.until),)):
         if period.name in payouts:
             raise RefusedError(
                 f"ERR period {period.name} has the payout '{payouts[period.name].name}': take that payout "
                 "back first, or enter a bonus and a deduction"
             )
-    kept = ledger.amendments.unexpired(follower.id, ledger.periods)
+    kept = ledger.corrections.unexpired(follower.id, ledger.periods)
     if sum(each.values is not None for each in kept) >= MAX_KEPT:
         raise RefusedError(f"ERR {follower.id} has {MAX_KEPT} corrections: enter a bonus or a deduction")
 
@@ -130,18 +130,18 @@ def _divided_at(
     ledger: Ledger, follower: Follower, period: Period, figures: Figures, at_ms: int
 ) -> tuple[int, int] | None:
     """Return the position and the start of the part that has this moment inside it."""
-    since = ledger.amendments.enrolled_since(follower.id, ledger.timesheet_of(follower))
+    since = ledger.corrections.enrolled_since(follower.id, ledger.timesheet_of(follower))
     bounds = pairwise([max(period.begins_at, since), *(each.until for each in figures.parts)])
     return next(((at, begin) for at, (begin, end) in enumerate(bounds) if begin < at_ms < end), None)
 
 
-def require_divisible(ledger: Ledger, follower: Follower, amendment: Amendment, figures: Figures) -> None:
+def require_divisible(ledger: Ledger, follower: Follower, correction: Correction, figures: Figures) -> None:
     """Raise RefusedError if a period's figures do not tell what came before the correction's start."""
-    period, at_ms = ledger.periods.named(figures.period), amendment.begins_at
+    period, at_ms = ledger.periods.named(figures.period), correction.begins_at
     if period is None or (found := _divided_at(ledger, follower, period, figures, at_ms)) is None:
         return
     position, begin = found
-    part = amendments.corrected(figures, period, ledger.amendments.of(follower.id)).parts[position]
+    part = corrections.corrected(figures, period, ledger.corrections.of(follower.id)).parts[position]
     timesheet = ledger.timesheet_of(follower)
     if part.down_ms and timesheet.may_lack_outages_after(at_ms, timesheet.past_spans()):
         raise RefusedError(
@@ -156,21 +156,21 @@ def require_divisible(ledger: Ledger, follower: Follower, amendment: Amendment, 
 
 
 def aligned(
-    ledger: Ledger, follower: Follower, amendment: Amendment, period: Period, figures: Figures
+    ledger: Ledger, follower: Follower, correction: Correction, period: Period, figures: Figures
 ) -> Figures:
     """Return figures with the same sums, whose parts begin and end where the correction does."""
-    parts, end = [*figures.parts], min(amendment.until, period.until)
+    parts, end = [*figures.parts], min(correction.until, period.until)
     terms = ledger.terms.of(follower.id)
     if not parts:
         parts = [Part(terms.owner_at(end), end, group=terms.group)]
     elif parts[-1].until < end:
         parts.append(Part(parts[-1].owner, end, group=parts[-1].group))
     figures = Figures(figures.period, figures.gained_before, parts)
-    if found := _divided_at(ledger, follower, period, figures, amendment.begins_at):
+    if found := _divided_at(ledger, follower, period, figures, correction.begins_at):
         at, begin = found
         down = tuple(each[:2] for each in ledger.timesheet_of(follower).outages_within(begin, end))
-        excused = tuple(each[:2] for each in ledger.amendments.excused(follower.id, begin, end))
-        parts[at : at + 1] = amendments.divided(parts[at], begin, amendment.begins_at, down, excused)
+        excused = tuple(each[:2] for each in ledger.corrections.excused(follower.id, begin, end))
+        parts[at : at + 1] = corrections.divided(parts[at], begin, correction.begins_at, down, excused)
     return figures
 
 
@@ -190,19 +190,19 @@ def _set_terms(ledger: Ledger, context: Context, follower: Follower, values: Val
 
 
 def _notify(
-    ledger: Ledger, context: Context, follower: Follower, amendment: Amendment, periods: Sequence[Period]
+    ledger: Ledger, context: Context, follower: Follower, correction: Correction, periods: Sequence[Period]
 ) -> None:
     """Add a notice for each owner of that time, with or without the corrections."""
-    owners = {amendment.values.owner} if amendment.values and amendment.values.owner else set()
+    owners = {correction.values.owner} if correction.values and correction.values.owner else set()
     tally, terms = Tally.of(follower, ledger.periods), ledger.terms.of(follower.id)
     for period in periods:
         measured = tally.figures(period, terms)
         parts = (
-            measured.parts + amendments.corrected(measured, period, ledger.amendments.of(follower.id)).parts
+            measured.parts + corrections.corrected(measured, period, ledger.corrections.of(follower.id)).parts
         )
-        owners.update(each.owner for each in parts if each.until > amendment.begins_at)
+        owners.update(each.owner for each in parts if each.until > correction.begins_at)
     for email in sorted({ledger.owners[each].email for each in owners if each in ledger.owners} - {""}):
-        since = max(amendment.begins_at, periods[0].begins_at)
+        since = max(correction.begins_at, periods[0].begins_at)
         ledger.notices.add(context, notices.CORRECTED, follower.id, since, text=terms.name, to=email)
 
 
@@ -216,47 +216,47 @@ def _notify(
 )
 def withdraw(ledger: Ledger, context: Context, words: Words) -> Reply:
     """A retry is OK again."""
-    follower, amendment, withdrawal = parse_withdrawal(ledger, context, words)
+    follower, correction, withdrawal = parse_withdrawal(ledger, context, words)
     if withdrawal is None:
         return OK
-    outages = ledger.amendments.uncovered(follower.id, amendment, withdrawal.begins_at)
-    periods = ledger.periods.overlapping(((withdrawal.begins_at, amendment.until),))
-    if outages or amendment.values:
-        _notify(ledger, context, follower, amendment, periods)
-    ledger.amendments.withdraw(follower.id, amendment, withdrawal)
+    outages = ledger.corrections.uncovered(follower.id, correction, withdrawal.begins_at)
+    periods = ledger.periods.overlapping(((withdrawal.begins_at, correction.until),))
+    if outages or correction.values:
+        _notify(ledger, context, follower, correction, periods)
+    ledger.corrections.withdraw(follower.id, correction, withdrawal)
     ledger.events.worked_on += _WORK
-    shown = {"id": amendment.id, "until": amendment.until, **msgspec.to_builtins(withdrawal)}
-    shown["kind"] = "excuse" if amendment.outages else "correction"
-    ledger.audit(context, amendments.WITHDRAWN, None, shown, follower=follower.id)
+    shown = {"id": correction.id, "until": correction.until, **msgspec.to_builtins(withdrawal)}
+    shown["kind"] = "excuse" if correction.outages else "correction"
+    ledger.audit(context, corrections.WITHDRAWN, None, shown, follower=follower.id)
     if outages:
-        correction_commands.reinstate(ledger, context, follower, amendment.id, withdrawal.reason, outages)
-        request_commands.reject_after_all(ledger, context, amendment.id, withdrawal.reason)
-    if amendment.values:
+        excuse_commands.reinstate(ledger, context, follower, correction.id, withdrawal.reason, outages)
+        request_commands.reject_after_all(ledger, context, correction.id, withdrawal.reason)
+    if correction.values:
         ledger.mark_corrected(periods, context)
     return OK
 
 
 def parse_withdrawal(
     ledger: Ledger, context: Context, words: Words
-) -> tuple[Follower, Amendment, Withdrawal | None]:
+) -> tuple[Follower, Correction, Withdrawal | None]:
     """Return what FLEET WITHDRAW asks for. A retry has no withdrawal. Raises RefusedError."""
     its_id, reason = arguments.claim_id(words[2], "correction"), arguments.reason(words[4])
     follower = ledger.known(arguments.follower_id(words[3]))
-    amendment = ledger.amendments.find(follower.id, its_id)
-    if amendment is None:
+    correction = ledger.corrections.find(follower.id, its_id)
+    if correction is None:
         raise RefusedError(f"ERR {follower.id} has no excuse or correction '{its_id}' on record")
-    if amendment.withdrawal:
-        return follower, amendment, None
-    begins_at = Payouts(ledger).unpaid_from(amendment)
-    if begins_at >= amendment.until:
+    if correction.withdrawal:
+        return follower, correction, None
+    begins_at = Payouts(ledger).unpaid_from(correction)
+    if begins_at >= correction.until:
         raise RefusedError("ERR a payout already includes it: take that payout back first")
-    records = ledger.amendments.of(follower.id)
-    for later in records[records.index(amendment) + 1 :] if amendment.values else ():
+    records = ledger.corrections.of(follower.id)
+    for later in records[records.index(correction) + 1 :] if correction.values else ():
         # The later correction may have divided a part that only this correction has made steady.
-        is_inside = begins_at < later.begins_at < min(amendment.until, later.counts_until)
+        is_inside = begins_at < later.begins_at < min(correction.until, later.counts_until)
         if later.values and is_inside and later.begins_at not in ledger.periods.ends:
             raise RefusedError(f"ERR the later correction '{later.reason}' builds on it: withdraw that first")
-    return follower, amendment, Withdrawal(context.at_ms, context.actor.user, reason, begins_at)
+    return follower, correction, Withdrawal(context.at_ms, context.actor.user, reason, begins_at)
 
 
 class Payouts:
@@ -272,11 +272,11 @@ class Payouts:
             if result.period or result.totals is None or not is_zero(result.totals.back_pay):
                 self._settled_at = max(self._settled_at, each.complete_at or LAST_MS)
 
-    def unpaid_from(self, amendment: Amendment) -> int:
+    def unpaid_from(self, correction: Correction) -> int:
         """Return the moment from which no payout includes a correction or an excuse."""
-        begins_at, periods = amendment.begins_at, self._periods
-        first, last = periods.number_at(begins_at), periods.number_at(amendment.until - 1)
+        begins_at, periods = correction.begins_at, self._periods
+        first, last = periods.number_at(begins_at), periods.number_at(correction.until - 1)
         for period in periods.in_order[first : last + 1]:
-            if period.expired_at or (period.name in self._by_period and amendment.at <= self._settled_at):
+            if period.expired_at or (period.name in self._by_period and correction.at <= self._settled_at):
                 begins_at = period.until
         return begins_at

@@ -223,9 +223,7 @@ def command(
     granted_with: an older command, such as "period|page", whose name in an ACL rule also stands for this one.
     A role from an older release then stays sufficient for its work.
     """
-    name = " ".join(
-        [word for word in use.split()[:2] if word.strip("~").isalpha() and word.isupper()]
-    ).encode()
+    name = name_in(use)
     fewest, most = (words, words) if isinstance(words, int) else words
     nested = nested and not name.startswith(b"~")
     if reach is None:
@@ -242,6 +240,12 @@ def command(
         return function
 
     return note
+
+
+def name_in(use: str) -> bytes:
+    """Return the name with which a command's usage line begins, such as b"FOLLOWER JOIN"."""
+    parts = [word for word in use.split()[:2] if word.strip("~").isalpha() and word.isupper()]
+    return " ".join(parts).encode()
 
 
 def _note(new: Command) -> None:

@@ -7,8 +7,8 @@ different Pythons must agree on what is valid.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
-from typing import TypeVar
+from collections.abc import Callable, Collection, Sequence
+from typing import Annotated, TypeVar
 
 import msgspec
 
@@ -185,3 +185,37 @@ def line(raw: bytes, name: str, max_bytes: int) -> str:
     if _CONTROL.search(text):
         raise RefusedError(f"ERR {name} has control characters")
     return text
+
+
+# --- The types of a handler's parameters: see handlers.py ---
+
+
+def integer_named(name: str, low: int = LEAST, high: int = MOST) -> Callable[[bytes], int]:
+    """Return a parser for an integer between low and high. Its error has this name."""
+    return lambda raw: integer(raw, name, low, high)
+
+
+def id_named(kind: str) -> Callable[[bytes], str]:
+    """Return a parser for an id that the client chooses. Its error has this kind."""
+    return lambda raw: claim_id(raw, kind)
+
+
+def json_named(name: str, kind: type[_Decoded]) -> Callable[[bytes], _Decoded]:
+    """Return a parser for JSON of this type. Its error has this name."""
+    return lambda raw: json(raw, kind, name)
+
+
+def lookup_key(raw: bytes) -> str:
+    """Return a name that is only looked up or compared, and so needs no validation."""
+    return raw.decode("latin-1")
+
+
+Cursor = Annotated[int, integer_named("cursor", low=0)]
+FollowerId = Annotated[str, follower_id]
+LookupKey = Annotated[str, lookup_key]
+OutsideId = Annotated[str, outside_id]
+OwnerId = Annotated[str, owner_id]
+PayoutName = Annotated[str, id_named("payout")]
+Reason = Annotated[str, reason]
+RunId = Annotated[str, id_named("run")]
+SecretHash = Annotated[bytes, secret_hash]

@@ -21,6 +21,7 @@ ALLOWED = {
     "functools",
     "hashlib",
     "heapq",
+    "inspect",
     "itertools",
     "ledger",
     "msgspec",

@@ -14,6 +14,7 @@ from __future__ import annotations
 import re
 import sys
 from collections.abc import Iterable, Iterator, Mapping
+from enum import EnumType
 from functools import cache
 from pathlib import Path
 from types import NoneType, UnionType
@@ -246,7 +247,7 @@ def text(kind: Any, names: Mapping[Any, str] = {}) -> str:
         return names[kind]
     if origin is Annotated:
         return text(parts[0], names)
-    if origin is Literal:
+    if origin is Literal or (isinstance(kind, EnumType) and issubclass(kind, str)):
         return "str"
     if origin in (Union, UnionType):
         return " | ".join(text(each, names) for each in parts)

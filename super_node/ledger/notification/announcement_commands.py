@@ -4,19 +4,20 @@ from __future__ import annotations
 
 import re
 from functools import partial
+from typing import Annotated
 
-import msgspec
-
-from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
+from super_node.commands import OK, READ, WRITE, RefusedError, Reply
 from super_node.ledger import arguments
-from super_node.ledger.notification.announcements import ACTION, Announcement
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.handlers import handler
+from super_node.ledger.notification.announcements import Announcement, Posts
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 MAX_TEXT_BYTES = 4000
 _ID = re.compile(rb"[A-Za-z0-9_-]{1,64}")
 
-_admin = partial(command, on=Ledger, group="fleet", admin=True, rules=Rules.ANNOUNCEMENTS)
+_admin = partial(handler, group="fleet", admin=True, rules=Rules.ANNOUNCEMENTS)
 
 
 def parse_title(raw: bytes) -> str:
@@ -39,27 +40,42 @@ def _parse_id(raw: bytes) -> str:
     return raw.decode()
 
 
-@_admin("FLEET POST id title text", WRITE, words=5, help="Posts or corrects a public announcement")
-def post(ledger: Ledger, context: Context, words: Words) -> Reply:
+AnnouncementId = Annotated[str, _parse_id]
+Title = Annotated[str, parse_title]
+Text = Annotated[str, parse_text]
+
+
+@_admin("FLEET POST id title text", WRITE, help="Posts or corrects a public announcement")
+def post(
+    ledger: Ledger, context: Context, announcement_id: AnnouncementId, title: Title, text: Text
+) -> Reply:
     """A retry changes nothing."""
-    its_id, title, text = _parse_id(words[2]), parse_title(words[3]), parse_text(words[4])
-    before = ledger.announcements.by_id.get(its_id)
-    if before is None or (before.title, before.text) != (title, text):
-        posted_at = before.posted_at if before else context.at_ms
-        ledger.audit(context, ACTION, before, Announcement(its_id, title, text, posted_at, context.at_ms))
+    before = ledger.announcements.by_id.get(announcement_id)
+    if before is not None and before.title == title and before.text == text:
+        return OK
+
+    posted_at = before.posted_at if before else context.at_ms
+    announcement = Announcement(announcement_id, title, text, posted_at, context.at_ms)
+    ledger.audit(context, AuditAction.ANNOUNCEMENT, before, announcement)
     return OK
 
 
-@_admin("FLEET UNPOST id", WRITE, words=3, help="Removes a public announcement")
-def unpost(ledger: Ledger, context: Context, words: Words) -> Reply:
+@_admin("FLEET UNPOST id", WRITE, help="Removes a public announcement")
+def unpost(ledger: Ledger, context: Context, announcement_id: AnnouncementId) -> Reply:
     """A retry is OK again."""
-    if before := ledger.announcements.by_id.get(_parse_id(words[2])):
-        ledger.audit(context, ACTION, before, None)
+    announcement = ledger.announcements.by_id.get(announcement_id)
+    if announcement is not None:
+        ledger.audit(context, AuditAction.ANNOUNCEMENT, announcement, None)
     return OK
 
 
 @_admin(
-    "FLEET POSTS", READ, words=2, slow=True, nested=False, help="Returns the public announcements as JSON"
+    "FLEET POSTS",
+    READ,
+    as_json=True,
+    slow=True,
+    nested=False,
+    help="Returns the public announcements as JSON",
 )
-def list_posts(ledger: Ledger, _context: Context, _words: Words) -> Reply:
-    return msgspec.json.encode({"announcements": ledger.announcements.newest_first()})
+def list_posts(ledger: Ledger, _context: Context) -> Posts:
+    return Posts(ledger.announcements.newest_first())

@@ -8,10 +8,10 @@ from __future__ import annotations
 import msgspec
 
 from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.field_types import Time
 
 MAX_ANNOUNCEMENTS = 20
-ACTION = "announcement"
 
 
 class Announcement(msgspec.Struct, frozen=True, gc=False):
@@ -22,6 +22,12 @@ class Announcement(msgspec.Struct, frozen=True, gc=False):
     text: str
     posted_at: Time
     updated_at: Time
+
+
+class Posts(msgspec.Struct, frozen=True):
+    """The reply to FLEET POSTS, newest first."""
+
+    announcements: list[Announcement]
 
 
 class Announcements:
@@ -36,7 +42,7 @@ class Announcements:
 
     def note(self, entry: AuditEntry) -> None:
         """Make the change that an audit entry describes, if it concerns an announcement."""
-        if entry.action != ACTION:
+        if entry.action != AuditAction.ANNOUNCEMENT:
             return
         if entry.new == b"null":
             self.by_id.pop(msgspec.json.decode(entry.old, type=Announcement).id, None)

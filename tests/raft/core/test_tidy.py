@@ -136,7 +136,7 @@ LAYERS = (
     ("status", "security", "tables"),
     ("ledger",),
     ("machine", "database", "checks", "pay"),
-    ("clients", "raft.core"),
+    ("clients", "ledger_client", "raft.core"),
     ("operations",),
     ("raft.storage", "raft.peers", "web"),
     ("raft.worker",),

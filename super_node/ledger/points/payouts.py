@@ -18,15 +18,17 @@ from typing import Any
 import msgspec
 
 from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
-from super_node.ledger import arguments, versioned
+from super_node.ledger import arguments
 from super_node.ledger.arguments import integer
 from super_node.ledger.enrollment.followers import MEMBER, Follower
+from super_node.ledger.handlers import as_reply
 from super_node.ledger.money import back_pay, booking
 from super_node.ledger.money.periods import MOST_LISTED
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification import payout_notices
 from super_node.ledger.points.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, claim_of, free_id, make_claim
-from super_node.ledger.points.claims import Claim, OfPeriod, Payout, PayoutRecord, PayoutRow, key
+from super_node.ledger.points.claims import Claim, OfPeriod, Payout, PayoutRecord, key
+from super_node.ledger.points.payout_replies import PayoutDescription, PayoutSummary
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -214,32 +216,63 @@ def earlier_payouts(ledger: Ledger, context: Context, words: Words) -> Reply:
     return [describe(ledger, context, name) for name in islice(names, 1, MOST_LISTED + 1)]
 
 
-def describe(ledger: Ledger, context: Context, name: str) -> Reply:
-    """What is known of a payout. Of those begun under older rules that is little."""
-    payout, record = ledger.payouts[name], ledger.payout_records.get(name)
-    fields = versioned.fields(versioned.type_at(PayoutRow, context.rules))
-    known: dict[str, Any] = dict.fromkeys(each.stored_name for each in fields)
+def describe(ledger: Ledger, _context: Context, name: str) -> Reply:  # TRANSITIONAL
+    """Use describe_payout."""
+    reply: Reply = as_reply(describe_payout(ledger, name))
+    return reply
+
+
+def describe_payout(ledger: Ledger, name: str) -> PayoutSummary:
+    """Return the reply that describes a payout. For a payout of money, it is a PayoutDescription."""
+    record = ledger.payout_records.get(name)
     if record is None:
-        some = (claim_of(ledger, each, name) for each in ledger.followers.in_order[:_DATED])
-        known |= {"begun_at": next((claim.at for claim in some if claim), None), "members": True}
-    else:
-        known |= {each.stored_name: getattr(record, each.name) for each in fields}
-    return {
-        "name": name,
-        **known,
-        "members": int(known["members"]),
-        "min": payout.least,
-        "done": payout.done,
-        "total": payout.total,
-        "run": record.run if record else "",
-        "undone": record.undone if record else None,
-        **(_of_period(record.of_period) if record and record.of_period else {}),
-    }
+        return _describe_without_record(ledger, name)
+
+    payout = ledger.payouts[name]
+    summary = PayoutSummary(
+        name=name,
+        begun_at=record.begun_at,
+        complete_at=record.complete_at,
+        paid_at=record.paid_at,
+        undone_at=record.undone_at,
+        members=record.members,
+        least=payout.least,
+        followers=record.followers,
+        points=record.points,
+        applied_index=record.applied_index,
+        done=payout.done,
+        total=payout.total,
+        run=record.run,
+        undone=record.undone,
+    )
+    of_period = record.of_period
+    if of_period is None:
+        return summary
+
+    return PayoutDescription(
+        **msgspec.structs.asdict(summary),
+        period=of_period.period,
+        plan=of_period.plan,
+        sha256=of_period.sha256,
+        pages=of_period.pages,
+        totals=msgspec.json.encode(of_period.totals).decode() if of_period.totals else None,
+        recorded_rules=of_period.rules or msgspec.UNSET,
+    )
 
 
-def _of_period(of_period: OfPeriod) -> dict[str, Reply]:
-    totals = of_period.totals and msgspec.json.encode(of_period.totals).decode()
-    return of_period.fields() | {"totals": totals}
+def _describe_without_record(ledger: Ledger, name: str) -> PayoutSummary:
+    """Describe a payout from before Rules.PAYOUT_RECORDS. Only its claims show when it began."""
+    begun_at = None
+    for follower in ledger.followers.in_order[:_DATED]:
+        claim = claim_of(ledger, follower, name)
+        if claim is not None:
+            begun_at = claim.at
+            break
+
+    payout = ledger.payouts[name]
+    return PayoutSummary(
+        name=name, begun_at=begun_at, members=True, least=payout.least, done=payout.done, total=payout.total
+    )
 
 
 # --- what they share

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from super_node.ledger.money.journal import is_zero
-from super_node.ledger.notification import notices
+from super_node.ledger.notification.notice_kinds import NoticeKind, PayoutNotice
 from super_node.ledger.points.claims import PayoutRecord
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -12,29 +12,29 @@ from super_node.runtime.rules import Rules
 def completed(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     """Announce a new payout, unless it waits for an approval. A payout that pays nobody needs none."""
     totals = record.of_period.totals if record.of_period else None
-    waits = totals and not is_zero(totals.total) and ledger.requires_approval(context.at_ms)
+    waits = totals is not None and not is_zero(totals.total) and ledger.requires_approval(context.at_ms)
     if waits and context.rules >= Rules.OWNER_NEWS:
         ledger.notices.held_payouts.append(record.name)
     else:
-        _add(ledger, context, notices.PAYOUT, record)
+        _announce(ledger, context, NoticeKind.PAYOUT, record)
 
 
 def release(ledger: Ledger, context: Context, name: str) -> None:
     """Announce a held payout, before its approval or, if approval was turned off, before its export."""
     if _end_hold(ledger, name):
-        _add(ledger, context, notices.PAYOUT, ledger.payout_records[name])
+        _announce(ledger, context, NoticeKind.PAYOUT, ledger.payout_records[name])
 
 
 def paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     """Announce that the money is sent."""
     release(ledger, context, record.name)
-    _add(ledger, context, notices.PAID, record)
+    _announce(ledger, context, NoticeKind.PAID, record)
 
 
 def undone(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     """Announce an undo, if the payout was announced."""
     if record.complete_at is not None and not _end_hold(ledger, record.name):
-        _add(ledger, context, notices.UNDONE, record)
+        _announce(ledger, context, NoticeKind.UNDONE, record)
 
 
 def _end_hold(ledger: Ledger, name: str) -> bool:
@@ -46,7 +46,9 @@ def _end_hold(ledger: Ledger, name: str) -> bool:
     return book is None or book.approved is None
 
 
-def _add(ledger: Ledger, context: Context, kind: str, record: PayoutRecord) -> None:
-    """A notice without a period is about points."""
-    period = (record.of_period.period or notices.NO_PERIOD) if record.of_period else ""
-    ledger.notices.add(context, kind, record.name, text=period)
+def _announce(ledger: Ledger, context: Context, kind: NoticeKind, record: PayoutRecord) -> None:
+    if record.of_period is None:
+        notice = PayoutNotice(kind, record.name, pays_money=False)
+    else:
+        notice = PayoutNotice(kind, record.name, pays_money=True, period=record.of_period.period)
+    ledger.notices.announce(context, notice)

@@ -5,22 +5,33 @@ Only a follower with a recent miss or an expiring certificate has a Watch. Unmea
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from typing import Annotated
 
 import msgspec
 
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.runtime.rules import Rules
 
-# Kinds of notices.
-DOWN, UP, FLAPPING, STABLE, CERTIFICATE = "down", "up", "flapping", "stable", "certificate"
-STILL_DOWN = "still down"
-STILL_DOWN_DAYS, STILL_DOWN_EVERY_DAYS = (1, 3, 7, 14), 30  # the reminders of an outage
+DOWN = NoticeKind.DOWN.value  # TRANSITIONAL
+UP = NoticeKind.UP.value  # TRANSITIONAL
+FLAPPING = NoticeKind.FLAPPING.value  # TRANSITIONAL
+STABLE = NoticeKind.STABLE.value  # TRANSITIONAL
+CERTIFICATE = NoticeKind.CERTIFICATE.value  # TRANSITIONAL
+STILL_DOWN = NoticeKind.STILL_DOWN.value  # TRANSITIONAL
+# The values of Watch.announced.
+_DOWN = NoticeKind.DOWN.value
+_FLAPPING = NoticeKind.FLAPPING.value
+
+STILL_DOWN_DAYS = (1, 3, 7, 14)  # the first reminders of an outage
+STILL_DOWN_EVERY_DAYS = 30  # the later reminders
 _HOUR_MS = DAY_MS // 24
 DOWN_AFTER = 2  # consecutive misses, unless notify.down_after is set
 STEADY_TURNS = 15  # consecutive turns with the same result end flapping
 # A follower flaps after 3 announced outages, or 5 of any length, without STEADY_TURNS in between.
-FLAPPING_ANNOUNCED, FLAPPING_OUTAGES = 3, 5
+FLAPPING_ANNOUNCED = 3
+FLAPPING_OUTAGES = 5
 REMINDER_DAYS = 3  # the second notice of a certificate comes this long before it fails the check
 
 
@@ -41,49 +52,64 @@ class Watch(msgspec.Struct, array_like=True, gc=False):
     in_repeated_ban: Annotated[bool, Rules.REPEATED_BANS] = False  # that ban is not the outage's first
     reminders: Annotated[int, Rules.OWNER_NEWS] = 0  # of the latest outage
 
-    def missed(self, down_after: int) -> str | None:
+    def missed(self, down_after: int) -> NoticeKind | None:
         """Count a failed turn. Return the kind of notice that is due."""
-        self.misses, self.up_turns = self.misses + 1, 0
-        self.outages += self.misses == 1
-        self.long_outages += self.misses == down_after
+        self.misses += 1
+        self.up_turns = 0
+        if self.misses == 1:
+            self.outages += 1
+        if self.misses == down_after:
+            self.long_outages += 1
         if self.misses >= max(down_after, STEADY_TURNS):
-            self.outages = self.long_outages = 0
+            self.outages = 0
+            self.long_outages = 0
+
+        if self.announced == _DOWN:
+            return None
         is_flapping = self.outages >= FLAPPING_OUTAGES or self.long_outages >= FLAPPING_ANNOUNCED
-        if self.announced == DOWN:
-            return None
-        if is_flapping and self.announced != FLAPPING:
-            self.announced = FLAPPING
-        elif not is_flapping and self.misses >= down_after:
-            self.announced = DOWN
-        else:
-            return None
-        return self.announced
+        if is_flapping and self.announced != _FLAPPING:
+            self.announced = _FLAPPING
+            return NoticeKind.FLAPPING
+        if not is_flapping and self.misses >= down_after:
+            self.announced = _DOWN
+            return NoticeKind.DOWN
+        return None
 
     def reminder_is_due(self, at_ms: int) -> bool:
         """Count the outage's reminders. They are due on the hour, so a shared outage has one message."""
         days = max(at_ms - at_ms % _HOUR_MS - self.since, 0) // DAY_MS
         before = self.reminders
-        self.reminders = sum(days >= each for each in STILL_DOWN_DAYS) + days // STILL_DOWN_EVERY_DAYS
-        return self.reminders > before and self.announced == DOWN
+        self.reminders = bisect_right(STILL_DOWN_DAYS, days) + days // STILL_DOWN_EVERY_DAYS
+        return self.reminders > before and self.announced == _DOWN
 
-    def passed(self) -> str | None:
+    def passed(self) -> NoticeKind | None:
         """Count a turn in which the follower was up. Return the kind of notice that is due."""
-        self.misses, self.up_turns, self.was_banned = 0, self.up_turns + 1, False
+        self.misses = 0
+        self.up_turns += 1
+        self.was_banned = False
         if self.up_turns >= STEADY_TURNS:
-            self.outages = self.long_outages = 0
-        if not self.announced or (self.announced == FLAPPING and self.outages):
+            self.outages = 0
+            self.long_outages = 0
+
+        if not self.announced or (self.announced == _FLAPPING and self.outages):
             return None
-        was, self.announced = self.announced, ""
-        return UP if was == DOWN else STABLE
+        kind = NoticeKind.UP if self.announced == _DOWN else NoticeKind.STABLE
+        self.announced = ""
+        return kind
 
     def certificate_is_due(self, days: list[int], nodes: int) -> bool:
         """Count what the nodes saw of the certificate in a passed turn. days: from certificate_days()."""
         self.renewed_turns = 0 if days else self.renewed_turns + 1
         if self.renewed_turns >= STEADY_TURNS:  # the servers behind one name may have different certificates
             self.certificate_notices = 0
-        due = 0 if 2 * len(days) <= nodes else 1 + (max(days) < REMINDER_DAYS)
-        before, self.certificate_notices = self.certificate_notices, max(self.certificate_notices, due)
-        return due > before
+        if 2 * len(days) <= nodes:
+            return False
+
+        notices_due = 2 if max(days) < REMINDER_DAYS else 1
+        if notices_due <= self.certificate_notices:
+            return False
+        self.certificate_notices = notices_due
+        return True
 
     @property
     def is_over(self) -> bool:

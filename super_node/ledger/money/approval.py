@@ -15,20 +15,33 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 from super_node.commands import RefusedError
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.money.books import BookedPayment, PayoutBook
-from super_node.ledger.money.journal import CANCELLED, DUE, OPEN_STATES, RETURNED, Transaction
+from super_node.ledger.money.journal import Transaction
+from super_node.ledger.money.payment_states import (
+    OPEN_STATES,
+    PaymentState,
+)
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-_ACCOUNT, _HOLDER, _NAME = "owner.account", "owner.holder", "owner.name"  # actions in the audit trail
 _UNKNOWN = ""  # the author of a change that the audit trail does not have
+
+
+class _PayeeChange(NamedTuple):
+    """A change of an owner's account, or of its holder."""
+
+    owner: str
+    action: AuditAction
+    author: str
 
 
 def account_of(ledger: Ledger, payment: BookedPayment) -> str:
     """Return where a payment goes. Until it is exported, that is the owner's current account."""
-    if payment.state != DUE or ledger.books.payouts[payment.payout].is_imported:
+    if payment.state != PaymentState.DUE or ledger.books.payouts[payment.payout].is_imported:
         return payment.account
     owner = ledger.owners.get(payment.owner)
     return owner.account if owner else ""
@@ -36,7 +49,9 @@ def account_of(ledger: Ledger, payment: BookedPayment) -> str:
 
 def fingerprint(ledger: Ledger, book: PayoutBook) -> str:
     """Return the fingerprint of a payout as it is now."""
-    return fingerprint_of((each.owner, each.amount, account_of(ledger, each)) for each in book.in_order)
+    return fingerprint_of(
+        (payment.owner, payment.amount, account_of(ledger, payment)) for payment in book.in_order
+    )
 
 
 def fingerprint_of(payments: Iterable[tuple[str, str, str]]) -> str:
@@ -56,10 +71,12 @@ def is_current(ledger: Ledger, context: Context, book: PayoutBook, approval: Tra
         return False
     if context.rules < Rules.TWO_PEOPLE:
         return True
-    if book.reopened and approval.serial < book.reopened[-1].serial:
+    if book.was_reopened_after(approval):
         return False
-    owners = {each.owner for each in book.in_order if each.state in OPEN_STATES}
-    return all(action == _ACCOUNT for _, action, _ in _changes(ledger, owners, approval))
+
+    # The fingerprint covers the accounts, but not their holders.
+    owners = {payment.owner for payment in book.in_order if payment.state in OPEN_STATES}
+    return all(change.action == AuditAction.OWNER_ACCOUNT for change in _changes(ledger, owners, approval))
 
 
 def lacks_approval(ledger: Ledger, context: Context, book: PayoutBook) -> bool:
@@ -69,16 +86,21 @@ def lacks_approval(ledger: Ledger, context: Context, book: PayoutBook) -> bool:
 
 def require_approval(ledger: Ledger, context: Context, book: PayoutBook) -> None:
     """Raise RefusedError if the payout needs an approval that it does not have."""
-    if lacks_approval(ledger, context, book):
-        why = "an account has changed since its approval" if book.approvals else "the plan requires approval"
-        if book.reopened and book.approved and book.approved.serial < book.reopened[-1].serial:
-            why = "a payment was reopened since its approval"
-        other = excluded_user(ledger, context, book)
-        who = f"a user other than {other}" if other else "a user who has not changed it"
-        raise RefusedError(
-            f"ERR payout '{book.opened.payout}' is not approved, and {why}: {who} must run "
-            "`payout NAME --approve`"
-        )
+    if not lacks_approval(ledger, context, book):
+        return
+
+    if book.approved and book.was_reopened_after(book.approved):
+        reason = "a payment was reopened since its approval"
+    elif book.approvals:
+        reason = "an account has changed since its approval"
+    else:
+        reason = "the plan requires approval"
+
+    excluded = excluded_user(ledger, context, book)
+    approver = f"a user other than {excluded}" if excluded else "a user who has not changed it"
+    raise RefusedError(
+        f"ERR payout '{book.name}' is not approved, and {reason}: {approver} must run `payout NAME --approve`"
+    )
 
 
 def excluded_user(ledger: Ledger, context: Context, book: PayoutBook) -> str:
@@ -91,59 +113,64 @@ def excluded_user(ledger: Ledger, context: Context, book: PayoutBook) -> str:
 
 def has_own_changes(ledger: Ledger, book: PayoutBook, user: str) -> bool:
     """Whether the payout has a change that this user may be the only one to have seen."""
-    seen = next((each for each in reversed(book.approvals) if each.user != user), book.opened)
-    if any(each.user == user and each.serial > seen.serial for each in book.reopened):
-        return True
-    owners = {
-        each.owner
-        for each in book.in_order
-        if each.state not in (RETURNED, CANCELLED)
-        and each.owner in ledger.owners
-        and account_of(ledger, each) == ledger.owners[each.owner].account
-    }
-    authors: dict[tuple[str, str], str] = {}
-    for owner, action, author in _changes(ledger, owners, seen):
-        authors.setdefault((owner, action), author)
-    if seen is book.opened:  # an account may also have changed while the payout was being recorded
-        for each in book.in_order:
-            if each.account != account_of(ledger, each):
-                authors.setdefault((each.owner, _ACCOUNT), _UNKNOWN)
-    return not {user, _UNKNOWN}.isdisjoint(authors.values())
+    review = _latest_review_by_another(book, user)
+    for reopening in book.reopened:
+        if reopening.user == user and reopening.serial > review.serial:
+            return True
+
+    latest_authors: dict[tuple[str, AuditAction], str] = {}
+    for change in _changes(ledger, _owners_paid_to_current_account(ledger, book), review):
+        latest_authors.setdefault((change.owner, change.action), change.author)
+
+    if review is book.opened:  # an account may also have changed while the payout was being recorded
+        for payment in book.in_order:
+            if payment.account != account_of(ledger, payment):
+                latest_authors.setdefault((payment.owner, AuditAction.OWNER_ACCOUNT), _UNKNOWN)
+
+    authors = set(latest_authors.values())
+    return user in authors or _UNKNOWN in authors
 
 
-def _changes(ledger: Ledger, owners: set[str], since: Transaction) -> Iterator[tuple[str, str, str]]:
-    """Yield the owner, action and author of each later change of these accounts or holders, newest first.
+def _latest_review_by_another(book: PayoutBook, user: str) -> Transaction:
+    """Return the latest approval by another user, or else the transaction that opened the payout."""
+    for approval in reversed(book.approvals):
+        if approval.user != user:
+            return approval
+    return book.opened
+
+
+def _owners_paid_to_current_account(ledger: Ledger, book: PayoutBook) -> set[str]:
+    owners = set()
+    for payment in book.in_order:
+        owner = ledger.owners.get(payment.owner)
+        if owner is None or payment.state.is_owed_again:
+            continue
+        if account_of(ledger, payment) == owner.account:
+            owners.add(payment.owner)
+    return owners
+
+
+def _changes(ledger: Ledger, owners: set[str], since: Transaction) -> Iterator[_PayeeChange]:
+    """Yield each change of these owners' accounts or holders after a transaction, newest first.
 
     A change in the transaction's own log entry counts as later."""
-    index = since.applied_index
-    changed = {it for it in owners if it in ledger.owners and ledger.owners[it].applied_index >= index}
-    if not changed:
+    changed_owners = set()
+    for owner_id in owners:
+        owner = ledger.owners.get(owner_id)
+        if owner is not None and owner.applied_index >= since.applied_index:
+            changed_owners.add(owner_id)
+    if not changed_owners:
         return
+
     for entry in reversed(ledger.audit_trail.entries):
-        if entry.applied_index < index:
+        if entry.applied_index < since.applied_index:
             return
-        if entry.owner in changed:
-            is_holder = entry.action == _NAME and not ledger.owners[entry.owner].holder
-            if is_holder or entry.action in (_ACCOUNT, _HOLDER):
-                yield entry.owner, entry.action, entry.user
-    yield from ((owner, _HOLDER, _UNKNOWN) for owner in changed)  # the trail has dropped older entries
+        if entry.owner not in changed_owners:
+            continue
+        renames_holder = entry.action == AuditAction.OWNER_NAME and not ledger.owners[entry.owner].holder
+        if renames_holder or entry.action in (AuditAction.OWNER_ACCOUNT, AuditAction.OWNER_HOLDER):
+            yield _PayeeChange(entry.owner, AuditAction(entry.action), entry.user)
 
-
-def described(ledger: Ledger, context: Context, book: PayoutBook) -> dict[str, object]:
-    """Return the fields of MONEY PAYOUT about the approval."""
-    is_approved = is_current(ledger, context, book, book.approved)
-    required = is_required(ledger, context, book)
-    fields: dict[str, object] = {
-        "fingerprint": fingerprint(ledger, book),
-        "approved": book.approved and book.approved.head(),
-        "lacks_approval": required and not is_approved,
-    }
-    if context.rules >= Rules.TWO_PEOPLE:
-        fields["approval"] = {
-            "is_required": required,
-            "is_complete": is_approved,
-            "users": [*dict.fromkeys(each.user for each in book.approvals)],
-            "excluded": "" if is_approved else excluded_user(ledger, context, book),
-            "tokens": [{"token": each.key, "user": each.user} for each in book.tokens],
-        }
-    return fields
+    # The audit trail has dropped older entries.
+    for owner_id in changed_owners:
+        yield _PayeeChange(owner_id, AuditAction.OWNER_HOLDER, _UNKNOWN)

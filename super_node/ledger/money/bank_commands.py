@@ -3,140 +3,170 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from functools import partial
-from itertools import groupby
-from operator import attrgetter
-from typing import Annotated, Any, Literal
+from typing import Annotated
 
-import msgspec
-
-from super_node.commands import ANY, WRITE, RefusedError, Reply, Words, command
+from super_node.commands import ANY, WRITE, RefusedError
 from super_node.ledger import arguments
+from super_node.ledger.arguments import (
+    Reason,
+    json_named,
+)
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.handlers import handler
 from super_node.ledger.money import booking, journal
-from super_node.ledger.money.approval_commands import book_of
-from super_node.ledger.money.book_commands import known_payment, post_changes
+from super_node.ledger.money.bank_lines import BankAction
+from super_node.ledger.money.bank_lines import BankLine as BankLine  # TRANSITIONAL: drop the alias
+from super_node.ledger.money.book_commands import post_changes
 from super_node.ledger.money.books import BookedPayment
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, OWED, PAID, PENDING, Booking, Entry
-from super_node.ledger.money.transfer_count import Event, Step, TransferCount
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry
+from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.money.lookups import book_of, known_payment
+from super_node.ledger.money.payment_states import (
+    OWED_AGAIN_STATES,
+    STATE_AFTER_ENTRY,
+    PaymentState,
+)
+from super_node.ledger.money.transfer_count import Event, ReportEffect, TransferCount
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 MAX_HISTORY = 50  # transactions of one payment, after which it takes no further report
-LATEST_DATE = 32_503_680_000_000  # the year 3000
 _MEAN_YEAR_MS = 146_097 * DAY_MS // 400  # of the Gregorian calendar
 _MARGIN_MS = 2 * DAY_MS  # a year begins within 1.25 days of its mean date, and a time zone adds 14 hours
 
-_bank = partial(command, kind=WRITE, on=Ledger, group="rewards", admin=True, bulk=True, nested=False)
+_bank = partial(handler, kind=WRITE, group="rewards", admin=True, bulk=True, nested=False)
 
-
-class BankLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One report about payments of one payout. date: noon of the booking's day; 0 if it has no day.
-
-    An unmatched booking of a payout that the books lack has a currency instead of a payout."""
-
-    action: Literal["debit", "reject", "return", "unmatched"]
-    payout: str
-    payments: list[str]
-    booking: Booking
-    reason: str
-    date: Annotated[int, msgspec.Meta(ge=0, le=LATEST_DATE)] = 0
-    currency: Annotated[str, msgspec.Meta(pattern=r"^([A-Z]{3})?\Z")] = ""
+_BankLines = Annotated[list[BankLine], json_named("lines", list[BankLine])]
+_Effects = list[tuple[BookedPayment, ReportEffect]]
 
 
 @_bank(
     "MONEY BANK lines",
-    words=3,
     rules=Rules.BANK_BOOKINGS,
     granted_with="money|reconcile",
     help="Records a bank's bookings for up to 500 payments, and returns how many lines were new",
 )
-def record_bookings(ledger: Ledger, context: Context, words: Words) -> Reply:
-    lines = arguments.json(words[2], list[BankLine], "lines")
-    if sum(len(each.payments) or 1 for each in lines) > ENTRIES_A_PAGE:
+def record_bookings(ledger: Ledger, context: Context, lines: _BankLines) -> int:
+    """All lines are checked before the first line is recorded."""
+    if sum(max(len(line.payments), 1) for line in lines) > ENTRIES_A_PAGE:
         raise RefusedError(f"ERR give at most {ENTRIES_A_PAGE} payments")
-    planned = [(each, _steps(ledger, context, each)) for each in lines]
-    named = [payment.id for _, steps in planned for payment, _ in steps]
-    if len(named) != len(set(named)):
+    effects_by_line = [_effects_of(ledger, context, line) for line in lines]
+
+    entries = []
+    for effects in effects_by_line:
+        entries += [_entry(ledger, payment, effect.kind) for payment, effect in effects]
+    if len({entry.payment for entry in entries}) < len(entries):
         raise RefusedError("ERR name each payment only once")
-    if any(_entry(ledger, *each).lowers_owed for _, steps in planned for each in steps):
+    if any(entry.lowers_owed for entry in entries):
         booking.require_no_unfinished_payout(ledger)
-    return sum(_record(ledger, context, line, steps) for line, steps in planned)
+
+    new_lines = 0
+    for line, effects in zip(lines, effects_by_line, strict=True):
+        if line.action == BankAction.UNMATCHED and (line.payout, line.booking) not in ledger.books.unmatched:
+            _record_unmatched(ledger, context, line)
+            new_lines += 1
+        elif effects:
+            _record_effects(ledger, context, line, effects)
+            new_lines += 1
+    return new_lines
 
 
-def _steps(ledger: Ledger, context: Context, line: BankLine) -> list[tuple[BookedPayment, Step]]:
+def _effects_of(ledger: Ledger, context: Context, line: BankLine) -> _Effects:
     """Return what a line changes for each payment that does not have it yet. Raises RefusedError."""
-    if line.payout or not (line.action == journal.UNMATCHED and line.currency and line.booking.amount):
+    is_unmatched = line.action == BankAction.UNMATCHED
+    may_lack_payout = is_unmatched and line.currency != "" and line.booking.amount != ""
+    if line.payout or not may_lack_payout:
         book_of(ledger, line.payout.encode())
     if line.booking.owner:
         arguments.owner_id(line.booking.owner.encode())
     arguments.reason(line.reason.encode())
-    event, steps = Event(line.action, line.date or context.at_ms, line.booking), []
-    for payment in (known_payment(ledger, each.encode()) for each in line.payments):
-        if payment.payout != line.payout or line.action == journal.UNMATCHED:
+
+    event = Event(JournalAction(line.action), line.date or context.at_ms, line.booking)
+    effects = []
+    for payment_id in line.payments:
+        payment = known_payment(ledger, payment_id.encode())
+        if payment.payout != line.payout or is_unmatched:
             raise RefusedError(f"ERR payment {payment.id} does not belong in its line")
+
         count = TransferCount(payment.events())
-        if not count.has(event):
-            if len(payment.history) >= MAX_HISTORY:
-                raise RefusedError(f"ERR payment {payment.id} has {MAX_HISTORY} changes: settle it by hand")
-            steps.append((payment, count.add(event, payment.state)))
-    return steps
+        if count.has(event):
+            continue
+        if len(payment.history) >= MAX_HISTORY:
+            raise RefusedError(f"ERR payment {payment.id} has {MAX_HISTORY} changes: settle it by hand")
+        effects.append((payment, count.add(event, payment.state)))
+    return effects
 
 
-def _entry(ledger: Ledger, payment: BookedPayment, step: Step) -> Entry:
-    if step.kind in journal.ACCOUNT_OF_STATE:
-        return booking.change(ledger, payment, step.kind)
-    accounts = {
-        journal.OVERPAID: (OWED, PAID),
-        journal.REFUNDED: (PAID, OWED),
-        journal.NOTED: (PENDING, PENDING),  # the MongoDB query of 0.10.0's manual counts every credit to PAID
-    }
-    return payment.entry(step.kind, *accounts[step.kind])
+def _entry(ledger: Ledger, payment: BookedPayment, kind: EntryKind) -> Entry:
+    if kind == EntryKind.OVERPAID:
+        return payment.entry(kind, debit=BookAccount.OWED, credit=BookAccount.PAID)
+    if kind == EntryKind.REFUNDED:
+        return payment.entry(kind, debit=BookAccount.PAID, credit=BookAccount.OWED)
+    if kind == EntryKind.NOTED:  # the MongoDB query of 0.10.0's manual counts every credit to PAID
+        return payment.entry(kind, debit=BookAccount.PENDING, credit=BookAccount.PENDING)
+    return booking.state_entry(ledger, payment, STATE_AFTER_ENTRY[kind])
 
 
-def _record(
-    ledger: Ledger, context: Context, line: BankLine, steps: Sequence[tuple[BookedPayment, Step]]
-) -> bool:
-    """Return whether the line is new."""
-    fields: dict[str, Any] = {
-        "date": line.date or context.at_ms,
-        "reason": line.reason,
-        "booking": line.booking,
-    }
-    if not line.payout:
-        fields |= {"currency": line.currency, "decimals": journal.decimals_of(line.booking.amount)}
-    if line.action == journal.UNMATCHED and (line.payout, line.booking) not in ledger.books.unmatched:
-        booking.post(ledger, context, line.action, payout=line.payout, **fields)
-        return True
-    if steps:
-        _redate(ledger, context, line.payout, steps)
-        post_changes(
-            ledger, context, line.action, line.payout, [_entry(ledger, *it) for it in steps], **fields
-        )
-    return bool(steps)
+def _record_unmatched(ledger: Ledger, context: Context, line: BankLine) -> None:
+    """Record a booking that only the user can settle. If it has a payout, it has that payout's currency."""
+    booking.post_transaction(
+        ledger,
+        context,
+        JournalAction.UNMATCHED,
+        payout=line.payout,
+        currency=None if line.payout else line.currency,
+        decimals=journal.decimals_of(line.booking.amount),
+        date=line.date or context.at_ms,
+        reason=line.reason,
+        booking=line.booking,
+    )
 
 
-def _redate(
-    ledger: Ledger, context: Context, payout: str, steps: Sequence[tuple[BookedPayment, Step]]
-) -> None:
+def _record_effects(ledger: Ledger, context: Context, line: BankLine, effects: _Effects) -> None:
+    _redate(ledger, context, line.payout, effects)
+    entries = [_entry(ledger, payment, effect.kind) for payment, effect in effects]
+    post_changes(
+        ledger,
+        context,
+        JournalAction(line.action),
+        line.payout,
+        entries,
+        reason=line.reason,
+        date=line.date or context.at_ms,
+        bank_booking=line.booking,
+    )
+
+
+def _redate(ledger: Ledger, context: Context, payout: str, effects: _Effects) -> None:
     """Move what was anticipated into the year of its booking. These transactions add up to nothing."""
     by_date: dict[int, list[Entry]] = defaultdict(list)
-    for payment, step in steps:
-        if _may_span_years(step.redated):
-            for date, transfers in step.redated.items():
-                accounts = (PENDING, PAID) if transfers > 0 else (PAID, PENDING)
-                by_date[date] += [payment.entry(journal.REDATED, *accounts)] * abs(transfers)
+    for payment, effect in effects:
+        if not _may_span_years(effect.redated):
+            continue
+        for date, transfers in effect.redated.items():
+            if transfers > 0:
+                entry = payment.entry(EntryKind.REDATED, debit=BookAccount.PENDING, credit=BookAccount.PAID)
+            else:
+                entry = payment.entry(EntryKind.REDATED, debit=BookAccount.PAID, credit=BookAccount.PENDING)
+            by_date[date] += [entry] * abs(transfers)
+
+    reason = "corrected to the bank's date"
     for date, entries in sorted(by_date.items()):
-        reason = "corrected to the bank's date"
-        booking.post(ledger, context, journal.REDATE, entries, payout=payout, date=date, reason=reason)
+        booking.post_transaction(
+            ledger, context, JournalAction.REDATE, entries, payout=payout, date=date, reason=reason
+        )
 
 
 def _may_span_years(dates: Iterable[int]) -> bool:
     """Whether the dates may be in different years in any time zone. The ledger has no calendar, so this is
     also true of two dates near the turn of a year."""
-    moments = (each + margin for each in dates for margin in (-_MARGIN_MS, _MARGIN_MS))
-    return len({each // _MEAN_YEAR_MS for each in moments}) > 1
+    years = set()
+    for date in dates:
+        years.add((date - _MARGIN_MS) // _MEAN_YEAR_MS)
+        years.add((date + _MARGIN_MS) // _MEAN_YEAR_MS)
+    return len(years) > 1
 
 
 # --- Release 0.10.0
@@ -149,27 +179,30 @@ def _may_span_years(dates: Iterable[int]) -> bool:
     granted_with="period|commit",
     help="Records what a bank reports for up to 500 payments, and returns how many have changed",
 )
-def reconcile(ledger: Ledger, context: Context, words: Words) -> Reply:
-    action, reason = words[2].lower().decode("latin-1"), arguments.reason(words[3])
-    if action not in (journal.DEBIT, journal.REJECT, journal.RETURN) or len(words) > 4 + ENTRIES_A_PAGE:
+def reconcile(ledger: Ledger, context: Context, raw_action: bytes, reason: Reason, *raw_ids: bytes) -> int:
+    action = JournalAction(arguments.lookup_key(raw_action.lower()))
+    is_report = action in (JournalAction.DEBIT, JournalAction.REJECT, JournalAction.RETURN)
+    if not is_report or len(raw_ids) > ENTRIES_A_PAGE:
         raise RefusedError(f"ERR give DEBIT, REJECT or RETURN, and at most {ENTRIES_A_PAGE} payments")
-    named = {each.id: each for each in (known_payment(ledger, raw) for raw in words[4:])}
-    changing = [
-        each
-        for each in named.values()
-        if not each.overpaid and counts_without_booking(action, each.state, each.events())
-    ]
-    state = PAID if action == journal.DEBIT else journal.RETURNED
-    for name, payments in groupby(sorted(changing, key=attrgetter("payout")), attrgetter("payout")):
-        entries = [booking.change(ledger, each, state) for each in payments]
-        post_changes(ledger, context, action, name, entries, reason=reason)
-    return len(changing)
+
+    changing: dict[str, dict[str, BookedPayment]] = defaultdict(dict)  # by payout and id
+    for raw_id in raw_ids:
+        payment = known_payment(ledger, raw_id)
+        if not payment.overpaid and counts_without_booking(action, payment.state, payment.events()):
+            changing[payment.payout][payment.id] = payment
+
+    state = PaymentState.PAID if action == JournalAction.DEBIT else PaymentState.RETURNED
+    for payout in sorted(changing):
+        entries = [booking.state_entry(ledger, payment, state) for payment in changing[payout].values()]
+        post_changes(ledger, context, action, payout, entries, reason=reason)
+    return sum(len(payments) for payments in changing.values())
 
 
-def counts_without_booking(action: str, state: str, history: Iterable[Event]) -> bool:
+def counts_without_booking(action: JournalAction, state: PaymentState, history: Iterable[Event]) -> bool:
     """Whether MONEY RECONCILE changes a payment. It cannot tell a further booking from a repeated report."""
-    earlier = {each.action for each in history}
-    was_returned = earlier & {journal.REVIVE, journal.TAKE_BACK, journal.RETURN}
-    if state in (journal.RETURNED, journal.CANCELLED) or was_returned:
+    if state in OWED_AGAIN_STATES:
         return False
-    return journal.DEBIT not in earlier or action == journal.RETURN
+    earlier_actions = {event.action for event in history}
+    if earlier_actions & {JournalAction.REVIVE, JournalAction.TAKE_BACK, JournalAction.RETURN}:
+        return False
+    return action == JournalAction.RETURN or JournalAction.DEBIT not in earlier_actions

@@ -11,32 +11,34 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import pairwise
-from typing import Any
+from typing import Annotated
 
 import msgspec
 
-from super_node.commands import OK, WRITE, RefusedError, Reply, Words, command
+from super_node.commands import OK, WRITE, RefusedError, Reply
 from super_node.ledger import arguments
+from super_node.ledger.arguments import (
+    Reason,
+    RunId,
+)
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.owner_commands import known_owner
-from super_node.ledger.enrollment.owners import Address
+from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.money import approval, booking, journal
-from super_node.ledger.money.approval_commands import before_export, live_book
+from super_node.ledger.money.approval_commands import before_export
+from super_node.ledger.money.book_replies import Recipient as Recipient  # TRANSITIONAL: drop the alias
 from super_node.ledger.money.books import BookedPayment, PayoutBook
-from super_node.ledger.money.journal import (
-    CANCELLED,
-    DUE,
-    ENTRIES_A_PAGE,
-    EXPORTED,
-    PAID,
-    PENDING,
-    RETURNED,
-    Entry,
-    PaymentFile,
-    as_decimal,
-    exact,
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking, Entry, PaymentFile, as_decimal, exact
+from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.money.lookups import KnownPayment, LiveBook
+from super_node.ledger.money.payment_states import (
+    PaymentState,
 )
 from super_node.ledger.money.transfer_count import TransferCount
-from super_node.ledger.notification import notices
+from super_node.ledger.notification.notice_kinds import (
+    BalanceEffect,
+    NoticeKind,
+)
 from super_node.ledger.points import payouts
 from super_node.ledger.settings import FROM_EXPORT, PAYER_IBAN, PAYER_KEYS
 from super_node.ledger.state import Context, Ledger
@@ -46,27 +48,17 @@ MAX_EXPORTS = 100  # of one payout
 _AMOUNT = re.compile(rb"[+-]?[0-9]{1,50}(\.[0-9]{1,36})?")
 _CURRENCY = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._-]{0,15}")
 
-_admin = partial(command, kind=WRITE, on=Ledger, group="rewards", admin=True, rules=Rules.BOOKS)
+_admin = partial(handler, kind=WRITE, group="rewards", admin=True, rules=Rules.BOOKS)
 _cashier = partial(_admin, granted_with="period|commit")
-
-
-class Recipient(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Where a payment file sends an owner's payment. name: of the account's holder."""
-
-    owner: str
-    account: str
-    name: str
-    address: Address | None
 
 
 @_cashier(
     "MONEY BOOK",
-    words=2,
     bulk=True,
     nested=False,
     help="Continues to book large payouts, and returns how many are left",
 )
-def book(ledger: Ledger, context: Context, _words: Words) -> Reply:
+def continue_booking(ledger: Ledger, context: Context) -> int:
     """The leader also proposes it, so the work is done even if the client has gone."""
     booking.continue_work(ledger, context)
     return len(ledger.books.queue)
@@ -75,109 +67,155 @@ def book(ledger: Ledger, context: Context, _words: Words) -> Reply:
 # --- Balances
 
 
+def _parse_payee(ledger: Ledger, _context: Context, raw: bytes) -> str:
+    """Return the id of an owner, or of a service without an owner that has a balance."""
+    name = arguments.lookup_key(raw)
+    if any(name in balances for balances in ledger.books.balances.values()):
+        return name
+    return known_owner(ledger, raw)
+
+
+def _parse_amount(raw: bytes) -> str:
+    if _AMOUNT.fullmatch(raw) is None or exact(raw.decode()) == 0:
+        raise RefusedError("ERR invalid amount: give a decimal other than zero, such as 12.50 or -3")
+    return raw.decode()
+
+
+def _parse_currency(raw: bytes) -> str:
+    if _CURRENCY.fullmatch(raw) is None:
+        raise RefusedError("ERR invalid currency: give a code such as EUR")
+    return raw.decode()
+
+
+_Payee = Annotated[str, WithLedger(_parse_payee)]
+_KnownOwner = Annotated[str, WithLedger(lambda ledger, _context, raw: known_owner(ledger, raw))]
+_Amount = Annotated[str, _parse_amount]
+_Currency = Annotated[str, _parse_currency]
+
+
 @_admin(
     "MONEY ADJUST owner amount currency reason id",
-    words=7,
     help="Credits a bonus or a deduction to an owner, once per id, and returns what the owner is owed",
 )
-def adjust(ledger: Ledger, context: Context, words: Words) -> Reply:
+def adjust(
+    ledger: Ledger,
+    context: Context,
+    owner: _Payee,
+    amount: _Amount,
+    currency: _Currency,
+    raw_reason: bytes,
+    raw_id: bytes,
+) -> str:
     """A deduction may exceed the balance. The next payouts then withhold the rest."""
-    owner, units, currency = _payee(ledger, words[2]), _amount(words[3]), _currency(words[4])
-    decimals = ledger.books.decimals.get(currency, journal.decimals_of(words[3].decode()))
-    entry = journal.credit(journal.ADJUSTMENT, owner, journal.ADJUSTMENTS, units, decimals)
-    if not _is_repeated(ledger, words[6], currency, [entry]):
+    units = exact(amount)
+    decimals = ledger.books.decimals.get(currency, journal.decimals_of(amount))
+    entries = [journal.credit(EntryKind.ADJUSTMENT, owner, BookAccount.ADJUSTMENTS, units, decimals)]
+
+    if not _is_repeated(ledger, raw_id, currency, entries):
         if units < 0:
             booking.require_no_unfinished_payout(ledger)
-        _post_by_hand(ledger, context, journal.ADJUST, [entry], currency, decimals, words[5:])
+        reason = arguments.reason(raw_reason)
+        _post_by_hand(
+            ledger,
+            context,
+            JournalAction.ADJUST,
+            entries,
+            currency,
+            decimals,
+            reason=reason,
+            key=raw_id.decode(),
+        )
     return as_decimal(ledger.books.owed(owner, currency), decimals)
 
 
 @_admin(
     "MONEY MOVE from to amount|ALL currency reason id",
-    words=8,
     help="Moves what one owner is owed to another, once per id, and returns the amount",
 )
-def move(ledger: Ledger, context: Context, words: Words) -> Reply:
-    books, source, target = ledger.books, _payee(ledger, words[2]), known_owner(ledger, words[3])
-    currency, first = _currency(words[5]), books.by_key.get(words[7].decode("latin-1"))
-    decimals, owed = books.decimals.get(currency, 0), books.owed(source, currency)
-    if words[4].upper() != b"ALL":
-        units = _amount(words[4])
-    elif first is not None:  # a retry moves what the first attempt has moved
-        entry = first.entries()[0]
-        units = exact(entry.amount) * (1 if entry.debit == journal.OWED else -1)
+def move(
+    ledger: Ledger,
+    context: Context,
+    source: _Payee,
+    target: _KnownOwner,
+    raw_amount: bytes,
+    currency: _Currency,
+    raw_reason: bytes,
+    raw_id: bytes,
+) -> str:
+    decimals = ledger.books.decimals.get(currency, 0)
+    owed = ledger.books.owed(source, currency)
+    first_attempt = ledger.books.by_key.get(arguments.lookup_key(raw_id))
+    if raw_amount.upper() != b"ALL":
+        units = exact(_parse_amount(raw_amount))
+    elif first_attempt is not None:  # a retry moves what the first attempt has taken from the source
+        units = -exact(first_attempt.entry(0).signed_amount)
     else:
         units = owed
-    entries = booking.moved(source, target, units, decimals)
-    if not _is_repeated(ledger, words[7], currency, entries):
-        booking.require_no_unfinished_payout(ledger)
-        if source == target:
-            raise RefusedError("ERR give two different owners")
-        if not (0 < units <= owed or owed <= units < 0):
-            raise RefusedError(
-                f"ERR {source} is owed {as_decimal(owed, decimals)} {currency}: no more than that can be "
-                "moved"
-            )
-        _post_by_hand(ledger, context, journal.MOVE, entries, currency, decimals, words[6:])
+
+    entries = booking.move_entries(source, target, units, decimals)
+    if _is_repeated(ledger, raw_id, currency, entries):
+        return as_decimal(units, decimals)
+
+    booking.require_no_unfinished_payout(ledger)
+    if source == target:
+        raise RefusedError("ERR give two different owners")
+    is_part_of_credit = 0 < units <= owed
+    is_part_of_debt = owed <= units < 0
+    if not (is_part_of_credit or is_part_of_debt):
+        raise RefusedError(
+            f"ERR {source} is owed {as_decimal(owed, decimals)} {currency}: no more than that can be moved"
+        )
+
+    reason = arguments.reason(raw_reason)
+    _post_by_hand(
+        ledger, context, JournalAction.MOVE, entries, currency, decimals, reason=reason, key=raw_id.decode()
+    )
     return as_decimal(units, decimals)
 
 
 def _is_repeated(ledger: Ledger, raw_id: bytes, currency: str, entries: Sequence[Entry]) -> bool:
     """Whether the id was used for the same entries. Raises RefusedError if it was used for others."""
     booking.require_current(ledger)
-    first = ledger.books.by_key.get(arguments.claim_id(raw_id, "entry"))
-    if first is None:
+    earlier = ledger.books.by_key.get(arguments.claim_id(raw_id, "entry"))
+    if earlier is None:
         return False
-    old, new = (
-        [(it.owner, it.debit, exact(it.amount)) for it in each] for each in (first.entries(), entries)
-    )
-    if (first.currency, old) != (currency, new):
-        raise RefusedError(f"ERR the id '{first.key}' was used for another entry: take a new id")
+    if earlier.currency != currency or _movements(earlier.entries()) != _movements(entries):
+        raise RefusedError(f"ERR the id '{earlier.key}' was used for another entry: take a new id")
     return True
+
+
+def _movements(entries: Sequence[Entry]) -> list[tuple[str, BookAccount, int]]:
+    """Return what the entries move, regardless of how many decimals their amounts are written with."""
+    return [(entry.owner, entry.debit, exact(entry.amount)) for entry in entries]
 
 
 def _post_by_hand(
     ledger: Ledger,
     context: Context,
-    action: str,
+    action: JournalAction,
     entries: Sequence[Entry],
     currency: str,
     decimals: int,
-    words: Words,
+    *,
+    reason: str,
+    key: str,
 ) -> None:
-    """words: the reason and the id."""
-    reason, key = arguments.reason(words[0]), words[1].decode()
+    """Post and audit an adjustment or a move. Raises RefusedError."""
     for entry in entries:
         owner = ledger.owners.get(entry.owner)
         if owner and owner.is_erased and not ledger.books.owed(owner.id, currency):
             raise RefusedError(
                 f"ERR {owner.name} has left, and cannot be paid: enter their details again first"
             )
-    booking.post(
+
+    booking.post_transaction(
         ledger, context, action, entries, currency=currency, decimals=decimals, key=key, reason=reason
     )
+
+    audit_action = AuditAction.MONEY_ADJUST if action == JournalAction.ADJUST else AuditAction.MONEY_MOVE
     for entry in entries:
-        amount = "-" * (entry.debit == journal.OWED) + entry.amount
-        shown = {"amount": amount, "currency": currency, "id": key, "reason": reason}
-        ledger.audit(context, f"money.{action}", None, shown, owner=entry.owner)
-
-
-def _payee(ledger: Ledger, raw: bytes) -> str:
-    """Return the id of an owner, or of a service without an owner that has a balance."""
-    name = raw.decode("latin-1")
-    return name if any(name in each for each in ledger.books.balances.values()) else known_owner(ledger, raw)
-
-
-def _amount(raw: bytes) -> int:
-    if _AMOUNT.fullmatch(raw) is None or not (units := exact(raw.decode())):
-        raise RefusedError("ERR invalid amount: give a decimal other than zero, such as 12.50 or -3")
-    return units
-
-
-def _currency(raw: bytes) -> str:
-    if _CURRENCY.fullmatch(raw) is None:
-        raise RefusedError("ERR invalid currency: give a code such as EUR")
-    return raw.decode()
+        details = {"amount": entry.signed_amount, "currency": currency, "id": key, "reason": reason}
+        ledger.audit(context, audit_action, None, details, owner=entry.owner)
 
 
 # --- What became of a payment
@@ -185,58 +223,60 @@ def _currency(raw: bytes) -> str:
 
 @_cashier(
     "MONEY CONFIRM payment [reason]",
-    words=(3, 4),
     help="Marks a payment as paid; one that is returned or cancelled requires a reason",
 )
-def confirm(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """Without the reason, a late retry could reverse a return."""
-    payment, reason = known_payment(ledger, words[2]), arguments.reason(words[3]) if words[3:] else ""
-    if payment.state in (RETURNED, CANCELLED):
-        if not reason:
-            raise RefusedError(
-                f"ERR payment {payment.id} is {payment.state}: give a reason if it was paid anyway"
-            )
-        booking.require_no_unfinished_payout(ledger)
-        if context.rules >= Rules.TWO_PEOPLE and not payment.exports:
-            approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
-        _settle(ledger, context, journal.REVIVE, payment, reason)
-    elif payment.state != PAID:
-        if payment.state == DUE:
-            approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
-        _settle(ledger, context, journal.CONFIRM, payment, reason or "confirmed by hand")
+def confirm(ledger: Ledger, context: Context, payment: KnownPayment, reason: Reason = "") -> Reply:
+    if payment.state == PaymentState.PAID:
+        return OK
+    if payment.state.is_owed_again:
+        return _revive(ledger, context, payment, reason)
+
+    if not payment.state.is_sent:  # an export has already required the approval
+        approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
+    _settle(ledger, context, JournalAction.CONFIRM, payment, PaymentState.PAID, reason or "confirmed by hand")
     return OK
 
 
-@_cashier(
-    "MONEY RETURN payment reason", words=4, help="Marks a payment as returned, so its amount is owed again"
-)
-def return_payment(ledger: Ledger, context: Context, words: Words) -> Reply:
-    payment, reason = known_payment(ledger, words[2]), arguments.reason(words[3])
-    if payment.state == CANCELLED:
+def _revive(ledger: Ledger, context: Context, payment: BookedPayment, reason: str) -> Reply:
+    """Mark a payment as paid after all. Without the reason, a late retry could reverse a return."""
+    if not reason:
+        raise RefusedError(
+            f"ERR payment {payment.id} is {payment.state}: give a reason if it was paid anyway"
+        )
+    booking.require_no_unfinished_payout(ledger)
+    if context.rules >= Rules.TWO_PEOPLE and not payment.exports:
+        approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
+
+    _settle(ledger, context, JournalAction.REVIVE, payment, PaymentState.PAID, reason)
+    return OK
+
+
+@_cashier("MONEY RETURN payment reason", help="Marks a payment as returned, so its amount is owed again")
+def return_payment(ledger: Ledger, context: Context, payment: KnownPayment, reason: Reason) -> Reply:
+    if payment.state == PaymentState.CANCELLED:
         raise RefusedError(f"ERR payment {payment.id} is cancelled, so nothing can come back")
     if _repeats_refund(payment, reason):
         return OK
+
     if payment.overpaid:
-        entries = [payment.entry(journal.REFUNDED, PAID, journal.OWED)]
-        post_changes(ledger, context, journal.TAKE_BACK, payment.payout, entries, reason=reason)
-    elif payment.state != RETURNED:
-        _settle(ledger, context, journal.TAKE_BACK, payment, reason)
+        refund = payment.entry(EntryKind.REFUNDED, debit=BookAccount.PAID, credit=BookAccount.OWED)
+        post_changes(ledger, context, JournalAction.TAKE_BACK, payment.payout, [refund], reason=reason)
+    elif not payment.state.is_owed_again:
+        _settle(ledger, context, JournalAction.TAKE_BACK, payment, PaymentState.RETURNED, reason)
     return OK
 
 
 @_admin(
     "MONEY REOPEN payment reason",
-    words=4,
     rules=Rules.REOPENED_PAYMENTS,
     granted_with="money|return",
     help="Puts back a payment that was marked as paid by mistake, so that it is pending again",
 )
-def reopen(ledger: Ledger, context: Context, words: Words) -> Reply:
+def reopen(ledger: Ledger, context: Context, payment: KnownPayment, reason: Reason) -> Reply:
     """Nothing becomes owed, so no other payout can pay the amount. A new file requires a new approval."""
-    payment, reason = known_payment(ledger, words[2]), arguments.reason(words[3])
-    if payment.state in journal.OPEN_STATES:
+    if payment.state.is_open:
         return OK
-    if payment.state != PAID:
+    if payment.state != PaymentState.PAID:
         raise RefusedError(
             f"ERR payment {payment.id} is {payment.state}: only a paid payment can be reopened"
         )
@@ -245,74 +285,96 @@ def reopen(ledger: Ledger, context: Context, words: Words) -> Reply:
             f"ERR the bank has debited payment {payment.id}, or it was returned or cancelled before: "
             "mark it as returned if the owner does not have the money"
         )
-    name, marked = payment.payout, payment.changed
+
+    name = payment.payout
+    mark = payment.changed
+    entry = payment.entry(EntryKind.REOPENED, debit=BookAccount.PAID, credit=BookAccount.PENDING)
+    booking.post_transaction(
+        ledger, context, JournalAction.REOPEN, [entry], payout=name, date=mark.date, reason=reason
+    )
+    details = {"name": name, "amount": payment.amount, "currency": mark.currency, "reason": reason}
+    ledger.audit(context, AuditAction.MONEY_REOPEN, None, details, owner=payment.owner)
+
     record = ledger.payout_records[name]
-    entries = [payment.entry(journal.REOPENED, PAID, PENDING)]
-    booking.post(ledger, context, journal.REOPEN, entries, payout=name, date=marked.date, reason=reason)
-    shown = {"name": name, "amount": payment.amount, "currency": marked.currency, "reason": reason}
-    ledger.audit(context, "money.reopen", None, shown, owner=payment.owner)
     if record.paid_at is not None:  # otherwise the owner has not been notified that it was paid
-        booking.notify(ledger, context, payment, notices.REOPENED)
-        if not ledger.books.payouts[name].states[PAID]:
+        booking.notify(ledger, context, payment, NoticeKind.REOPENED)
+        if not ledger.books.payouts[name].states[PaymentState.PAID]:
             payouts.keep(ledger, context, record, paid_at=None)
     return OK
 
 
 def _repeats_refund(payment: BookedPayment, reason: str) -> bool:
     """Whether an overpayment was returned for this reason. A retry must not also return the payment."""
-    return any(
-        (each.action, each.reason) == (journal.TAKE_BACK, reason) and each.entry(0).kind == journal.REFUNDED
-        for each in payment.history
-    )
+    for change in payment.history:
+        is_same_return = change.action == JournalAction.TAKE_BACK and change.reason == reason
+        if is_same_return and change.entry(0).kind == EntryKind.REFUNDED:
+            return True
+    return False
 
 
-def _settle(ledger: Ledger, context: Context, action: str, payment: BookedPayment, reason: str) -> None:
-    entry = booking.change(ledger, payment, RETURNED if action == journal.TAKE_BACK else PAID)
+def _settle(
+    ledger: Ledger,
+    context: Context,
+    action: JournalAction,
+    payment: BookedPayment,
+    state: PaymentState,
+    reason: str,
+) -> None:
+    entry = booking.state_entry(ledger, payment, state)
     post_changes(ledger, context, action, payment.payout, [entry], reason=reason)
 
 
 def post_changes(
-    ledger: Ledger, context: Context, action: str, name: str, entries: Sequence[Entry], **fields: Any
+    ledger: Ledger,
+    context: Context,
+    action: JournalAction,
+    payout: str,
+    entries: Sequence[Entry],
+    *,
+    reason: str,
+    date: int | None = None,
+    bank_booking: Booking | None = None,
 ) -> None:
     """Change the payments of one payout. The payout is paid once none is open and any is paid."""
-    book, record = ledger.books.payouts[name], ledger.payout_records[name]
+    book = ledger.books.payouts[payout]
     for entry in entries:
-        payment = book.payments[entry.owner]
-        is_unexpected = entry.kind == journal.OVERPAID or (entry.kind == PAID and book.undone)
-        if entry.kind == RETURNED and payment.state != RETURNED:
-            booking.notify(
-                ledger,
-                context,
-                payment,
-                notices.RETURNED,
-                _effect_of_return(ledger, context, action, payment),
-            )
-        elif is_unexpected and context.rules >= Rules.SET_OFFS:
-            booking.notify(ledger, context, payment, notices.SENT, notices.DEDUCTED)
-        elif entry.kind == PAID and payment.state != PAID and record.paid_at is not None:
-            booking.notify(ledger, context, payment, notices.SENT)
-    booking.post(ledger, context, action, entries, payout=name, **fields)
-    is_open = book.states[DUE] or book.states[EXPORTED]
-    if book.states[PAID] and not is_open and record.paid_at is None and record.undone is None:
+        _notify_of_change(ledger, context, action, book, entry)
+    booking.post_transaction(
+        ledger, context, action, entries, payout=payout, date=date, reason=reason, booking=bank_booking
+    )
+
+    record = ledger.payout_records[payout]
+    is_paid = book.states[PaymentState.PAID] > 0 and not book.has_open_payments
+    if is_paid and record.paid_at is None and record.undone is None:
         payouts.mark_paid(ledger, context, record)
 
 
-def _effect_of_return(ledger: Ledger, context: Context, action: str, payment: BookedPayment) -> int:
+def _notify_of_change(
+    ledger: Ledger, context: Context, action: JournalAction, book: PayoutBook, entry: Entry
+) -> None:
+    """Notify an owner of an entry that is about to be posted, unless the payout's own notice covers it."""
+    payment = book.payments[entry.owner]
+    becomes_returned = entry.kind == EntryKind.RETURNED and payment.state != PaymentState.RETURNED
+    becomes_paid = entry.kind == EntryKind.PAID and payment.state != PaymentState.PAID
+    is_paid_despite_undo = entry.kind == EntryKind.PAID and book.undone is not None
+    is_deducted = entry.kind == EntryKind.OVERPAID or is_paid_despite_undo
+
+    if becomes_returned:
+        effect = _effect_of_return(ledger, context, action, payment)
+        booking.notify(ledger, context, payment, NoticeKind.RETURNED, effect)
+    elif is_deducted and context.rules >= Rules.SET_OFFS:
+        booking.notify(ledger, context, payment, NoticeKind.SENT, BalanceEffect.DEDUCTED)
+    elif becomes_paid and ledger.payout_records[book.name].paid_at is not None:
+        booking.notify(ledger, context, payment, NoticeKind.SENT)
+
+
+def _effect_of_return(
+    ledger: Ledger, context: Context, action: JournalAction, payment: BookedPayment
+) -> BalanceEffect:
     owed = ledger.books.owed(payment.owner, payment.changed.currency)
     if owed >= 0 or context.rules < Rules.SET_OFFS:
-        return 0
-    return notices.SET_OFF if payment.would_be_set_off(action, owed) else notices.IN_DEBT
-
-
-def known_payment(ledger: Ledger, raw: bytes) -> BookedPayment:
-    """Return the payment with this id. Raises RefusedError."""
-    booking.require_current(ledger)
-    payment = ledger.books.payment(arguments.claim_id(raw, "payment"))
-    if payment is None:
-        raise RefusedError(
-            f"ERR there is no payment '{arguments.shown(raw)}': `money payments` lists the ids"
-        )
-    return payment
+        return BalanceEffect.USUAL
+    return BalanceEffect.SET_OFF if payment.would_be_set_off(action, owed) else BalanceEffect.IN_DEBT
 
 
 # --- Export
@@ -320,26 +382,41 @@ def known_payment(ledger: Ledger, raw: bytes) -> BookedPayment:
 
 @_cashier(
     "MONEY PREPARE name run page recipients",
-    words=6,
     bulk=True,
     nested=False,
     help="Records up to 500 recipients for a payment file",
 )
-def prepare(ledger: Ledger, context: Context, words: Words) -> Reply:
-    book, run = live_book(ledger, words[2]), arguments.claim_id(words[3], "run")
-    page = arguments.integer(words[4], "page", low=0, high=len(book.payments))
-    recipients = arguments.json(words[5], list[Recipient], "recipients")
+def prepare(
+    ledger: Ledger, context: Context, book: LiveBook, run: RunId, raw_page: bytes, raw_recipients: bytes
+) -> Reply:
+    page = arguments.integer(raw_page, "page", low=0, high=len(book.payments))
+    recipients = arguments.json(raw_recipients, list[Recipient], "recipients")
     if len(recipients) > ENTRIES_A_PAGE:
         raise RefusedError(f"ERR give at most {ENTRIES_A_PAGE} recipients")
-    if page not in book.prepared.get(run, ()):
-        entries = []
-        for each in recipients:
-            payment = book.payments.get(each.owner)
-            if payment is None or each != recipient_of(ledger, book, payment):
-                raise _changed(book)
-            details = payment.id, each.account, each.name, each.address
-            entries.append(Entry(journal.PREPARED, each.owner, PENDING, PENDING, payment.amount, *details))
-        booking.post(ledger, context, journal.PREPARE, entries, payout=book.opened.payout, key=run, page=page)
+    if page in book.prepared.get(run, ()):
+        return OK
+
+    entries = []
+    for recipient in recipients:
+        payment = book.payments.get(recipient.owner)
+        if payment is None or recipient != recipient_of(ledger, book, payment):
+            raise _changed_error(book)
+        entry = Entry(
+            kind=EntryKind.PREPARED,
+            owner=recipient.owner,
+            debit=BookAccount.PENDING,
+            credit=BookAccount.PENDING,
+            amount=payment.amount,
+            payment=payment.id,
+            account=recipient.account,
+            name=recipient.name,
+            address=recipient.address,
+        )
+        entries.append(entry)
+
+    booking.post_transaction(
+        ledger, context, JournalAction.PREPARE, entries, payout=book.name, key=run, page=page
+    )
     return OK
 
 
@@ -355,65 +432,96 @@ def recipient_of(ledger: Ledger, book: PayoutBook, payment: BookedPayment) -> Re
 
 def _may_export(payment: BookedPayment, account: str) -> bool:
     """A payment that may have been uploaded keeps its account, and no new file has a replaced account."""
-    if payment.state == DUE:
+    if payment.state == PaymentState.DUE:
         return True
-    is_awaited = payment.state == EXPORTED or payment.changed.action == journal.SETTLE
+    is_awaited = payment.state == PaymentState.EXPORTED or payment.changed.action == JournalAction.SETTLE
     return is_awaited and payment.account == account
 
 
 @_cashier(
     "MONEY EXPORT name run pages earlier file",
-    words=7,
     bulk=True,
     nested=False,
     help="Records a payment file of the prepared recipients; returns 0 if another run was faster",
 )
-def export(ledger: Ledger, context: Context, words: Words) -> Reply:
+def export(
+    ledger: Ledger,
+    context: Context,
+    book: LiveBook,
+    run: RunId,
+    raw_pages: bytes,
+    raw_earlier: bytes,
+    raw_file: bytes,
+) -> bool:
     """earlier: how many exports of the payout the client knows."""
-    book, run = live_book(ledger, words[2]), arguments.claim_id(words[3], "run")
-    pages = arguments.integer(words[4], "pages", low=1, high=len(book.payments))
-    earlier = arguments.integer(words[5], "earlier", low=0)
-    file = arguments.json(words[6], PaymentFile, "file")
-    if earlier != len(book.exports):
-        return int(any(each.key == run for each, _ in book.exports))
+    pages = arguments.integer(raw_pages, "pages", low=1, high=len(book.payments))
+    earlier = arguments.integer(raw_earlier, "earlier", low=0)
+    file = arguments.json(raw_file, PaymentFile, "file")
+    if earlier != len(book.exports):  # this is a retry, or another run was faster
+        return any(recorded.key == run for recorded, _ in book.exports)
     if len(book.exports) >= MAX_EXPORTS:
         raise RefusedError(f"ERR the payout has been exported {MAX_EXPORTS} times: use one of those files")
-    prepared = book.prepared.get(run, {})
-    if sorted(prepared) != [*range(pages)]:
-        raise RefusedError("ERR the run has not prepared these pages")
+
+    transfers = _prepared_transfers(book, run, pages)
     approval.require_approval(ledger, context, book)
-    rows, owners = [row for page in range(pages) for row in prepared[page].accounts], ledger.owners
-    if any(first.owner >= second.owner for (first, _), (second, _) in pairwise(rows)):
-        raise RefusedError("ERR the recipients must be sorted by owner, and name each owner once")
-    for payment, account in () if book.is_imported else rows:
-        if account != owners[payment.owner].account or not _may_export(payment, account):
-            raise _changed(book)
+    _check_transfers(ledger, book, transfers)
     before_export(ledger, context, book, file)
-    name = book.opened.payout
-    booking.post(ledger, context, journal.EXPORT, payout=name, key=run, file=file)
-    ledger.events.worked_on += len(rows)
-    ledger.audit(context, "payout.export", None, {"name": name, "format": file.format, "payments": len(rows)})
+
+    booking.post_transaction(ledger, context, JournalAction.EXPORT, payout=book.name, key=run, file=file)
+    ledger.events.worked_on += len(transfers)
+    details = {"name": book.name, "format": file.format, "payments": len(transfers)}
+    ledger.audit(context, AuditAction.PAYOUT_EXPORT, None, details)
     if file.format == "sepa" and context.rules >= Rules.SHARED_SETTINGS:
         _remember_payer(ledger, context, file)
-    return 1
+    return True
+
+
+def _prepared_transfers(book: PayoutBook, run: str, pages: int) -> list[tuple[BookedPayment, str]]:
+    """Return each payment that a run has prepared, with its account. Raises RefusedError."""
+    prepared = book.prepared.get(run, {})
+    if sorted(prepared) != list(range(pages)):
+        raise RefusedError("ERR the run has not prepared these pages")
+
+    transfers = []
+    for page in range(pages):
+        transfers += prepared[page].accounts
+    return transfers
+
+
+def _check_transfers(
+    ledger: Ledger, book: PayoutBook, transfers: Sequence[tuple[BookedPayment, str]]
+) -> None:
+    """Raise RefusedError if a payment is in the file twice, or has changed since it was prepared."""
+    owners = [payment.owner for payment, _account in transfers]
+    if any(first >= second for first, second in pairwise(owners)):
+        raise RefusedError("ERR the recipients must be sorted by owner, and name each owner once")
+    if book.is_imported:
+        return
+
+    for payment, account in transfers:
+        if account != ledger.owners[payment.owner].account or not _may_export(payment, account):
+            raise _changed_error(book)
 
 
 def _remember_payer(ledger: Ledger, context: Context, file: PaymentFile) -> None:
     """Unless an operator has set the paying account, the latest file's details are the shared ones."""
     settings = ledger.settings
-    fixed = {key for key, each in settings.values.items() if each.source != FROM_EXPORT and settings.get(key)}
-    if PAYER_IBAN in fixed:
+    set_by_operator = set()
+    for key, setting in settings.values.items():
+        if setting.source != FROM_EXPORT and settings.get(key):
+            set_by_operator.add(key)
+    if PAYER_IBAN in set_by_operator:
         return
+
     with suppress(msgspec.MsgspecError):
         details = msgspec.json.decode(file.settings, type=dict[str, str | None])
-        used = {key: details.get(key.removeprefix("payouts.")) for key in PAYER_KEYS if key not in fixed}
-        changed = {
-            key: msgspec.json.encode(it).decode() for key, it in used.items() if it != settings.get(key)
-        }
-        ledger.change_settings(context, changed, FROM_EXPORT)
+        changes = {}
+        for key in PAYER_KEYS:
+            value = details.get(key.removeprefix("payouts."))
+            if key not in set_by_operator and value != settings.get(key):
+                changes[key] = msgspec.json.encode(value).decode()
+        ledger.change_settings(context, changes, FROM_EXPORT)
 
 
-def _changed(book: PayoutBook) -> RefusedError:
-    return RefusedError(
-        f"ERR a payment or an owner of payout '{book.opened.payout}' has changed: export it again"
-    )
+def _changed_error(book: PayoutBook) -> RefusedError:
+    return RefusedError(f"ERR a payment or an owner of payout '{book.name}' has changed: export it again")

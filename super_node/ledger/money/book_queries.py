@@ -2,31 +2,59 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from functools import partial
-from itertools import islice
-from typing import Any, TypeVar
+from typing import Annotated, TypeVar
 
-import msgspec
-
-from super_node.commands import ANY, READ, Reach, RefusedError, Reply, Words, command
+from super_node.commands import ANY, MOST, READ, Reach, RefusedError
 from super_node.ledger import arguments
-from super_node.ledger.money import approval, booking, doubts, journal
-from super_node.ledger.money.approval_commands import book_of
+from super_node.ledger.arguments import (
+    Cursor,
+    LookupKey,
+    PayoutName,
+    integer_named,
+)
+from super_node.ledger.handlers import handler
+from super_node.ledger.money import approval, booking, doubts
 from super_node.ledger.money.book_commands import recipient_of
-from super_node.ledger.money.books import Balance, BookedPayment
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, OPEN_STATES, as_decimal
+from super_node.ledger.money.book_replies import (
+    ApprovalStatus,
+    ApprovedToken,
+    BalancesPage,
+    BookedPayout,
+    JournalPage,
+    ListedBalance,
+    ListedPayment,
+    ListedTransaction,
+    PaymentsPage,
+)
+from super_node.ledger.money.books import Balance, BookedPayment, PayoutBook
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, as_decimal
+from super_node.ledger.money.journal_kinds import JournalAction
+from super_node.ledger.money.lookups import KnownBook
+from super_node.ledger.money.payment_states import (
+    OPEN_STATES,
+    PaymentState,
+)
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-ROWS_A_PAGE, _MAX_EXAMINED = 1000, 50_000
+ROWS_A_PAGE = 1000
+_MAX_EXAMINED = 50_000  # rows for one page
 OWN_ENTRIES_A_PAGE = 100
 _Row = TypeVar("_Row", Balance, BookedPayment)
 
+
+def _require_readable(ledger: Ledger, context: Context) -> None:
+    booking.require_books(context)
+    booking.require_current(ledger)
+
+
 _read = partial(
-    command,
+    handler,
+    requires=_require_readable,
+    as_json=True,
     kind=READ,
-    on=Ledger,
     group="rewards",
     admin=True,
     granted_with="period|page",
@@ -38,180 +66,220 @@ _read = partial(
 
 @_read(
     "MONEY BALANCES cursor [OWNER id] [OWED]",
-    words=(3, 6),
     reach=Reach.FLEET,
     help="Returns up to 1000 balances as JSON",
 )
-def list_balances(ledger: Ledger, context: Context, words: Words) -> Reply:
+def list_balances(
+    ledger: Ledger, context: Context, raw_cursor: bytes, *, owner: LookupKey = "", owed: bool = False
+) -> BalancesPage:
     """Balances are never removed, so the cursor is a place in the order of their creation."""
-    _require_readable(ledger, context)
-    books, given = ledger.books, arguments.options(words[3:], ("owner",), ("owed",))
-    owner, balances = context.actor.owner or given.get("owner", b"").decode("latin-1"), books.in_order
+    books = ledger.books
+    owner = context.actor.owner or owner
+    balances = books.in_order
     if owner:
-        balances = [each[owner] for each in books.balances.values() if owner in each]
-    cursor, page = _page(balances, words[2], (lambda each: each.owed) if "owed" in given else None)
-    shown = [_balance(each, books.decimals[each.currency]) for each in page]
-    return msgspec.json.encode({"cursor": cursor, "decimals": books.decimals, "balances": shown})
+        balances = [by_owner[owner] for by_owner in books.balances.values() if owner in by_owner]
+
+    cursor, page = _page(balances, raw_cursor, _is_owed if owed else None)
+    listed = [_listed_balance(balance, books.decimals[balance.currency]) for balance in page]
+    return BalancesPage(cursor=cursor, decimals=books.decimals, balances=listed)
 
 
-def _balance(balance: Balance, decimals: int) -> dict[str, str]:
-    amounts = {name: as_decimal(getattr(balance, name), decimals) for name in ("credited", *journal.OF_OWNER)}
-    return {"owner": balance.owner, "currency": balance.currency, **amounts}
+def _is_owed(balance: Balance) -> bool:
+    return balance.owed != 0
+
+
+def _listed_balance(balance: Balance, decimals: int) -> ListedBalance:
+    return ListedBalance(
+        owner=balance.owner,
+        currency=balance.currency,
+        credited=as_decimal(balance.credited, decimals),
+        owed=as_decimal(balance.owed, decimals),
+        pending=as_decimal(balance.pending, decimals),
+        paid=as_decimal(balance.paid, decimals),
+    )
 
 
 @_read(
     "MONEY PAYMENTS cursor [PAYOUT name] [OWNER id] [OPEN] [LATEST]",
-    words=(3, 9),
     reach=Reach.FLEET,
     help="Returns up to 1000 payments as JSON, oldest first",
 )
-def list_payments(ledger: Ledger, context: Context, words: Words) -> Reply:
-    _require_readable(ledger, context)
-    books, given = ledger.books, arguments.options(words[3:], ("payout", "owner"), ("open", "latest"))
-    owner = context.actor.owner or given.get("owner", b"").decode("latin-1")
-    payouts = [book_of(ledger, given["payout"])] if "payout" in given else books.payouts.values()
-    payments = books.payments
+def list_payments(
+    ledger: Ledger,
+    context: Context,
+    raw_cursor: bytes,
+    *,
+    payout: KnownBook | None = None,
+    owner: LookupKey = "",
+    open_: bool = False,
+    latest: bool = False,
+) -> PaymentsPage:
+    owner = context.actor.owner or owner
     if owner:
-        payments = [each.payments[owner] for each in payouts if owner in each.payments]
-    elif "payout" in given:
-        payments = book_of(ledger, given["payout"]).in_order
-    if "latest" in given:
+        payouts = [payout] if payout else ledger.books.payouts.values()
+        payments = [book.payments[owner] for book in payouts if owner in book.payments]
+    elif payout:
+        payments = payout.in_order
+    else:
+        payments = ledger.books.payments
+    if latest:
         payments = payments[-ROWS_A_PAGE:]
-    cursor, page = _page(
-        payments, words[2], (lambda each: each.state in OPEN_STATES) if "open" in given else None
-    )
-    return msgspec.json.encode({"cursor": cursor, "payments": _payments(ledger, page)})
+
+    cursor, page = _page(payments, raw_cursor, _is_open if open_ else None)
+    return PaymentsPage(cursor=cursor, payments=[_listed_payment(ledger, payment) for payment in page])
+
+
+def _is_open(payment: BookedPayment) -> bool:
+    return payment.state in OPEN_STATES
 
 
 @_read(
     "MONEY FIND payment [payment ...]", words=(3, ANY), help="Returns those of up to 500 payments that exist"
 )
-def find_payments(ledger: Ledger, context: Context, words: Words) -> Reply:
-    _require_readable(ledger, context)
-    if len(words) > 2 + ENTRIES_A_PAGE:
+def find_payments(ledger: Ledger, context: Context, *payment_ids: LookupKey) -> PaymentsPage:
+    if len(payment_ids) > ENTRIES_A_PAGE:
         raise RefusedError(f"ERR give at most {ENTRIES_A_PAGE} payments")
-    found = [*filter(None, (ledger.books.payment(each.decode("latin-1")) for each in words[2:]))]
-    shown = _payments(ledger, found)
-    if context.rules >= Rules.BANK_BOOKINGS:
-        for row, payment in zip(shown, found, strict=True):
-            row |= {"takes_bookings": True, "history": payment.events()}
-            row["may_be_repaid"] = ledger.books.may_be_repaid(payment)
-    return msgspec.json.encode({"cursor": None, "payments": shown})
+
+    with_history = context.rules >= Rules.BANK_BOOKINGS
+    listed = []
+    for payment_id in payment_ids:
+        payment = ledger.books.payment(payment_id)
+        if payment is not None:
+            listed.append(_listed_payment(ledger, payment, with_history=with_history))
+    return PaymentsPage(cursor=None, payments=listed)
 
 
-def _payments(ledger: Ledger, payments: Iterable[BookedPayment]) -> list[dict[str, Any]]:
-    shown = []
-    for each in payments:
-        book, changed = ledger.books.payouts[each.payout], each.changed
-        file = each.export and each.export.file
-        shown.append(
-            {
-                "id": each.id,
-                "payout": each.payout,
-                "owner": each.owner,
-                "account": approval.account_of(ledger, each),
-                "amount": each.amount,
-                "currency": book.opened.currency,
-                "state": each.state,
-                "at": changed.at
-                if each.state in OPEN_STATES or changed.action == journal.CANCEL
-                else changed.date,
-                "user": changed.user,
-                "action": changed.action,
-                "reason": changed.reason,
-                "file": file and file.name,
-                "exports": each.exports,
-                "recipient": recipient_of(ledger, book, each),
-                **({"overpaid": each.overpaid} if each.overpaid else {}),
-                **({"was_paid": True} if each.was_paid else {}),
-                **({"is_set_off": True} if each.is_set_off else {}),
-            }
-        )
-    return shown
+def _listed_payment(ledger: Ledger, payment: BookedPayment, *, with_history: bool = False) -> ListedPayment:
+    book = ledger.books.payouts[payment.payout]
+    change = payment.changed
+    file = payment.export.file if payment.export else None
+
+    changed_at = change.date
+    if payment.state in OPEN_STATES or change.action == JournalAction.CANCEL:
+        changed_at = change.at  # no money has moved on the transaction's date
+
+    return ListedPayment(
+        id=payment.id,
+        payout=payment.payout,
+        owner=payment.owner,
+        account=approval.account_of(ledger, payment),
+        amount=payment.amount,
+        currency=book.opened.currency,
+        state=payment.state,
+        at=changed_at,
+        user=change.user,
+        action=change.action,
+        reason=change.reason,
+        file=file.name if file else None,
+        exports=payment.exports,
+        recipient=recipient_of(ledger, book, payment),
+        overpaid=payment.overpaid,
+        was_paid=payment.was_paid,
+        is_set_off=payment.is_set_off,
+        takes_bookings=with_history,
+        history=payment.events() if with_history else None,
+        may_be_repaid=ledger.books.may_be_repaid(payment) if with_history else None,
+    )
 
 
 def _page(
-    rows: list[_Row], raw_cursor: bytes, fits: Callable[[_Row], object] | None
+    rows: list[_Row], raw_cursor: bytes, fits: Callable[[_Row], bool] | None
 ) -> tuple[int | None, list[_Row]]:
     """Return the next cursor, and the rows that fit. A page may be empty although more rows follow."""
-    begin: int = min(arguments.integer(raw_cursor, "cursor", low=0), len(rows))
-    end: int = min(begin + _MAX_EXAMINED, len(rows))
-    places = [*islice((at for at in range(begin, end) if fits is None or fits(rows[at])), ROWS_A_PAGE)]
-    end = places[-1] + 1 if len(places) == ROWS_A_PAGE else end
-    return end if end < len(rows) else None, [rows[at] for at in places]
+    cursor: int = min(arguments.integer(raw_cursor, "cursor", low=0), len(rows))
+    page = []
+    for row in rows[cursor : cursor + _MAX_EXAMINED]:
+        cursor += 1
+        if fits is None or fits(row):
+            page.append(row)
+            if len(page) == ROWS_A_PAGE:
+                break
+
+    if cursor == len(rows):
+        return None, page
+    return cursor, page
 
 
-@_read(
-    "MONEY PAYOUT name", words=3, help="Returns a payout's approval, exports and payments by state as JSON"
-)
-def show_payout(ledger: Ledger, context: Context, words: Words) -> Reply:
-    _require_readable(ledger, context)
-    book = ledger.books.payouts.get(arguments.claim_id(words[2], "payout"))
-    is_of_0_9 = book and booking.has_unrecorded_files(context, ledger.payout_records[book.opened.payout])
-    return msgspec.json.encode(
-        book
-        and {
-            "opened": book.opened.head(),
-            "states": {state: book.states[state] for state in journal.ACCOUNT_OF_STATE},
-            **approval.described(ledger, context, book),
-            "exports": [each.head() | {"pages": pages} for each, pages in book.exports],
-            **({"has_unrecorded_files": True} if is_of_0_9 else {}),
-            **({"is_superseded": True} if ledger.lineage.successor else {}),
-        }
+@_read("MONEY PAYOUT name", help="Returns a payout's approval, exports and payments by state as JSON")
+def show_payout(ledger: Ledger, context: Context, name: PayoutName) -> BookedPayout | None:
+    book = ledger.books.payouts.get(name)
+    if book is None:
+        return None
+
+    status = _approval_status(ledger, context, book)
+    return BookedPayout(
+        opened=ListedTransaction.of(book.opened),
+        states={state: book.states[state] for state in PaymentState},
+        fingerprint=approval.fingerprint(ledger, book),
+        approved=ListedTransaction.of(book.approved) if book.approved else None,
+        lacks_approval=status.is_required and not status.is_complete,
+        approval=status if context.rules >= Rules.TWO_PEOPLE else None,
+        exports=[ListedTransaction.of(export, pages=pages) for export, pages in book.exports],
+        has_unrecorded_files=booking.has_unrecorded_files(context, ledger.payout_records[name]),
+        is_superseded=bool(ledger.lineage.successor),
+    )
+
+
+def _approval_status(ledger: Ledger, context: Context, book: PayoutBook) -> ApprovalStatus:
+    is_complete = approval.is_current(ledger, context, book, book.approved)
+    return ApprovalStatus(
+        is_required=approval.is_required(ledger, context, book),
+        is_complete=is_complete,
+        users=list(dict.fromkeys(approved.user for approved in book.approvals)),
+        excluded="" if is_complete else approval.excluded_user(ledger, context, book),
+        tokens=[ApprovedToken(token=approved.key, user=approved.user) for approved in book.tokens],
     )
 
 
 @_read(
     "MONEY JOURNAL cursor [last]",
-    words=(3, 4),
     help="Returns the transactions after a serial number as JSON, about 500 entries at a time",
 )
-def read_journal(ledger: Ledger, context: Context, words: Words) -> Reply:
-    _require_readable(ledger, context)
-    transactions, cursor = ledger.books.journal, arguments.integer(words[2], "cursor", low=0)
-    last = min([len(transactions), *(arguments.integer(each, "last", low=0) for each in words[3:])])
-    page, size = [], 0
+def read_journal(
+    ledger: Ledger,
+    _context: Context,
+    cursor: Cursor,
+    last: Annotated[int, integer_named("last", low=0)] = MOST,
+) -> JournalPage:
+    last = min(last, len(ledger.books.journal))
+    page = []
+    size = 0
     while cursor < last and size < ENTRIES_A_PAGE:
-        entries = transactions[cursor].entries()
-        page.append(transactions[cursor].head() | {"entries": entries})
-        cursor, size = cursor + 1, size + len(entries) + 1
-    return msgspec.json.encode({"cursor": cursor if cursor < last else None, "transactions": page})
+        transaction = ledger.books.journal[cursor]
+        entries = transaction.entries()
+        page.append(ListedTransaction.of(transaction, entries=entries))
+        cursor += 1
+        size += len(entries) + 1
+    return JournalPage(cursor=cursor if cursor < last else None, transactions=page)
 
 
 @_read(
     "MONEY ENTRIES cursor owner",
-    words=4,
     reach=Reach.FLEET,
     help="Returns up to 100 of an owner's entries as JSON, oldest first",
 )
-def list_entries(ledger: Ledger, context: Context, words: Words) -> Reply:
+def list_entries(ledger: Ledger, context: Context, cursor: Cursor, owner: LookupKey) -> JournalPage:
     """The cost does not depend on the number of other owners."""
-    _require_readable(ledger, context)
-    begin, owner = arguments.integer(words[2], "cursor", low=0), words[3].decode("latin-1")
-    found = ledger.books.entries_of(context.actor.owner or owner, begin, begin + OWN_ENTRIES_A_PAGE)
-    page = [transaction.head() | {"entries": [entry]} for transaction, entry in found]
-    cursor = begin + len(page) if len(page) == OWN_ENTRIES_A_PAGE else None
-    return msgspec.json.encode({"cursor": cursor, "transactions": page})
+    end = cursor + OWN_ENTRIES_A_PAGE
+    entries = ledger.books.entries_of(context.actor.owner or owner, cursor, end)
+    page = [ListedTransaction.of(transaction, entries=[entry]) for transaction, entry in entries]
+    return JournalPage(cursor=end if len(page) == OWN_ENTRIES_A_PAGE else None, transactions=page)
 
 
 @_read(
     "MONEY DOUBTS cursor [payout]",
-    words=(3, 4),
     rules=Rules.RESTORE_DOUBTS,
     help="Returns up to 500 owners whose books a restore could not establish, as JSON",
 )
-def list_doubts(ledger: Ledger, context: Context, words: Words) -> Reply:
-    _require_readable(ledger, context)
-    books, cursor = ledger.books, arguments.integer(words[2], "cursor", low=0)
-    payout = book_of(ledger, words[3]) if words[3:] else None
-    page = [
-        each.head() | {"entries": doubts.remaining(books, each, payout)}
-        for each in books.doubts[cursor : cursor + 1]
-    ]
-    following = cursor + 1 if cursor + 1 < len(books.doubts) else None
-    return msgspec.json.encode({"cursor": following, "transactions": page})
+def list_doubts(
+    ledger: Ledger, _context: Context, cursor: Cursor, payout: KnownBook | None = None
+) -> JournalPage:
+    """A page has one transaction."""
+    books = ledger.books
+    if cursor >= len(books.doubts):
+        return JournalPage(cursor=None, transactions=[])
 
-
-def _require_readable(ledger: Ledger, context: Context) -> None:
-    booking.require_books(context)
-    booking.require_current(ledger)
+    doubt = books.doubts[cursor]
+    listed = ListedTransaction.of(doubt, entries=doubts.remaining(books, doubt, payout))
+    next_cursor = cursor + 1 if cursor + 1 < len(books.doubts) else None
+    return JournalPage(cursor=next_cursor, transactions=[listed])

@@ -17,20 +17,25 @@ from super_node.ledger.money import journal
 from super_node.ledger.money.approval import account_of, require_approval
 from super_node.ledger.money.books import BookedPayment, PayoutBook
 from super_node.ledger.money.journal import (
-    BUDGET,
-    CLEARING,
-    DUE,
     ENTRIES_A_PAGE,
-    OWED,
-    PENDING,
+    Booking,
     Entry,
+    PaymentFile,
     Transaction,
     credit,
     exact,
     is_zero,
 )
+from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.money.payment_states import (
+    PaymentState,
+)
 from super_node.ledger.money.payments import UNOWNED, Page, Payment
-from super_node.ledger.notification import notices
+from super_node.ledger.notification.notice_kinds import (
+    BalanceEffect,
+    NoticeKind,
+    PaymentNotice,
+)
 from super_node.ledger.points.claims import OfPeriod, PayoutRecord, key
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -39,26 +44,57 @@ _WORK = 500  # entries after which a command begins no further page
 _CATCHING_UP = "(ledger)"  # the user of work whose command is not known
 
 
-def post(ledger: Ledger, context: Context, action: str, entries: Sequence[Entry] = (), **fields: Any) -> None:
-    """Append a transaction to the journal. fields: of Transaction; those of a payout's book may be
-    omitted."""
+def post_transaction(
+    ledger: Ledger,
+    context: Context,
+    action: JournalAction,
+    entries: Sequence[Entry] = (),
+    *,
+    payout: str = "",
+    currency: str | None = None,
+    decimals: int = 0,
+    date: int | None = None,
+    page: int = 0,
+    key: str = "",
+    reason: str = "",
+    file: PaymentFile | None = None,
+    booking: Booking | None = None,
+) -> None:
+    """Append a transaction to the journal. The keywords are fields of Transaction.
+
+    Without a currency, the currency and the decimals are the payout's. The default date is now."""
     books = ledger.books
-    fields.setdefault("date", context.at_ms)
-    if book := books.payouts.get(fields.get("payout", "")):
-        fields = {"currency": book.opened.currency, "decimals": book.opened.decimals} | fields
+    if currency is None:
+        opened = books.payouts[payout].opened
+        currency = opened.currency
+        decimals = opened.decimals
+    if date is None:
+        date = context.at_ms
+
     transaction = Transaction(
         serial=len(books.journal) + 1,
         at=context.at_ms,
+        date=date,
+        user=context.actor.user,
         action=action,
+        currency=currency,
+        decimals=decimals,
+        payout=payout,
+        page=page,
+        key=key,
+        reason=reason,
+        file=file,
+        booking=booking,
         content=journal.pack(entries),
         applied_index=context.index,
-        user=context.actor.user,
-        **fields,
     )
     books.journal.append(transaction)
     books.apply(transaction, entries)
     ledger.for_mongodb(transaction)
     ledger.events.worked_on += len(entries)
+
+
+post: Any = post_transaction  # TRANSITIONAL
 
 
 def require_current(ledger: Ledger) -> None:
@@ -91,16 +127,17 @@ def payout_changed(ledger: Ledger, context: Context, name: str) -> None:
 
 def catch_up(ledger: Ledger, context: Context) -> None:
     """Begin to book all that the books lack, after an upgrade or a restore."""
-    ledger.books.queue[:] = [name for name, each in ledger.payout_records.items() if each.of_period]
+    ledger.books.queue[:] = [name for name, record in ledger.payout_records.items() if record.of_period]
     continue_work(ledger, context)
 
 
 def _advance(ledger: Ledger, context: Context) -> None:
     """Do the next pieces of work. The growth of `worked_on` is the same on every node, unlike its value."""
-    queue, until = ledger.books.queue, ledger.events.worked_on + _WORK
+    queue = ledger.books.queue
+    until = ledger.events.worked_on + _WORK
     while queue and ledger.events.worked_on < until:
         ledger.events.worked_on += 1
-        if not _piece(ledger, context, ledger.payout_records[queue[0]]):
+        if not _post_next(ledger, context, ledger.payout_records[queue[0]]):
             del queue[0]
 
 
@@ -109,11 +146,15 @@ def continue_work(ledger: Ledger, context: Context) -> None:
     _advance(ledger, context.by(_CATCHING_UP))
 
 
-def _piece(ledger: Ledger, context: Context, record: PayoutRecord) -> bool:
+def _post_next(ledger: Ledger, context: Context, record: PayoutRecord) -> bool:
     """Make the payout's next transaction. Return False if there is none."""
-    of_period, book, name = record.of_period, ledger.books.payouts.get(record.name), record.name
-    if of_period is None or of_period.totals is None or (book is None and record.undone is not None):
+    of_period = record.of_period
+    book = ledger.books.payouts.get(record.name)
+    if of_period is None or of_period.totals is None:
         return False
+    if book is None and record.undone is not None:
+        return False
+
     if book is None:
         _open(ledger, context, record, of_period)
     elif book.undone:
@@ -121,7 +162,7 @@ def _piece(ledger: Ledger, context: Context, record: PayoutRecord) -> bool:
     elif not book.marked and _book_page(ledger, context.by(book.opened.user), book, of_period):
         return True
     elif record.undone is not None:
-        post(ledger, context, journal.UNDO, payout=name)
+        post_transaction(ledger, context, JournalAction.UNDO, payout=record.name)
     elif book.marked and book.marking:
         _settle_page(ledger, context.by(book.marked.user), book, record, book.marked.date)
     elif record.paid_at is not None and not book.marked:
@@ -141,16 +182,18 @@ def has_unrecorded_files(context: Context, record: PayoutRecord) -> bool:
 def _mark(ledger: Ledger, context: Context, record: PayoutRecord, date: int) -> None:
     """The transaction says what it covers, because a snapshot's journal is replayed without its rules."""
     covers = journal.WITH_DUE if has_unrecorded_files(context, record) else ""
-    post(ledger, context, journal.MARK, payout=record.name, date=date, key=covers)
+    post_transaction(ledger, context, JournalAction.MARK, payout=record.name, date=date, key=covers)
 
 
 def _open(ledger: Ledger, context: Context, record: PayoutRecord, of_period: OfPeriod) -> None:
+    """Open the payout's book. A payout whose pages the books did not check is imported."""
     assert of_period.totals is not None
+    was_checked = of_period.rules >= Rules.BOOKS and bool(of_period.sha256)
     period = ledger.periods.named(of_period.period)
-    post(
+    post_transaction(
         ledger,
         context,
-        journal.OPEN if of_period.rules >= Rules.BOOKS and of_period.sha256 else journal.IMPORT,
+        JournalAction.OPEN if was_checked else JournalAction.IMPORT,
         payout=record.name,
         currency=of_period.totals.currency,
         decimals=journal.decimals_of(of_period.totals.total),
@@ -161,133 +204,271 @@ def _open(ledger: Ledger, context: Context, record: PayoutRecord, of_period: OfP
 
 def _book_page(ledger: Ledger, context: Context, book: PayoutBook, of_period: OfPeriod) -> bool:
     """Book the next page that has payments. Return False if there is none."""
-    opened = book.opened
-    fields = {"payout": opened.payout, "date": opened.date, "reason": opened.reason}
-    numbers = range(book.booked[-1].page + 1 if book.booked else 0, of_period.pages)
-    pages = ((n, Page.unpack_payments(ledger.pay_pages[key(str(n), opened.payout)].content)) for n in numbers)
-    number, rows = next((each for each in pages if each[1]), (0, ()))
+    number, rows = _next_payments(ledger, book, of_period)
     if not rows:
         return False
-    if book.is_imported and of_period.period and not book.booked and (entries := _released(ledger, opened)):
-        post(ledger, context, journal.MOVE, entries, **fields)
-        return True
+
     # 0.9.0 accepted an owner twice, but the books have one payment for each.
     by_owner = {row.owner: row for row in rows if row.owner not in book.payments}
-    entries = [entry for row in by_owner.values() for entry in _entries(ledger, opened, of_period, row)]
-    post(ledger, context, journal.BOOK, entries, page=number, **fields)
-    if not (book.is_imported and _has_successor(ledger, opened)):
-        pass_to_owners(ledger, context, opened.currency, by_owner)
+    if book.is_imported:
+        _import_page(ledger, context, book, of_period, number, by_owner)
+        return True
+
+    entries = []
+    for row in by_owner.values():
+        entries += _owner_entries(book.name, row, row.earned)
+    _post_page(ledger, context, JournalAction.BOOK, book, entries, number)
+    pass_to_owners(ledger, context, book.opened.currency, by_owner)
     return True
 
 
-def _released(ledger: Ledger, opened: Transaction) -> list[Entry]:
+def _next_payments(ledger: Ledger, book: PayoutBook, of_period: OfPeriod) -> tuple[int, Sequence[Payment]]:
+    """Return the number and the payments of the first page with payments that is not booked, if any."""
+    first_number = book.booked[-1].page + 1 if book.booked else 0
+    for number in range(first_number, of_period.pages):
+        rows = Page.unpack_payments(ledger.pay_pages[key(str(number), book.name)].content)
+        if rows:
+            return number, rows
+    return 0, ()
+
+
+def _owner_entries(payout: str, row: Payment, earned: str) -> list[Entry]:
+    """Return the entries that credit one owner, and the entry that makes the owner's payment due."""
+    entries = []
+    if not is_zero(earned):
+        entries.append(Entry(EntryKind.EARNED, row.owner, BookAccount.BUDGET, BookAccount.OWED, earned))
+    if not is_zero(row.back_pay):
+        entries.append(
+            Entry(EntryKind.BACK_PAY, row.owner, BookAccount.BUDGET, BookAccount.OWED, row.back_pay)
+        )
+    if not is_zero(row.amount):
+        due = Entry(
+            kind=EntryKind.DUE,
+            owner=row.owner,
+            debit=BookAccount.OWED,
+            credit=BookAccount.PENDING,
+            amount=row.amount,
+            payment=journal.identifier(journal.ID_LENGTH, payout, row.owner),
+            account=row.account,
+            name=row.name,
+        )
+        entries.append(due)
+    return entries
+
+
+def _post_page(
+    ledger: Ledger,
+    context: Context,
+    action: JournalAction,
+    book: PayoutBook,
+    entries: Sequence[Entry],
+    page: int = 0,
+) -> None:
+    """Post entries with the date and the reason of their payout."""
+    opened = book.opened
+    post_transaction(
+        ledger, context, action, entries, payout=book.name, page=page, date=opened.date, reason=opened.reason
+    )
+
+
+def _import_page(
+    ledger: Ledger,
+    context: Context,
+    book: PayoutBook,
+    of_period: OfPeriod,
+    number: int,
+    by_owner: dict[str, Payment],
+) -> None:
+    """Make the next transaction for a payout of 0.9.0, or for a payout that was restored from its list."""
+    opened = book.opened
+    if of_period.period and not book.booked:
+        clearing_entries = _clear_unowned(ledger, opened)
+        if clearing_entries:
+            _post_page(ledger, context, JournalAction.MOVE, book, clearing_entries)
+            return
+
+    entries = []
+    for row in by_owner.values():
+        entries += _imported_entries(ledger, opened, of_period, row)
+    _post_page(ledger, context, JournalAction.BOOK, book, entries, number)
+    if not _has_successor(ledger, opened):
+        pass_to_owners(ledger, context, opened.currency, by_owner)
+
+
+def _clear_unowned(ledger: Ledger, opened: Transaction) -> list[Entry]:
     """Clear the balances of services without an owner. The imported payout's `carried_in` replaces them."""
     balances = islice(ledger.books.unowned[opened.currency].values(), ENTRIES_A_PAGE)
-    return [credit(journal.CARRIED, each.owner, CLEARING, -each.owed, opened.decimals) for each in balances]
+    return [
+        credit(EntryKind.CARRIED, balance.owner, BookAccount.CLEARING, -balance.owed, opened.decimals)
+        for balance in balances
+    ]
 
 
 def _has_successor(ledger: Ledger, opened: Transaction) -> bool:
     """Whether another payout in the same currency waits to be imported."""
-    records = (ledger.payout_records[name] for name in ledger.books.queue[1:])
-    totals = (each.of_period.totals for each in records if each.of_period and each.undone is None)
-    return any(each and each.currency == opened.currency for each in totals)
+    for name in ledger.books.queue[1:]:
+        record = ledger.payout_records[name]
+        if record.of_period is None or record.undone is not None:
+            continue
+        totals = record.of_period.totals
+        if totals is not None and totals.currency == opened.currency:
+            return True
+    return False
 
 
-def _entries(ledger: Ledger, opened: Transaction, of_period: OfPeriod, row: Payment) -> list[Entry]:
-    """Return the entries of one owner. After an imported payout, the owner is owed what it has carried."""
-    entries, owner, earned = [], row.owner, row.earned
-    if opened.action == journal.IMPORT:
-        owed = ledger.books.owed(owner, opened.currency)
-        debt = max(0, exact(row.debt) - exact(row.earned) - exact(row.back_pay))
-        lacking = exact(row.amount) + exact(row.carried) - debt - owed - exact(row.back_pay)
-        if not of_period.sha256:  # a list does not say which part was carried in
-            earned = journal.as_decimal(max(lacking, 0) if of_period.period else 0, opened.decimals)
-        if carried := lacking - exact(earned):
-            entries.append(credit(journal.CARRIED, owner, CLEARING, carried, opened.decimals))
-    if not is_zero(earned):
-        entries.append(Entry(journal.EARNED, owner, BUDGET, OWED, earned))
-    if not is_zero(row.back_pay):
-        entries.append(Entry(journal.BACK_PAY, owner, BUDGET, OWED, row.back_pay))
-    if not is_zero(row.amount):
-        payment_id = journal.identifier(journal.ID_LENGTH, opened.payout, owner)
-        entries.append(Entry(DUE, owner, OWED, PENDING, row.amount, payment_id, row.account, row.name))
-    return entries
+def _imported_entries(ledger: Ledger, opened: Transaction, of_period: OfPeriod, row: Payment) -> list[Entry]:
+    """Return one owner's entries for an imported payout. The owner is then owed what the payout carried."""
+    remaining_debt = max(0, exact(row.debt) - exact(row.earned) - exact(row.back_pay))
+    owed_before = ledger.books.owed(row.owner, opened.currency)
+    owed_after = exact(row.carried) - remaining_debt
+    to_credit = exact(row.amount) + owed_after - owed_before - exact(row.back_pay)
+
+    if of_period.sha256:
+        earned = row.earned
+    elif of_period.period:  # a list does not say which part was carried in
+        earned = journal.as_decimal(max(to_credit, 0), opened.decimals)
+    else:
+        earned = "0"
+
+    entries = []
+    carried = to_credit - exact(earned)
+    if carried:
+        entries.append(credit(EntryKind.CARRIED, row.owner, BookAccount.CLEARING, carried, opened.decimals))
+    return entries + _owner_entries(opened.payout, row, earned)
 
 
 def _cancel_page(ledger: Ledger, context: Context, book: PayoutBook) -> bool:
     """Reverse the credits of the next booked page, and cancel its payments. Return False after the last."""
     if book.cancelled == len(book.booked):
         return False
-    entries, opened = [], book.opened
+
+    entries = []
     for entry in book.booked[book.cancelled].entries():
-        if entry.kind in (journal.EARNED, journal.BACK_PAY):
-            entries.append(Entry(journal.REVERSED, entry.owner, OWED, BUDGET, entry.amount))
-        elif entry.kind == DUE and (payment := book.payments[entry.owner]).state in journal.OPEN_STATES:
-            entries.append(change(ledger, payment, journal.CANCELLED))
-    fields = {"payout": opened.payout, "date": opened.date, "reason": "the payout was undone"}
-    post(ledger, context, journal.CANCEL, entries, **fields)
-    pass_to_owners(ledger, context, opened.currency, (each.owner for each in entries))
+        if entry.kind in (EntryKind.EARNED, EntryKind.BACK_PAY):
+            entries.append(
+                Entry(EntryKind.REVERSED, entry.owner, BookAccount.OWED, BookAccount.BUDGET, entry.amount)
+            )
+        elif entry.kind == EntryKind.DUE:
+            payment = book.payments[entry.owner]
+            if payment.state.is_open:
+                entries.append(state_entry(ledger, payment, PaymentState.CANCELLED))
+
+    post_transaction(
+        ledger,
+        context,
+        JournalAction.CANCEL,
+        entries,
+        payout=book.name,
+        date=book.opened.date,
+        reason="the payout was undone",
+    )
+    pass_to_owners(ledger, context, book.opened.currency, (entry.owner for entry in entries))
     return True
 
 
 def _settle_page(ledger: Ledger, context: Context, book: PayoutBook, record: PayoutRecord, date: int) -> None:
     """Confirm the next payments that REWARD PAID covers. Only the first mark has a notice for all owners."""
-    payments = [*islice(book.marking.values(), ENTRIES_A_PAGE)]
-    entries = [change(ledger, each, journal.PAID) for each in payments]
+    payments = list(islice(book.marking.values(), ENTRIES_A_PAGE))
+    entries = [state_entry(ledger, payment, PaymentState.PAID) for payment in payments]
     reason = "the payout was marked as paid"
-    post(ledger, context, journal.SETTLE, entries, payout=record.name, date=date, reason=reason)
-    for each in payments if date != record.paid_at else ():
-        notify(ledger, context, each, notices.SENT)
+    post_transaction(
+        ledger, context, JournalAction.SETTLE, entries, payout=record.name, date=date, reason=reason
+    )
+
+    if date != record.paid_at:
+        for payment in payments:
+            notify(ledger, context, payment, NoticeKind.SENT)
 
 
-def notify(ledger: Ledger, context: Context, payment: BookedPayment, kind: str, effect: int = 0) -> None:
+def notify(
+    ledger: Ledger,
+    context: Context,
+    payment: BookedPayment,
+    kind: NoticeKind,
+    effect: BalanceEffect = BalanceEffect.USUAL,
+) -> None:
     """Add a notice about one payment for its owner."""
     owner = ledger.owners.get(payment.owner)
-    if owner and owner.email:
-        text = f"{payment.amount} {payment.changed.currency} {payment.payout}"
-        ledger.notices.add(context, kind, owner.name or owner.id, effect, text=text, to=owner.email)
+    if owner is None or not owner.email:
+        return
 
-
-def change(ledger: Ledger, payment: BookedPayment, state: str) -> Entry:
-    """Return the entry that gives a payment another state. From then on, the payment keeps its account."""
-    debit, credited = journal.ACCOUNT_OF_STATE[payment.state], journal.ACCOUNT_OF_STATE[state]
-    return Entry(
-        state, payment.owner, debit, credited, payment.amount, payment.id, account_of(ledger, payment)
+    notice = PaymentNotice(
+        kind=kind,
+        owner_name=owner.name or owner.id,
+        amount=payment.amount,
+        currency=payment.changed.currency,
+        payout=payment.payout,
+        effect=effect,
     )
+    ledger.notices.announce(context, notice, to=owner.email)
+
+
+def state_entry(ledger: Ledger, payment: BookedPayment, state: PaymentState) -> Entry:
+    """Return the entry that gives a payment another state. From then on, the payment keeps its account."""
+    return Entry(
+        kind=state.entry_kind,
+        owner=payment.owner,
+        debit=payment.state.account,
+        credit=state.account,
+        amount=payment.amount,
+        payment=payment.id,
+        account=account_of(ledger, payment),
+    )
+
+
+change = state_entry  # TRANSITIONAL
 
 
 def pass_to_owners(ledger: Ledger, context: Context, currency: str, payees: Iterable[str]) -> None:
     """Move the balances of those of these services that have got an owner."""
-    books, entries = ledger.books, []
-    unowned, decimals = books.unowned[currency], books.decimals[currency]
-    for payee in dict.fromkeys(payees) if unowned else ():
-        if payee in unowned and (heir := _heir(ledger, payee.removeprefix(UNOWNED))):
-            entries += moved(payee, heir, unowned[payee].owed, decimals)
+    unowned = ledger.books.unowned[currency]
+    decimals = ledger.books.decimals[currency]
+    if not unowned:
+        return
+
+    entries = []
+    for payee in dict.fromkeys(payees):
+        if payee not in unowned:
+            continue
+        heir = _heir(ledger, payee.removeprefix(UNOWNED))
+        if heir:
+            entries += move_entries(payee, heir, unowned[payee].owed, decimals)
+
     if entries:
         reason = "a service has got an owner"
-        post(ledger, context, journal.MOVE, entries, currency=currency, decimals=decimals, reason=reason)
+        post_transaction(
+            ledger, context, JournalAction.MOVE, entries, currency=currency, decimals=decimals, reason=reason
+        )
 
 
 def owner_named(ledger: Ledger, context: Context, follower_id: str) -> None:
     """Give a follower's owner what it has earned without one. While the books are busy, the next payout
     does."""
-    for currency in () if ledger.books.queue else ledger.books.unowned:
+    if ledger.books.queue:
+        return
+    for currency in ledger.books.unowned:
         pass_to_owners(ledger, context, currency, [UNOWNED + follower_id])
 
 
 def _heir(ledger: Ledger, follower_id: str) -> str:
     """Return the owner that followed the follower's latest time without one; "" if that time lasts."""
     terms = ledger.terms.of(follower_id)
-    owners = ["", *(each.owner for each in terms.former_owners), terms.owner]
-    last_without = max(at for at, each in enumerate(owners) if not each)
-    return "".join(owners[last_without + 1 : last_without + 2])
+    if not terms.owner:
+        return ""
+
+    heir = terms.owner
+    for former in reversed(terms.former_owners):
+        if not former.owner:
+            break
+        heir = former.owner
+    return heir
 
 
-def moved(source: str, target: str, units: int, decimals: int) -> list[Entry]:
+def move_entries(source: str, target: str, units: int, decimals: int) -> list[Entry]:
     """Return the entries that move a balance to another owner."""
     return [
-        credit(journal.MOVED, source, CLEARING, -units, decimals),
-        credit(journal.MOVED, target, CLEARING, units, decimals),
+        credit(EntryKind.MOVED, source, BookAccount.CLEARING, -units, decimals),
+        credit(EntryKind.MOVED, target, BookAccount.CLEARING, units, decimals),
     ]
 
 
@@ -297,24 +478,35 @@ def before_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     if context.rules < Rules.BOOKS or record.of_period is None:
         return
     require_current(ledger)
+
     book = ledger.books.payouts[record.name]
-    covers_due = book.states[DUE] and has_unrecorded_files(context, record)
-    covers_reopened = book.states[DUE] and book.reopened and not book.exports
-    if (record.paid_at is None and not book.exports) or covers_reopened:
+    if record.paid_at is None:
+        if not book.exports:  # an export has already required the approval
+            require_approval(ledger, context, book)
+        return
+
+    has_due = book.states[PaymentState.DUE] > 0
+    covers_due = has_due and has_unrecorded_files(context, record)
+    covers_reopened = has_due and bool(book.reopened) and not book.exports
+    if covers_reopened:
         require_approval(ledger, context, book)
-    if record.paid_at is not None and (book.states[journal.EXPORTED] or covers_due or covers_reopened):
+    if book.states[PaymentState.EXPORTED] or covers_due or covers_reopened:
         _mark(ledger, context, record, context.at_ms)
         payout_changed(ledger, context, record.name)
 
 
 def before_undo(ledger: Ledger, record: PayoutRecord) -> None:
     """Raise RefusedError unless the books allow an undo to begin."""
-    if record.of_period and record.complete_at is not None and record.undone is None:
-        require_current(ledger)
-        if book := ledger.books.payouts.get(record.name):
-            require_no_unfinished_payout(ledger)
-            if record.paid_at is not None or book.states[journal.PAID]:
-                raise RefusedError(
-                    f"ERR payout '{record.name}' is paid, or a part of it: `money return` makes a payment "
-                    "owed again, and `money adjust` corrects an amount"
-                )
+    if record.of_period is None or record.complete_at is None or record.undone is not None:
+        return
+    require_current(ledger)
+
+    book = ledger.books.payouts.get(record.name)
+    if book is None:
+        return
+    require_no_unfinished_payout(ledger)
+    if record.paid_at is not None or book.states[PaymentState.PAID]:
+        raise RefusedError(
+            f"ERR payout '{record.name}' is paid, or a part of it: `money return` makes a payment "
+            "owed again, and `money adjust` corrects an amount"
+        )

@@ -15,17 +15,20 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.money import journal
-from super_node.ledger.money.journal import (
-    DUE,
-    EXPORTED,
-    OF_OWNER,
+from super_node.ledger.money.journal import Entry, Transaction, exact
+from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.money.payment_states import (
     OPEN_STATES,
-    Entry,
-    Transaction,
-    exact,
+    STATE_AFTER_ENTRY,
+    PaymentState,
 )
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.transfer_count import Event
+
+# Loading a snapshot compares every entry with these members, and a global is faster than an attribute.
+_OWED_ACCOUNT = BookAccount.OWED
+_PENDING_ACCOUNT = BookAccount.PENDING
+_PAID_ACCOUNT = BookAccount.PAID
 
 
 class Balance(msgspec.Struct, gc=False):
@@ -39,15 +42,19 @@ class Balance(msgspec.Struct, gc=False):
     paid: int = 0
 
     def apply(self, entry: Entry) -> None:
-        """Move an entry's amount."""
+        """Move an entry's amount from its debit account to its credit account."""
         units = exact(entry.amount)
-        if entry.debit in OF_OWNER:
-            setattr(self, entry.debit, getattr(self, entry.debit) - units)
-        else:
-            self.credited += units
-        if entry.credit in OF_OWNER:
-            setattr(self, entry.credit, getattr(self, entry.credit) + units)
-        else:
+        self._add(entry.debit, -units)
+        self._add(entry.credit, units)
+
+    def _add(self, account: BookAccount, units: int) -> None:
+        if account == _OWED_ACCOUNT:
+            self.owed += units
+        elif account == _PENDING_ACCOUNT:
+            self.pending += units
+        elif account == _PAID_ACCOUNT:
+            self.paid += units
+        else:  # the owner is credited with what an account of the payer loses
             self.credited -= units
 
 
@@ -64,7 +71,7 @@ class BookedPayment(msgspec.Struct, gc=False):
     account: str
     name: str
     changed: Transaction
-    state: str = DUE
+    state: PaymentState = PaymentState.DUE
     export: Transaction | None = None
     exports: int = 0
     history: tuple[Transaction, ...] = ()
@@ -72,15 +79,15 @@ class BookedPayment(msgspec.Struct, gc=False):
     was_paid: bool = False
     is_set_off: bool = False
 
-    def would_be_set_off(self, action: str, owed: int) -> bool:
+    def would_be_set_off(self, action: JournalAction, owed: int) -> bool:
         """Whether a return at this balance holds the payment back to repay a debt, and so is no failure."""
-        return action == journal.TAKE_BACK and self.state in OPEN_STATES and owed < 0
+        return action == JournalAction.TAKE_BACK and self.state.is_open and owed < 0
 
     def events(self) -> list[Event]:
         """Return the history, as TransferCount takes it."""
-        return [Event(each.action, each.date, each.booking) for each in self.history]
+        return [Event(change.action, change.date, change.booking) for change in self.history]
 
-    def entry(self, kind: str, debit: str, credit: str) -> Entry:
+    def entry(self, kind: EntryKind, debit: BookAccount, credit: BookAccount) -> Entry:
         """Return an entry that moves the amount without a change of state."""
         return Entry(kind, self.owner, debit, credit, self.amount, self.id, self.account)
 
@@ -103,7 +110,7 @@ class PayoutBook:
         self.opened = opened
         self.payments: dict[str, BookedPayment] = {}  # by owner
         self.in_order: list[BookedPayment] = []
-        self.states: Counter[str] = Counter()
+        self.states: Counter[PaymentState] = Counter()
         self.booked: list[Transaction] = []
         self.cancelled = 0
         self.marked: Transaction | None = None
@@ -117,56 +124,82 @@ class PayoutBook:
         self.exports: list[tuple[Transaction, list[int]]] = []
 
     @property
+    def name(self) -> str:
+        """The payout's name."""
+        return self.opened.payout
+
+    @property
+    def has_open_payments(self) -> bool:
+        """Whether any payment is still expected to be paid."""
+        return any(self.states[state] for state in OPEN_STATES)
+
+    @property
     def is_imported(self) -> bool:
         """Whether the payout was made without the books: by 0.9.0, or by a restore from its list."""
-        return self.opened.action == journal.IMPORT
+        return self.opened.action == JournalAction.IMPORT
 
-    def set_state(self, payment: BookedPayment, state: str, by: Transaction) -> None:
+    def was_reopened_after(self, transaction: Transaction) -> bool:
+        """Whether a payment was reopened after this transaction."""
+        return bool(self.reopened) and transaction.serial < self.reopened[-1].serial
+
+    def set_state(self, payment: BookedPayment, state: PaymentState, transaction: Transaction) -> None:
         """Change the state of one of its payments."""
         self.states[payment.state] -= 1
         self.states[state] += 1
-        payment.state, payment.changed = state, by
+        payment.state = state
+        payment.changed = transaction
         self.marking.pop(payment.owner, None)
 
-    def take(self, entry: Entry, by: Transaction) -> None:
+    def apply_entry(self, entry: Entry, transaction: Transaction) -> None:
         """Apply an entry to the payment that it names."""
         payment = self.payments[entry.owner]
-        if entry.kind != journal.REDATED:
-            payment.history += (by,)
-        if entry.kind in journal.ACCOUNT_OF_STATE:
+        if entry.kind != EntryKind.REDATED:
+            payment.history += (transaction,)
+
+        if entry.kind in STATE_AFTER_ENTRY:
             payment.account = entry.account
-            self.set_state(payment, entry.kind, by)
-        elif entry.kind == journal.REOPENED:
-            self.set_state(payment, EXPORTED if payment.exports else DUE, by)
-            self.reopened.append(by)
-            if not self.states[journal.PAID]:
+            self.set_state(payment, STATE_AFTER_ENTRY[entry.kind], transaction)
+        elif entry.kind == EntryKind.REOPENED:
+            state = PaymentState.EXPORTED if payment.exports else PaymentState.DUE
+            self.set_state(payment, state, transaction)
+            self.reopened.append(transaction)
+            if not self.states[PaymentState.PAID]:
                 self.marked = None
-        elif entry.kind == journal.OVERPAID:
-            payment.overpaid += (by.date,)
-        elif entry.kind == journal.REFUNDED:
+        elif entry.kind == EntryKind.OVERPAID:
+            payment.overpaid += (transaction.date,)
+        elif entry.kind == EntryKind.REFUNDED:
             payment.overpaid = payment.overpaid[:-1]
 
     def to_mark(self, mark: Transaction) -> dict[str, BookedPayment]:
         """Return what REWARD PAID confirms: the exported payments, or all if the books lack the files."""
-        states = (EXPORTED,) if self.exports and mark.key != journal.WITH_DUE else OPEN_STATES
-        return {owner: each for owner, each in self.payments.items() if each.state in states}
+        states = OPEN_STATES
+        if self.exports and mark.key != journal.WITH_DUE:
+            states = (PaymentState.EXPORTED,)
+        return {owner: payment for owner, payment in self.payments.items() if payment.state in states}
 
     def is_unpaid(self, owner: str) -> bool:
         """Whether an owner has a payment that is neither paid nor being marked as paid."""
         payment = self.payments.get(owner)
-        return payment is not None and payment.state != journal.PAID and owner not in self.marking
+        return payment is not None and payment.state != PaymentState.PAID and owner not in self.marking
 
     def complete_export(self, export: Transaction) -> None:
         """Take over the pages that the export's run has prepared. All other runs have lost."""
         pages = [page for _, page in sorted(self.prepared[export.key].items())]
-        self.prepared, exported = {}, 0
-        self.exports.append((export, [each.serial for each in pages]))
+        self.prepared = {}
+        self.exports.append((export, [page.serial for page in pages]))
+
+        newly_exported = 0
         for page in pages:
             for payment, account in page.accounts:
-                payment.account, payment.export, payment.exports = account, export, payment.exports + 1
-                if payment.state == DUE:
-                    payment.state, payment.changed, exported = EXPORTED, export, exported + 1
-        self.states.update({DUE: -exported, EXPORTED: exported})
+                payment.account = account
+                payment.export = export
+                payment.exports += 1
+                if payment.state == PaymentState.DUE:
+                    payment.state = PaymentState.EXPORTED
+                    payment.changed = export
+                    newly_exported += 1
+        self.states[PaymentState.DUE] -= newly_exported
+        self.states[PaymentState.EXPORTED] += newly_exported
 
 
 class CheckedPage(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -211,6 +244,11 @@ class Books:
         for transaction in self.journal:
             self.apply(transaction, transaction.entries())
 
+    @property
+    def latest_currency(self) -> str:
+        """The currency of the latest payout; "" if the books are empty."""
+        return next(reversed(self.decimals), "")
+
     def owed(self, owner: str, currency: str) -> int:
         """Return what an owner is owed, in the units of journal.exact."""
         balance = self.balances.get(currency, {}).get(owner)
@@ -227,109 +265,131 @@ class Books:
 
     def entries_of(self, owner: str, begin: int, end: int) -> list[tuple[Transaction, Entry]]:
         """Return a slice of an owner's entries, oldest first."""
-        places = self._places.get(owner, array("I"))[2 * begin : 2 * end]
-        transactions = (self.journal[serial - 1] for serial in places[::2])
-        return [(each, each.entry(place)) for each, place in zip(transactions, places[1::2], strict=True)]
+        pairs = self._places.get(owner, array("I"))[2 * begin : 2 * end]
+        entries = []
+        for serial, place in zip(pairs[::2], pairs[1::2], strict=True):
+            transaction = self.journal[serial - 1]
+            entries.append((transaction, transaction.entry(place)))
+        return entries
 
     def apply(self, transaction: Transaction, entries: Sequence[Entry]) -> None:
         """Bring the derived state up to date with the journal's next transaction."""
         action = transaction.action
-        if action == journal.UNMATCHED:  # it must not add its currency to the books
+        if action == JournalAction.UNMATCHED:  # it must not add its currency to the books
             self.unmatched.add((transaction.payout, transaction.booking))
             return
+
         self.decimals.setdefault(transaction.currency, transaction.decimals)
-        if action in (journal.OPEN, journal.IMPORT):
+        if action in (JournalAction.OPEN, JournalAction.IMPORT):
             self.payouts[transaction.payout] = PayoutBook(transaction)
-            del self.decimals[transaction.currency]
+            del self.decimals[transaction.currency]  # the latest payout's currency comes last
             self.decimals[transaction.currency] = transaction.decimals
-        elif action == journal.DOUBT:
+        elif action == JournalAction.DOUBT:
             self.doubts.append(transaction)
             for entry in entries:
-                if entry.kind in (journal.OTHER_BALANCE, journal.UNKNOWN_BALANCE):
+                if entry.kind in (EntryKind.OTHER_BALANCE, EntryKind.UNKNOWN_BALANCE):
                     self._listed_at[entry.owner, transaction.currency] = transaction.serial
         elif transaction.payout:
-            _note(self.payouts[transaction.payout], transaction, entries)
+            _apply_to_payout(self.payouts[transaction.payout], transaction, entries)
         elif transaction.key:
             self.by_key[transaction.key] = transaction
-        if action != journal.PREPARE:
-            self._move(transaction, entries)
 
-    def _move(self, transaction: Transaction, entries: Iterable[Entry]) -> None:
+        if action != JournalAction.PREPARE:
+            self._apply_entries(transaction, entries)
+
+    def _apply_entries(self, transaction: Transaction, entries: Iterable[Entry]) -> None:
         currency = transaction.currency
-        balances, unowned = self.balances.setdefault(currency, {}), self.unowned.setdefault(currency, {})
+        balances = self.balances.setdefault(currency, {})
+        unowned = self.unowned.setdefault(currency, {})
         for place, entry in enumerate(entries):
             self._places[entry.owner].extend((transaction.serial, place))
             balance = balances.get(entry.owner)
             if balance is None:
-                balance = balances[entry.owner] = Balance(entry.owner, currency)
+                balance = Balance(entry.owner, currency)
+                balances[entry.owner] = balance
                 self.in_order.append(balance)
+
             if entry.payment:
-                self._change_payment(transaction, entry, balance.owner)
+                if entry.kind == EntryKind.DUE:
+                    self._add_payment(transaction, entry, balance.owner)
+                else:
+                    self._change_payment(transaction, entry, balance.owner)
             balance.apply(entry)
+
             if entry.owner.startswith(UNOWNED):
                 unowned[entry.owner] = balance
                 if not balance.owed:
                     del unowned[entry.owner]
 
+    def _add_payment(self, transaction: Transaction, entry: Entry, owner: str) -> None:
+        payment = BookedPayment(
+            id=entry.payment,
+            payout=transaction.payout,
+            owner=owner,
+            amount=entry.amount,
+            account=entry.account,
+            name=entry.name,
+            changed=transaction,
+        )
+        self.payments.append(payment)
+        self._by_hash[journal.hash_in(payment.id)] = payment
+
+        book = self.payouts[transaction.payout]
+        book.payments[owner] = payment
+        book.in_order.append(payment)
+        book.states[payment.state] += 1
+
     def _change_payment(self, transaction: Transaction, entry: Entry, owner: str) -> None:
         book = self.payouts[transaction.payout]
-        if entry.kind != DUE:
-            if entry.kind == journal.RETURNED:
-                payment = self.returned[owner] = book.payments[owner]
-                owed = self.owed(owner, transaction.currency)
-                payment.is_set_off = payment.would_be_set_off(transaction.action, owed)
-                payment.was_paid = payment.state == journal.PAID
-            book.take(entry, transaction)
-            return
-        payment = BookedPayment(
-            entry.payment, transaction.payout, owner, entry.amount, entry.account, entry.name, transaction
-        )
-        book.payments[owner] = self._by_hash[journal.hash_in(payment.id)] = payment
-        book.states[DUE] += 1
-        book.in_order.append(payment)
-        self.payments.append(payment)
+        if entry.kind == EntryKind.RETURNED:
+            payment = book.payments[owner]
+            owed = self.owed(owner, transaction.currency)
+            payment.is_set_off = payment.would_be_set_off(transaction.action, owed)
+            payment.was_paid = payment.state == PaymentState.PAID
+            self.returned[owner] = payment
+        book.apply_entry(entry, transaction)
 
     def contradiction(self) -> str:
         """Return where the balances and the payments disagree; "" if they agree."""
-        sums: Counter[tuple[str, str, bool]] = Counter()
+        sums: Counter[tuple[str, str, BookAccount]] = Counter()
         for book in self.payouts.values():
-            for each in book.payments.values():
-                if each.state in (*OPEN_STATES, journal.PAID):
-                    units = exact(each.amount) * (1 + len(each.overpaid))
-                    sums[each.owner, book.opened.currency, each.state == journal.PAID] += units
+            for payment in book.payments.values():
+                transfers = 1 + len(payment.overpaid)
+                units = exact(payment.amount) * transfers
+                sums[payment.owner, book.opened.currency, payment.state.account] += units
+
         for balance in self.in_order:
-            pending, paid = (sums[balance.owner, balance.currency, is_paid] for is_paid in (False, True))
-            if (balance.pending, balance.paid, balance.credited) != (
-                pending,
-                paid,
-                balance.owed + pending + paid,
-            ):
+            pending = sums[balance.owner, balance.currency, BookAccount.PENDING]
+            paid = sums[balance.owner, balance.currency, BookAccount.PAID]
+            credited = balance.owed + pending + paid
+            if balance.pending != pending or balance.paid != paid or balance.credited != credited:
                 return f"{balance} disagrees with payments of {pending} pending and {paid} paid"
         return ""
 
 
-def _note(book: PayoutBook, transaction: Transaction, entries: Sequence[Entry]) -> None:
+def _apply_to_payout(book: PayoutBook, transaction: Transaction, entries: Sequence[Entry]) -> None:
     """Note what a transaction means for its payout as a whole."""
     match transaction.action:
-        case journal.BOOK:
+        case JournalAction.BOOK:
             book.booked.append(transaction)
-        case journal.MARK:
-            book.marked, book.marking = transaction, book.to_mark(transaction)
-        case journal.UNDO:
-            book.undone, book.prepared = transaction, {}
-        case journal.CANCEL:
+        case JournalAction.MARK:
+            book.marked = transaction
+            book.marking = book.to_mark(transaction)
+        case JournalAction.UNDO:
+            book.undone = transaction
+            book.prepared = {}
+        case JournalAction.CANCEL:
             book.cancelled += 1
-        case journal.APPROVE:
+        case JournalAction.APPROVE:
             book.approved = transaction
             book.approvals.append(transaction)
-        case journal.APPROVE_PART:
+        case JournalAction.APPROVE_PART:
             book.approvals.append(transaction)
-        case journal.APPROVE_TOKEN:
+        case JournalAction.APPROVE_TOKEN:
             book.tokens.append(transaction)
-        case journal.PREPARE:
-            accounts = [(book.payments[each.owner], each.account) for each in entries]
-            book.prepared.setdefault(transaction.key, {})[transaction.page] = PreparedPage(
-                transaction.serial, accounts
-            )
-        case journal.EXPORT:
+        case JournalAction.PREPARE:
+            accounts = [(book.payments[entry.owner], entry.account) for entry in entries]
+            pages = book.prepared.setdefault(transaction.key, {})
+            pages[transaction.page] = PreparedPage(transaction.serial, accounts)
+        case JournalAction.EXPORT:
             book.complete_export(transaction)

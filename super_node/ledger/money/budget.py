@@ -24,28 +24,44 @@ _UNSORTED = "ERR the payments must be sorted by owner, and name each owner once"
 
 def check_page(ledger: Ledger, of_period: OfPeriod, sha256: str, rows: Sequence[Payment]) -> CheckedPage:
     """Return the sums of a page's payments. Raises RefusedError."""
-    plan, books = read_plan(of_period.plan), ledger.books
-    currency = plan.currency if plan else next(reversed(books.decimals), "")
+    plan = read_plan(of_period.plan)
+    currency = plan.currency if plan else ledger.books.latest_currency
     cap = exact(plan.cap) if plan and plan.cap else None
     if any(first.owner >= second.owner for first, second in pairwise(rows)):
         raise RefusedError(_UNSORTED)
-    earned = back_pay = amount = 0
+
+    total_earned = 0
+    total_back_pay = 0
+    total_amount = 0
     drawn_in = ""
     for row in rows:
         _check_payee(ledger, row)
-        units, more, paid = exact(row.earned), exact(row.back_pay), exact(row.amount)
-        if cap is not None and units > cap:
+        earned = exact(row.earned)
+        back_pay = exact(row.back_pay)
+        amount = exact(row.amount)
+        if cap is not None and earned > cap:
             raise RefusedError(f"ERR {row.owner} would earn {row.earned}, which is above the plan's cap")
-        if paid > max(0, books.owed(row.owner, currency) + units + more):
+        if amount > max(0, ledger.books.owed(row.owner, currency) + earned + back_pay):
             raise RefusedError(
                 f"ERR {row.owner} would get {row.amount}, which is more than the books owe: run the payout "
                 "again, with the release that the nodes run"
             )
-        drawn_in = currency if paid > units + more else drawn_in
-        earned, back_pay, amount = earned + units, back_pay + more, amount + paid
-    first, last = (rows[0].owner, rows[-1].owner) if rows else ("", "")
-    sums = as_decimal(earned, 0), as_decimal(back_pay, 0), as_decimal(amount, 0)
-    return CheckedPage(sha256, first, last, *sums, drawn_in)
+
+        if amount > earned + back_pay:
+            drawn_in = currency
+        total_earned += earned
+        total_back_pay += back_pay
+        total_amount += amount
+
+    return CheckedPage(
+        sha256=sha256,
+        first=rows[0].owner if rows else "",
+        last=rows[-1].owner if rows else "",
+        earned=as_decimal(total_earned, 0),
+        back_pay=as_decimal(total_back_pay, 0),
+        amount=as_decimal(total_amount, 0),
+        drawn_in=drawn_in,
+    )
 
 
 def _check_payee(ledger: Ledger, row: Payment) -> None:
@@ -62,32 +78,53 @@ def check_totals(
     ledger: Ledger, of_period: OfPeriod, pages: Sequence[CheckedPage], totals: Sums, rules: int
 ) -> None:
     """Raise RefusedError unless the totals are those of the pages, and within the plan."""
-    plan, filled = read_plan(of_period.plan), [each for each in pages if each.first]
-    if any(first.last >= second.first for first, second in pairwise(filled)):
+    pages_with_payments = [page for page in pages if page.first]
+    if any(earlier.last >= later.first for earlier, later in pairwise(pages_with_payments)):
         raise RefusedError(_UNSORTED)
-    currencies = {plan.currency} if plan else {each.drawn_in for each in pages if each.drawn_in}
-    if currencies - {totals.currency}:
+
+    plan = read_plan(of_period.plan)
+    currencies = {plan.currency} if plan else {page.drawn_in for page in pages if page.drawn_in}
+    if any(currency != totals.currency for currency in currencies):
         raise RefusedError("ERR the totals are not in the currency of the plan")
-    earned, back_pay, amount = (
-        sum(exact(getattr(each, name)) for each in pages) for name in ("earned", "back_pay", "amount")
-    )
+
+    earned = sum(exact(page.earned) for page in pages)
+    back_pay = sum(exact(page.back_pay) for page in pages)
+    amount = sum(exact(page.amount) for page in pages)
     budget = exact(totals.budget)
-    stated = exact(totals.total), exact(totals.back_pay), budget - exact(totals.remainder)
-    if stated != (amount, back_pay, earned + back_pay):
+    spent = budget - exact(totals.remainder)
+    if exact(totals.total) != amount or exact(totals.back_pay) != back_pay or spent != earned + back_pay:
         raise RefusedError("ERR the totals are not the sums of the payments")
-    most = _pools(plan) if of_period.period else 0
-    if not of_period.period and rules >= Rules.OWED_BACK_PAY:
-        most = _correctable(ledger, totals.currency, back_pay)
-    if most is not None and budget > most and of_period.period:
-        most += _unspent(ledger, totals.currency, back_pay)
-    if most is not None and budget > most:
+
+    if of_period.period:
+        is_allowed = _is_within_plan(ledger, plan, totals)
+    elif rules >= Rules.OWED_BACK_PAY:
+        is_allowed = budget <= _correctable(ledger, totals.currency, back_pay)
+    else:  # a payout of what is owed had no back pay, and so no budget
+        is_allowed = budget == 0
+    if not is_allowed:
         raise RefusedError(f"ERR the budget of {totals.budget} is more than the plan allows")
+
+
+def _is_within_plan(ledger: Ledger, plan: Plan | None, totals: Sums) -> bool:
+    """Whether a period's budget is covered by its pools, and by what earlier periods left for back pay."""
+    budget = exact(totals.budget)
+    pools = _pools(plan)
+    if pools is None or budget <= pools:
+        return True
+    return budget <= pools + _unspent(ledger, totals.currency, exact(totals.back_pay))
 
 
 def _pools(plan: Plan | None) -> int | None:
     """Return the most that a period may cost; None if the plan sets no limit."""
-    pools = [each.pool for each in plan.by_group().values()] if plan else [None]
-    return None if None in pools else sum(exact(each or "0") for each in pools)
+    if plan is None:
+        return None
+
+    total = 0
+    for budget in plan.by_group().values():
+        if budget.pool is None:
+            return None
+        total += exact(budget.pool)
+    return total
 
 
 def _unspent(ledger: Ledger, currency: str, back_pay: int) -> int:
@@ -104,11 +141,14 @@ def _unspent(ledger: Ledger, currency: str, back_pay: int) -> int:
 
 def _correctable(ledger: Ledger, currency: str, back_pay: int) -> int:
     """Return how much of this back pay the periods that were corrected after their payouts can be worth."""
-    most = 0
+    limit = 0
     for name, record in payouts_by_period(ledger).items():
-        of_period, period = record.of_period, ledger.periods.named(name)
-        is_corrected = period is not None and (period.corrected_at or 0) >= record.begun_at
-        if is_corrected and of_period and of_period.totals and of_period.totals.currency == currency:
+        period = ledger.periods.named(name)
+        if period is None or (period.corrected_at or 0) < record.begun_at:
+            continue
+
+        of_period = record.of_period
+        if of_period and of_period.totals and of_period.totals.currency == currency:
             pools = _pools(read_plan(of_period.plan))
-            most += back_pay if pools is None else pools
-    return min(most, back_pay)
+            limit += back_pay if pools is None else pools
+    return min(limit, back_pay)

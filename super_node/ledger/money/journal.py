@@ -17,49 +17,19 @@ import hashlib
 import re
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import Annotated
+from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta
 
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.field_types import Long, Time
+from super_node.ledger.money import payment_states
+from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.runtime.rules import Rules
 
-OWED, PENDING, PAID = OF_OWNER = "owed", "pending", "paid"
-BUDGET, ADJUSTMENTS, CLEARING = "budget", "adjustments", "clearing"
-
-# A payment's states. Each is also the kind of the entry that leads to it.
-DUE, EXPORTED, RETURNED, CANCELLED = "due", "exported", "returned", "cancelled"
-OPEN_STATES = DUE, EXPORTED
-ACCOUNT_OF_STATE = {DUE: PENDING, EXPORTED: PENDING, PAID: PAID, RETURNED: OWED, CANCELLED: OWED}
-# The other kinds of entry. CARRIED takes over a balance from a payout that the books did not check.
-EARNED, BACK_PAY, REVERSED, ADJUSTMENT = "earned", "back pay", "reversed", "adjustment"
-MOVED, CARRIED, PREPARED = "moved", "carried", "prepared"
-# These name a payment without changing its state: a further debit, its return, a report that moves no money,
-# and a move into the year of the bank's date.
-OVERPAID, REFUNDED, NOTED, REDATED = "overpaid", "refunded", "noted", "redated"
-REOPENED = "reopened"  # reverses a mistaken PAID: the payment is exported again, or due if no file has it
-
-# What a transaction does. OPEN, IMPORT, MARK and UNDO have no entries: they begin work that ledger/money/
-# booking.py does in the transactions BOOK, SETTLE and CANCEL.
-OPEN, IMPORT, MARK, UNDO = "open", "import", "mark", "undo"
-BOOK, SETTLE, CANCEL = "book", "settle", "cancel"
-APPROVE, PREPARE, EXPORT = "approve", "prepare", "export"
-APPROVE_PART, APPROVE_TOKEN = "approve part", "approve token"  # see ledger/money/approval.py
-ADJUST, MOVE = "adjust", "move"
-CONFIRM, TAKE_BACK, REVIVE = "confirm", "take back", "revive"  # by hand: paid, returned, and paid after all
-REOPEN = "reopen"  # by hand: not paid after all; it has the date of the transaction that it reverses
-DEBIT, REJECT, RETURN = "debit", "reject", "return"  # from a bank's reply
-REDATE = "redate"  # several that add up to nothing precede the booking that has caused them
-UNMATCHED = "unmatched"  # a booking that only the user can settle; it has no entries
 WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
-
-# The transaction of ledger/money/doubts.py, and the kinds of its entries.
-DOUBT = "doubt"
-OTHER_BALANCE, UNKNOWN_BALANCE, OTHER_ACCOUNT = "other balance", "unknown balance", "other account"
-MAYBE_SENT, MISSING_ENTRIES = "maybe sent", "missing entries"
-MAYBE_UNSENT = "maybe unsent"
 
 ENTRIES_A_PAGE = 500
 MOST_DECIMALS = 36
@@ -71,10 +41,10 @@ class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One movement. amount: a decimal above zero. payment: the id of the payment that it changes, if any.
     account: where that payment goes. name, address: its recipient, if it becomes due or is prepared."""
 
-    kind: str
+    kind: EntryKind
     owner: str
-    debit: str
-    credit: str
+    debit: BookAccount
+    credit: BookAccount
     amount: str
     payment: str = ""
     account: str = ""
@@ -84,7 +54,14 @@ class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     @property
     def lowers_owed(self) -> bool:
         """Whether the owner is owed less afterwards."""
-        return self.debit == OWED and self.credit != OWED
+        return self.debit == BookAccount.OWED and self.credit != BookAccount.OWED
+
+    @property
+    def signed_amount(self) -> str:
+        """The amount, with a minus sign if it is taken from what the owner is owed."""
+        if self.debit == BookAccount.OWED:
+            return f"-{self.amount}"
+        return self.amount
 
 
 class Booking(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, kw_only=True):
@@ -124,7 +101,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
     at: Time
     date: Time
     user: str
-    action: str
+    action: JournalAction
     currency: str
     decimals: int
     payout: str = ""
@@ -145,11 +122,13 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
         return msgspec.msgpack.decode(_split(self.content)[place], type=Entry)
 
     def head(self) -> dict[str, object]:
-        """Return the fields that replies have besides the entries."""
-        hidden = ["content", "applied_index"]
+        """Return the fields that a document of `journal` has besides the entries."""
+        fields = msgspec.structs.asdict(self)
+        del fields["content"]
+        del fields["applied_index"]
         if self.booking is None:  # as under rules 10
-            hidden.append("booking")
-        return {name: getattr(self, name) for name in self.__struct_fields__ if name not in hidden}
+            del fields["booking"]
+        return fields
 
 
 _decode = msgspec.msgpack.Decoder(list[Entry]).decode
@@ -170,8 +149,12 @@ def exact(amount: str) -> int:
 def as_decimal(units: int, decimals: int) -> str:
     """Return what exact() has read, with at least this many decimals, and with a sign below zero."""
     digits = str(abs(units)).zfill(MOST_DECIMALS + 1)
+    whole = digits[:-MOST_DECIMALS]
     fraction = digits[-MOST_DECIMALS:].rstrip("0").ljust(decimals, "0")
-    return f"{'-' * (units < 0)}{digits[:-MOST_DECIMALS]}{'.' * bool(fraction)}{fraction}"
+    sign = "-" if units < 0 else ""
+    if fraction:
+        return f"{sign}{whole}.{fraction}"
+    return f"{sign}{whole}"
 
 
 def rounded_down(units: int, decimals: int) -> int:
@@ -189,10 +172,12 @@ def decimals_of(amount: str) -> int:
     return len(amount.partition(".")[2])
 
 
-def credit(kind: str, owner: str, source: str, units: int, decimals: int) -> Entry:
-    """Return the entry that gives an owner an amount from an account of the payer, or takes it below zero."""
-    accounts = (source, OWED) if units > 0 else (OWED, source)
-    return Entry(kind, owner, *accounts, as_decimal(abs(units), decimals))
+def credit(kind: EntryKind, owner: str, source: BookAccount, units: int, decimals: int) -> Entry:
+    """Return the entry that credits an owner from an account of the payer. Negative units debit the owner."""
+    amount = as_decimal(abs(units), decimals)
+    if units > 0:
+        return Entry(kind, owner, debit=source, credit=BookAccount.OWED, amount=amount)
+    return Entry(kind, owner, debit=BookAccount.OWED, credit=source, amount=amount)
 
 
 def identifier(length: int, payout: str, detail: str | int) -> str:
@@ -204,13 +189,68 @@ def identifier(length: int, payout: str, detail: str | int) -> str:
     return f"{_readable(length, payout)}-{digest}"
 
 
-def hash_in(its_id: str) -> str:
+def hash_in(payment_or_file_id: str) -> str:
     """Return the part that identifies a payment or a file. Formats cut an id's start, and banks change its
     case."""
-    return its_id[-HASH_DIGITS:].upper()
+    return payment_or_file_id[-HASH_DIGITS:].upper()
 
 
 @lru_cache(maxsize=8)
 def _readable(length: int, payout: str) -> str:
-    words = "-".join(re.findall("[A-Za-z0-9]+", payout)) or "payout"
-    return words[: length - HASH_DIGITS - 1].rstrip("-")
+    name = "-".join(re.findall("[A-Za-z0-9]+", payout)) or "payout"
+    return name[: length - HASH_DIGITS - 1].rstrip("-")
+
+
+OPEN_STATES = payment_states.OPEN_STATES  # TRANSITIONAL
+DUE: Any = PaymentState.DUE  # TRANSITIONAL
+EXPORTED: Any = PaymentState.EXPORTED  # TRANSITIONAL
+PAID: Any = PaymentState.PAID  # TRANSITIONAL
+RETURNED: Any = PaymentState.RETURNED  # TRANSITIONAL
+CANCELLED: Any = PaymentState.CANCELLED  # TRANSITIONAL
+OWED: Any = BookAccount.OWED  # TRANSITIONAL
+PENDING: Any = BookAccount.PENDING  # TRANSITIONAL
+BUDGET: Any = BookAccount.BUDGET  # TRANSITIONAL
+ADJUSTMENTS: Any = BookAccount.ADJUSTMENTS  # TRANSITIONAL
+CLEARING: Any = BookAccount.CLEARING  # TRANSITIONAL
+EARNED: Any = EntryKind.EARNED  # TRANSITIONAL
+BACK_PAY: Any = EntryKind.BACK_PAY  # TRANSITIONAL
+REVERSED: Any = EntryKind.REVERSED  # TRANSITIONAL
+ADJUSTMENT: Any = EntryKind.ADJUSTMENT  # TRANSITIONAL
+MOVED: Any = EntryKind.MOVED  # TRANSITIONAL
+CARRIED: Any = EntryKind.CARRIED  # TRANSITIONAL
+REOPENED: Any = EntryKind.REOPENED  # TRANSITIONAL
+PREPARED: Any = EntryKind.PREPARED  # TRANSITIONAL
+OVERPAID: Any = EntryKind.OVERPAID  # TRANSITIONAL
+REFUNDED: Any = EntryKind.REFUNDED  # TRANSITIONAL
+NOTED: Any = EntryKind.NOTED  # TRANSITIONAL
+REDATED: Any = EntryKind.REDATED  # TRANSITIONAL
+OTHER_BALANCE: Any = EntryKind.OTHER_BALANCE  # TRANSITIONAL
+UNKNOWN_BALANCE: Any = EntryKind.UNKNOWN_BALANCE  # TRANSITIONAL
+OTHER_ACCOUNT: Any = EntryKind.OTHER_ACCOUNT  # TRANSITIONAL
+MAYBE_SENT: Any = EntryKind.MAYBE_SENT  # TRANSITIONAL
+MAYBE_UNSENT: Any = EntryKind.MAYBE_UNSENT  # TRANSITIONAL
+MISSING_ENTRIES: Any = EntryKind.MISSING_ENTRIES  # TRANSITIONAL
+OPEN: Any = JournalAction.OPEN  # TRANSITIONAL
+IMPORT: Any = JournalAction.IMPORT  # TRANSITIONAL
+MARK: Any = JournalAction.MARK  # TRANSITIONAL
+UNDO: Any = JournalAction.UNDO  # TRANSITIONAL
+BOOK: Any = JournalAction.BOOK  # TRANSITIONAL
+SETTLE: Any = JournalAction.SETTLE  # TRANSITIONAL
+CANCEL: Any = JournalAction.CANCEL  # TRANSITIONAL
+APPROVE: Any = JournalAction.APPROVE  # TRANSITIONAL
+APPROVE_PART: Any = JournalAction.APPROVE_PART  # TRANSITIONAL
+APPROVE_TOKEN: Any = JournalAction.APPROVE_TOKEN  # TRANSITIONAL
+PREPARE: Any = JournalAction.PREPARE  # TRANSITIONAL
+EXPORT: Any = JournalAction.EXPORT  # TRANSITIONAL
+ADJUST: Any = JournalAction.ADJUST  # TRANSITIONAL
+MOVE: Any = JournalAction.MOVE  # TRANSITIONAL
+CONFIRM: Any = JournalAction.CONFIRM  # TRANSITIONAL
+TAKE_BACK: Any = JournalAction.TAKE_BACK  # TRANSITIONAL
+REVIVE: Any = JournalAction.REVIVE  # TRANSITIONAL
+REOPEN: Any = JournalAction.REOPEN  # TRANSITIONAL
+DEBIT: Any = JournalAction.DEBIT  # TRANSITIONAL
+REJECT: Any = JournalAction.REJECT  # TRANSITIONAL
+RETURN: Any = JournalAction.RETURN  # TRANSITIONAL
+REDATE: Any = JournalAction.REDATE  # TRANSITIONAL
+UNMATCHED: Any = JournalAction.UNMATCHED  # TRANSITIONAL
+DOUBT: Any = JournalAction.DOUBT  # TRANSITIONAL

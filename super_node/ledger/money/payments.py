@@ -7,9 +7,10 @@ needs none has the same bytes as in 0.9.0, and that release can read it.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from enum import StrEnum
 from functools import cache
 from operator import attrgetter
-from typing import Annotated, Any, Literal, Self, TypeVar
+from typing import Annotated, Any, Self, TypeVar
 
 import msgspec
 from msgspec import Meta
@@ -31,6 +32,17 @@ _Row = TypeVar("_Row", bound=msgspec.Struct)
 ROWS_A_PAGE = 500
 MAX_NOTE = 400  # characters of Share.corrections
 UNOWNED = "service:"  # with a follower's id, the payee of a follower that has no owner
+
+
+class HoldReason(StrEnum):
+    """Why an owner's whole amount is carried to the next payout."""
+
+    NOT_HELD = ""
+    NO_ACCOUNT = "no account"
+    BELOW_MINIMUM = "below minimum"
+
+
+_LooseHoldReason: Any = HoldReason  # TRANSITIONAL
 
 
 class _Fields(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, omit_defaults=True):
@@ -114,7 +126,7 @@ class Payment(_Fields, frozen=True, kw_only=True):
     carried_in: Money
     amount: Money
     carried: Money
-    held: Literal["", "no account", "below minimum"]
+    held: _LooseHoldReason
     debt: Annotated[Money, Rules.BOOKS] = "0"
 
 
@@ -135,9 +147,11 @@ class Sums(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknown_f
     @property
     def withheld(self) -> str:
         """The amount that repays debts; "" if there is none."""
-        used = sum(map(exact, (self.total, self.carried, self.remainder)))
-        units = exact(self.budget) + exact(self.carried_in) - used
-        return as_decimal(units, decimals_of(self.total)) if units else ""
+        available = exact(self.budget) + exact(self.carried_in)
+        used = exact(self.total) + exact(self.carried) + exact(self.remainder)
+        if available == used:
+            return ""
+        return as_decimal(available - used, decimals_of(self.total))
 
 
 class Page(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
@@ -149,11 +163,14 @@ class Page(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
 
     def pack(self) -> bytes:
         """Return the page as the ledger keeps it, without the names of the fields."""
-        tables = _packed(Line, self.lines), _packed(BackPay, self.back_pay), _packed(Payment, self.payments)
-        for at, line in enumerate(self.lines):
+        lines = _packed(Line, self.lines)
+        for position, line in enumerate(self.lines):
             if line.weight_ms > MAX_LONG:  # msgpack cannot hold it
-                row = tables[0][at]
-                tables[0][at] = (*row[:_WEIGHT_MS], str(line.weight_ms), *row[_WEIGHT_MS + 1 :])
+                values = list(lines[position])
+                values[_WEIGHT_MS] = str(line.weight_ms)
+                lines[position] = tuple(values)
+
+        tables = (lines, _packed(BackPay, self.back_pay), _packed(Payment, self.payments))
         return bytes(memoryview(msgspec.msgpack.encode(tables)))
 
     @staticmethod
@@ -162,33 +179,50 @@ class Page(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
         lines, back_pay, payments = msgspec.msgpack.decode(content)
         for row in lines:
             row[_WEIGHT_MS] = int(row[_WEIGHT_MS])
-        return Page(_rows(Line, lines), _rows(BackPay, back_pay), _rows(Payment, payments))
+        return Page(_rows(Line, lines), _rows(BackPay, back_pay), _payment_rows(payments))
 
     @staticmethod
     def unpack_payments(content: bytes) -> tuple[Payment, ...]:
         """Return only the payments of a packed page, which is faster."""
-        return _rows(Payment, _last_table(content)[2])
+        return _payment_rows(_last_table(content)[2])
 
 
 _last_table = msgspec.msgpack.Decoder(tuple[msgspec.Raw, msgspec.Raw, list[list[Any]]]).decode
 _WEIGHT_MS = Line.__struct_fields__.index("weight_ms")
+_HELD = Payment.__struct_fields__.index("held")
+_HOLD_REASONS = {reason.value: reason for reason in HoldReason}  # faster than a call of the enum
 
 
 @cache
 def _layout(kind: type[msgspec.Struct]) -> tuple[list[str], tuple[Any, ...]]:
     """Return the names of a packed row's fields, those with defaults last, and these defaults."""
-    fields = sorted(msgspec.structs.fields(kind), key=lambda each: not each.required)
-    return [each.name for each in fields], tuple(each.default for each in fields if not each.required)
+    required = [field for field in msgspec.structs.fields(kind) if field.required]
+    optional = [field for field in msgspec.structs.fields(kind) if not field.required]
+    names = [field.name for field in required + optional]
+    return names, tuple(field.default for field in optional)
 
 
 def _packed(kind: type[_Row], rows: Sequence[_Row]) -> list[tuple[Any, ...]]:
+    """Return each row's values. The optional fields are left out if all of them have their defaults."""
     names, defaults = _layout(kind)
     required = len(names) - len(defaults)
-    packed = map(attrgetter(*names), rows)
-    trimmed = [each[:required] if each[required:] == defaults else each for each in packed]
-    if kind is Line:  # without a correction, a line must have the bytes of rules 10
-        return [each[:-2] if each[-2:] == ("", 0) else each for each in trimmed]
-    return trimmed
+    values_of = attrgetter(*names)
+
+    packed = []
+    for row in rows:
+        values = values_of(row)
+        if values[required:] == defaults:
+            values = values[:required]
+        elif kind is Line and values[-2:] == ("", 0):
+            values = values[:-2]  # without a correction, a line must have the bytes of rules 10
+        packed.append(values)
+    return packed
+
+
+def _payment_rows(rows: list[list[Any]]) -> tuple[Payment, ...]:
+    for row in rows:
+        row[_HELD] = _HOLD_REASONS[row[_HELD]]
+    return _rows(Payment, rows)
 
 
 def _rows(kind: type[_Row], rows: list[list[Any]]) -> tuple[_Row, ...]:

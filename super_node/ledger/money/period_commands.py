@@ -5,31 +5,44 @@ from __future__ import annotations
 from collections.abc import Collection
 from functools import partial
 from itertools import pairwise
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
-from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments
-from super_node.ledger.arguments import integer
+from super_node.ledger.arguments import (
+    Cursor,
+    integer_named,
+    json_named,
+)
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import MAX_FOLLOWERS, OUTSIDE, Follower
 from super_node.ledger.field_types import LAST_MS
+from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.measurement.interruptions import interruptions_of
+from super_node.ledger.measurement.uptime import describe_reason
 from super_node.ledger.money.payments import Share, Unsigned
+from super_node.ledger.money.period_replies import ListedPeriod, PeriodsPage, ShareOutage, SharesPage
 from super_node.ledger.money.periods import ALL_KEPT, MAX_KEPT, MIN_KEPT, MOST_LISTED, Period
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
-from super_node.ledger.notification import notices
+from super_node.ledger.notification.notice_kinds import (
+    ExpiredNotice,
+    ExpiringNotice,
+)
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 WARNED_PERIODS = 7  # before an unpaid period expires
 # The work of one entry or page. A follower counts 1, and _HEAVY more if it is cut or read.
-_WORK, _HEAVY, _OUTAGE = 10_000, 25, 5
+_WORK = 10_000
+_HEAVY = 25
+_OUTAGE = 5  # for each listed outage
 
-_internal = partial(command, kind=WRITE, on=Ledger, group="internal", rules=Rules.PERIODS)
-_read = partial(command, kind=READ, on=Ledger, group="rewards", rules=Rules.PERIODS, nested=False, slow=True)
+_internal = partial(handler, kind=WRITE, group="internal", rules=Rules.PERIODS)
+_read = partial(handler, kind=READ, group="rewards", rules=Rules.PERIODS, nested=False, slow=True)
 
 
 class Planned(msgspec.Struct, frozen=True, gc=False):
@@ -46,64 +59,91 @@ class Planned(msgspec.Struct, frozen=True, gc=False):
         return cls(period.name, period.until, period.zone, period.length_ms)
 
 
-@_internal("~PERIODS number periods_json", words=3, help="Plans the running period and those that follow it")
-def plan(ledger: Ledger, context: Context, words: Words) -> Reply:
+_PeriodNumber = Annotated[int, integer_named("number", low=0)]
+_Calendar = Annotated[list[Planned], json_named("periods", list[Planned])]
+
+
+@_internal("~PERIODS number periods_json", help="Plans the running period and those that follow it")
+def plan(ledger: Ledger, context: Context, number: _PeriodNumber, calendar: _Calendar) -> Reply:
     """number: of the running period, which keeps its beginning, and its name unless the ledger is unused.
     The first period begins when the ledger began to count time."""
-    number, planned = integer(words[1], "number", low=0), arguments.json(words[2], list[Planned], "periods")
-    periods = ledger.periods
-    ended, replaced = periods.in_order[:number], periods.in_order[number:]
-    names = [each.name for each in ended] + [each.name for each in planned]
-    ends = [context.at_ms, *(each.until for each in planned)]
-    may_rename = context.rules >= Rules.FIRST_CALENDAR and ledger.is_unused
-    if (
-        number != periods.number_at(context.at_ms)
-        or len(planned) < max(len(replaced), 1)
-        or len(set(names)) < len(names)
-        or any(first >= second for first, second in pairwise(ends))
-        or (replaced and replaced[0].name != planned[0].name and not may_rename)
-    ):
+    if not _continues_periods(ledger, context, number, calendar):
         raise RefusedError("ERR these periods do not continue those that have ended")
     ledger.policy_in_force()
     ledger.note_gap(context)
+
+    ended = ledger.periods.in_order[:number]
+    replaced = ledger.periods.in_order[number:]
     begins_at = ended[-1].until if ended else ledger.timeline.began
-    for at, each in enumerate(planned):
-        known = replaced[at] if at < len(replaced) else None
-        if known is None or (known.begins_at, Planned.of(known)) != (begins_at, each):
-            new = Period(
-                number=number + at,
+    for offset, planned in enumerate(calendar):
+        before = replaced[offset] if offset < len(replaced) else None
+        if before is None or before.begins_at != begins_at or Planned.of(before) != planned:
+            period = Period(
+                number=number + offset,
+                name=planned.name,
                 begins_at=begins_at,
-                planned_at=known.planned_at if known else context.at_ms,
+                until=planned.until,
+                zone=planned.zone,
+                length_ms=planned.length_ms,
+                planned_at=before.planned_at if before else context.at_ms,
                 applied_index=context.index,
-                **msgspec.structs.asdict(each),
             )
-            ledger.put_period(new, context)
-        begins_at = each.until
+            ledger.put_period(period, context)
+        begins_at = planned.until
     return OK
+
+
+def _continues_periods(ledger: Ledger, context: Context, number: int, calendar: list[Planned]) -> bool:
+    """Whether a calendar may replace the periods from this number on."""
+    if number != ledger.periods.number_at(context.at_ms):
+        return False
+    ended = ledger.periods.in_order[:number]
+    replaced = ledger.periods.in_order[number:]
+    if not calendar or len(calendar) < len(replaced):
+        return False
+
+    names = [period.name for period in ended] + [planned.name for planned in calendar]
+    if len(set(names)) < len(names):
+        return False
+    ends = [context.at_ms] + [planned.until for planned in calendar]
+    if any(earlier >= later for earlier, later in pairwise(ends)):
+        return False
+
+    if replaced and replaced[0].name != calendar[0].name:
+        return context.rules >= Rules.FIRST_CALENDAR and ledger.is_unused
+    return True
 
 
 def due_closing(ledger: Ledger, at_ms: int) -> Period | None:
     """Return the period to close: it has ended, and every follower has had a turn since."""
-    period, intervals = ledger.periods.closing(at_ms), ledger.intervals
+    period = ledger.periods.closing(at_ms)
+    intervals = ledger.intervals
     if period is None or ledger.policy is None or not intervals.closed or intervals.unfinished:
         return None
-    oldest, newest = next(iter(intervals.closed)), next(reversed(intervals.closed))
+
+    oldest = next(iter(intervals.closed))
+    newest = next(reversed(intervals.closed))
     first = intervals.closed.get(newest - ledger.policy.turn_every + 1, intervals.closed[oldest])
     return period if first.closed_at >= period.until else None
 
 
-@_internal("~FINISH number", words=2, help="Closes a period for the next followers that no turn has cut")
-def finish(ledger: Ledger, context: Context, words: Words) -> Reply:
+@_internal("~FINISH number", help="Closes a period for the next followers that no turn has cut")
+def finish(ledger: Ledger, context: Context, number: _PeriodNumber) -> Reply:
     """The ledger keeps how far it got, so any leader may continue."""
-    number, periods, followers = integer(words[1], "number", low=0), ledger.periods, ledger.followers.in_order
+    periods = ledger.periods
     period = periods.closing(context.at_ms)
     if period is None or period.number != number:
         raise RefusedError(f"ERR period {number} is not closing")
+
+    followers = ledger.followers.in_order
     work = 0
     while periods.swept < len(followers) and work < _WORK:
-        work += 1 + _HEAVY * _finish_follower(ledger, context, followers[periods.swept], period)
+        work += 1
+        if _finish_follower(ledger, context, followers[periods.swept], period):
+            work += _HEAVY
         periods.swept += 1
     ledger.events.worked_on += work // _HEAVY
+
     if periods.swept == len(followers):
         periods.swept = 0
         ledger.put_period(period, context, closed_at=context.at_ms)
@@ -130,32 +170,40 @@ def _finish_follower(ledger: Ledger, context: Context, follower: Follower, perio
 
 def _expire(ledger: Ledger, context: Context) -> None:
     """Drop the figures of the oldest periods beyond the bound. Each follower forgets them at its next cut."""
-    most = min(max(ALL_KEPT // max(len(ledger.followers.in_order), 1), MIN_KEPT), MAX_KEPT)
-    kept = [each for each in ledger.periods.in_order[: ledger.periods.closed] if not each.expired_at]
+    followers = max(len(ledger.followers.in_order), 1)
+    limit = min(max(ALL_KEPT // followers, MIN_KEPT), MAX_KEPT)
+    closed = ledger.periods.in_order[: ledger.periods.closed]
+    kept = [period for period in closed if not period.expired_at]
     payouts = payouts_by_period(ledger)
-    for period in kept[:-most]:
+
+    for period in kept[:-limit]:
         payout = payouts.get(period.name)
         if payout and (payout.complete_at is None or payout.undone is not None):
             continue
         ledger.put_period(period, context, expired_at=context.at_ms)
         if payout is None:
-            ledger.audit(context, "period.expire", {"period": period.name, "kept": most}, None)
-            ledger.notices.add(context, notices.EXPIRED, period.name, most)
+            ledger.audit(context, AuditAction.PERIOD_EXPIRE, {"period": period.name, "kept": limit}, None)
+            ledger.notices.announce(context, ExpiredNotice(period=period.name, periods_kept=limit))
             ledger.events.cluster(f"expired period {period.name}, which was never paid")
+
     if context.rules >= Rules.OLD_PERIODS:
-        _warn_of_expiry(ledger, context, kept[-most:], most, payouts)
+        _warn_of_expiry(ledger, context, kept[-limit:], limit, payouts)
 
 
 def _warn_of_expiry(
-    ledger: Ledger, context: Context, kept: list[Period], most: int, payouts: Collection[str]
+    ledger: Ledger, context: Context, kept: list[Period], limit: int, payouts: Collection[str]
 ) -> None:
     """Name the oldest unpaid period if it expires soon. A cluster that only counts points gets no warning.
 
     payouts: the names of the periods that have a payout."""
-    for left, period in enumerate(kept[:-1], most - len(kept) + 1):  # nobody could pay the newest yet
-        has_plan = (change := ledger.plans.at(period.begins_at)) is not None and change.plan
-        if left <= WARNED_PERIODS and period.name not in payouts and (has_plan or payouts):
-            ledger.notices.add(context, notices.EXPIRING, period.name, left)
+    payable = kept[:-1]  # nobody could pay the newest period yet
+    for periods_left, period in enumerate(payable, start=limit - len(kept) + 1):
+        if periods_left > WARNED_PERIODS or period.name in payouts:
+            continue
+        change = ledger.plans.at(period.begins_at)
+        has_plan = change is not None and change.plan != ""
+        if has_plan or payouts:
+            ledger.notices.announce(context, ExpiringNotice(period=period.name, periods_left=periods_left))
             return
 
 
@@ -174,84 +222,118 @@ def readable_period(ledger: Ledger, context: Context, raw: bytes) -> Period:
     return period
 
 
+_BegunPeriod = Annotated[Period, WithLedger(_begun_period)]
+ReadablePeriod = Annotated[Period, WithLedger(readable_period)]
+
+
 @_read(
     "PERIOD LIST",
-    words=2,
+    as_json=True,
     reach=Reach.FLEET,
     help="Returns the last 1000 pay periods as JSON, newest first",
 )
-def list_periods(ledger: Ledger, context: Context, _words: Words) -> Reply:
-    return _listed(ledger, context, ledger.periods.begun(context.at_ms))
+def list_periods(ledger: Ledger, context: Context) -> PeriodsPage:
+    return _periods_page(ledger, context, ledger.periods.begun(context.at_ms))
 
 
 @_read(
     "PERIOD BEFORE period",
-    words=3,
+    as_json=True,
     reach=Reach.FLEET,
     rules=Rules.OLD_PERIODS,
     granted_with="period|list",
     help="Continues PERIOD LIST with the 1000 periods before this one",
 )
-def list_earlier_periods(ledger: Ledger, context: Context, words: Words) -> Reply:
-    period = _begun_period(ledger, context, words[2])
-    return _listed(ledger, context, ledger.periods.in_order[: period.number])
+def list_earlier_periods(ledger: Ledger, context: Context, period: _BegunPeriod) -> PeriodsPage:
+    return _periods_page(ledger, context, ledger.periods.in_order[: period.number])
 
 
-def _listed(ledger: Ledger, context: Context, periods: list[Period]) -> bytes:
+def _periods_page(ledger: Ledger, context: Context, periods: list[Period]) -> PeriodsPage:
     payouts = payouts_by_period(ledger)
-    listed = [
-        {
-            "period": each.name,
-            "from": each.begins_at,
-            "until": each.until,
-            "zone": each.zone,
-            "length_ms": each.length_ms,
-            "state": each.state(context.at_ms),
-            "corrected_at": each.corrected_at,
-            "payout": payouts[each.name].name if each.name in payouts else None,
-        }
-        for each in reversed(periods[-MOST_LISTED:])
-    ]
-    return msgspec.json.encode({"periods": listed})
+    page = []
+    for period in reversed(periods[-MOST_LISTED:]):
+        payout = payouts.get(period.name)
+        listed = ListedPeriod(
+            name=period.name,
+            begins_at=period.begins_at,
+            until=period.until,
+            zone=period.zone,
+            length_ms=period.length_ms,
+            state=period.state(context.at_ms),
+            corrected_at=period.corrected_at,
+            payout=payout.name if payout else None,
+        )
+        page.append(listed)
+    return PeriodsPage(periods=page)
 
 
 @_read(
     "PERIOD SHARES period cursor [OUTAGES] [FULL]",
-    words=(4, 6),
     reach=Reach.FLEET,
     help="Returns the time and points of the next followers in a period as JSON, by owner",
 )
-def list_shares(ledger: Ledger, context: Context, words: Words) -> Reply:
+def list_shares(
+    ledger: Ledger,
+    context: Context,
+    period: ReadablePeriod,
+    cursor: Cursor,
+    *,
+    outages: bool = False,
+    full: bool = False,
+) -> bytes:
     """The cursor is a place in join order. The cluster's members are left out."""
-    reader = PeriodReader(ledger, readable_period(ledger, context, words[2]))
-    cursor, followers = integer(words[3], "cursor", low=0), ledger.followers.in_order
-    given = arguments.options(words[4:], (), ("outages", "full"))
-    with_outages, full = "outages" in given, "full" in given
-    shares: list[Share] = []
-    outages: list[dict[str, Any]] = []
+    reader = PeriodReader(ledger, period)
+    followers = ledger.followers.in_order
+    only_owner = context.actor.owner
+
+    listed_shares: list[Share] = []
+    listed_outages: list[ShareOutage] = []
     interruptions: dict[str, list[tuple[int, int]]] = {}
-    work, own = 0, context.actor.owner
-    while cursor < len(followers) and work + _OUTAGE * len(outages) < _WORK:
-        follower, cursor, work = followers[cursor], cursor + 1, work + _HEAVY
+    work = 0
+    while cursor < len(followers) and work + _OUTAGE * len(listed_outages) < _WORK:
+        follower = followers[cursor]
+        cursor += 1
+        work += _HEAVY
         if follower.kind != OUTSIDE:
             continue
-        found_shares = reader.shares(follower, reader.measured(follower), full=full)
-        if own:  # a correction may name another owner
-            found_shares = [replace(each, corrections="") for each in found_shares if each.owner == own]
-        shares += found_shares
+
+        shares = reader.shares(follower, reader.measured(follower), full=full)
+        if only_owner:  # a correction may name another owner
+            shares = [replace(share, corrections="") for share in shares if share.owner == only_owner]
+        listed_shares += shares
         work += _HEAVY * len(ledger.corrections.of(follower.id))
-        if with_outages and any(each.down_ms for each in found_shares):
-            figures = reader.figures(follower)
-            found = ((owner, each) for owner, each in reader.outages(follower, figures) if own in ("", owner))
-            outages += [{"follower": follower.id, "owner": owner, **each.shown()} for owner, each in found]
-            if follower.interruptions and not own:
+
+        if outages and any(share.down_ms for share in shares):
+            listed_outages += _share_outages(reader, follower, only_owner)
+            if follower.interruptions and not only_owner:
                 interruptions[follower.id] = interruptions_of(follower)
-    page: dict[str, Any] = {"cursor": cursor if cursor < len(followers) else None, "total": len(followers)}
-    page["shares"] = [each.for_0_10() for each in shares]
-    if corrected := [each for each in shares if each.corrections or each.corrected_points]:
-        page["corrected"] = corrected
-    if with_outages:
-        page["outages"] = outages
-    if interruptions:
-        page["interruptions"] = interruptions
-    return msgspec.json.encode(page)
+
+    page = SharesPage(
+        cursor=cursor if cursor < len(followers) else None,
+        total=len(followers),
+        shares=[share.for_0_10() for share in listed_shares],
+        corrected=[share for share in listed_shares if share.corrections or share.corrected_points],
+        outages=listed_outages if outages else (),
+        interruptions=interruptions,
+    )
+    return msgspec.json.encode(page)  # not as_json: FULL selects a share's fields, and the rules do not
+
+
+def _share_outages(reader: PeriodReader, follower: Follower, only_owner: str) -> list[ShareOutage]:
+    """Return a follower's outages in the period. only_owner: "" for those of all its owners."""
+    outages = []
+    for owner, outage in reader.outages(follower, reader.figures(follower)):
+        if only_owner and owner != only_owner:
+            continue
+        assert outage.until is not None  # the reader clips a running outage
+        code, reason = describe_reason(outage.reason)
+        listed = ShareOutage(
+            follower=follower.id,
+            owner=owner,
+            begins_at=outage.begins_at,
+            until=outage.until,
+            code=code,
+            reason=reason,
+        )
+        outages.append(listed)
+    return outages

@@ -11,13 +11,23 @@ from typing import Literal
 
 import msgspec
 
-from super_node.ledger.field_types import Long, Spans, Time
+from super_node.ledger.field_types import Long, OpenEnum, Spans, Time
 
 Unit = Literal["month", "week", "day"]
 
 MOST_LISTED = 1000  # periods or payouts in one reply
-MAX_KEPT, MIN_KEPT = 100, 2  # closed periods whose figures the ledger keeps
+MAX_KEPT = 100  # closed periods whose figures the ledger keeps
+MIN_KEPT = 2
 ALL_KEPT = 2_000_000  # periods × followers, within those two bounds
+
+
+class PeriodState(OpenEnum):
+    """The state of a period that has begun."""
+
+    RUNNING = "running"
+    CLOSING = "closing"  # it has ended, but some followers' figures are not complete yet
+    CLOSED = "closed"
+    EXPIRED = "expired"  # the ledger has dropped its figures
 
 
 class Period(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="period", kw_only=True):
@@ -35,16 +45,20 @@ class Period(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="period
     expired_at: Time | None = None  # when the ledger dropped its figures
     applied_index: Long
 
-    def state(self, at_ms: int) -> str:
-        """Return `running`, `closing`, `closed` or `expired`, for a period that has begun."""
+    def state(self, at_ms: int) -> PeriodState:
+        """Return the state of a period that has begun."""
         if self.closed_at is None:
-            return "running" if at_ms < self.until else "closing"
-        return "expired" if self.expired_at else "closed"
+            return PeriodState.RUNNING if at_ms < self.until else PeriodState.CLOSING
+        return PeriodState.EXPIRED if self.expired_at else PeriodState.CLOSED
 
 
 def unit_of(period_name: str) -> Unit:
     """Return a period's unit, as payouts.period names it: month, week or day."""
-    return "week" if "W" in period_name else "day" if period_name.count("-") == 2 else "month"
+    if "W" in period_name:
+        return "week"
+    if period_name.count("-") == 2:
+        return "day"
+    return "month"
 
 
 class Periods:
@@ -85,8 +99,9 @@ class Periods:
 
     def overlapping(self, spans: Spans) -> list[Period]:
         """Return the periods from the first of these spans to the last, except those that have expired."""
-        first, last = self.number_at(spans[0][0]), self.number_at(spans[-1][1] - 1)
-        return [each for each in self.in_order[first : last + 1] if not each.expired_at]
+        first = self.number_at(spans[0][0])
+        last = self.number_at(spans[-1][1] - 1)
+        return [period for period in self.in_order[first : last + 1] if not period.expired_at]
 
     def begun(self, at_ms: int) -> list[Period]:
         """Return the periods that have begun at a moment, oldest first."""
@@ -98,8 +113,11 @@ class Periods:
 
     def named(self, name: str) -> Period | None:
         """Return the period with this name."""
-        number = self._numbers.get(name, len(self.in_order))
-        return next((each for each in self.in_order[number : number + 1] if each.name == name), None)
+        number = self._numbers.get(name)
+        if number is None or number >= len(self.in_order):
+            return None
+        period = self.in_order[number]
+        return period if period.name == name else None
 
     def put(self, period: Period) -> None:
         """Add the next period, or replace the one with its number."""
@@ -111,6 +129,6 @@ class Periods:
 
     def restored(self) -> None:
         """Make what a snapshot leaves out."""
-        self.ends = [each.until for each in self.in_order]
-        self._numbers = {each.name: number for number, each in enumerate(self.in_order)}
-        self.closed = sum(each.closed_at is not None for each in self.in_order)
+        self.ends = [period.until for period in self.in_order]
+        self._numbers = {period.name: number for number, period in enumerate(self.in_order)}
+        self.closed = sum(1 for period in self.in_order if period.closed_at is not None)

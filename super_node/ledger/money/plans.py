@@ -7,13 +7,23 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from super_node.ledger.field_types import Long, Time
+from super_node.ledger.field_types import Long, OpenEnum, Time
 from super_node.ledger.money.payments import Money, Text
 from super_node.ledger.money.periods import Periods, Unit
 
 MAX_PLAN_BYTES = 16_384
-FROM_CONFIG, FROM_COMMAND = "config.yaml", "plan set"
 CONFIG_USER = "(config.yaml)"  # in the audit trail
+
+
+class PlanSource(OpenEnum):
+    """Where a plan was set."""
+
+    CONFIG = "config.yaml"
+    COMMAND = "plan set"
+
+
+FROM_CONFIG = PlanSource.CONFIG  # TRANSITIONAL
+FROM_COMMAND = PlanSource.COMMAND  # TRANSITIONAL
 
 
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -37,7 +47,9 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 
     `pool`, `minimum` and `cap` have all of the currency's decimals. `rate` may have more, and like the steps
     has no trailing zeros. `steps` are in ascending order; without steps, the factor is the uptime.
-    The JSON has `budgets` and `cap` only if they are used, so 0.9.0 can read every other plan."""
+    The JSON has `budgets` and `cap` only if they are used, so 0.9.0 can read every other plan.
+
+    Each field is also the shared setting `payouts.FIELD`. The ledger has no other list of a plan's keys."""
 
     currency: Text
     decimals: Annotated[int, Meta(ge=0, le=36)]
@@ -52,8 +64,14 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 
     def by_group(self) -> dict[str, Budget]:
         """Return all budgets. If the plan has only those of groups, the other services share nothing."""
-        pool = "0" if self.budgets and self.pool is None and self.rate is None else self.pool
-        return {each.group: each for each in (Budget("", pool, self.rate, self.steps), *(self.budgets or ()))}
+        pool = self.pool
+        if self.budgets and self.pool is None and self.rate is None:
+            pool = "0"
+
+        budgets = {"": Budget(group="", pool=pool, rate=self.rate, steps=self.steps)}
+        for budget in self.budgets or ():
+            budgets[budget.group] = budget
+        return budgets
 
 
 def read_plan(text: str) -> Plan | None:
@@ -78,13 +96,14 @@ class PlanFile(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True
 
 
 class PlanChange(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="plan"):
-    """A plan and the beginning of its first period: a document of `plans`. source: FROM_CONFIG or
-    FROM_COMMAND. unit, plan, approval: as in PlanFile."""
+    """A plan and the beginning of its first period: a document of `plans`.
+
+    unit, plan, approval: as in PlanFile."""
 
     serial: int
     at: Time
     user: str
-    source: str
+    source: PlanSource
     period: str
     begins_at: Time = msgspec.field(name="from")
     unit: Unit
@@ -112,12 +131,14 @@ class Plans:
     def beginning(self, change: PlanChange) -> int:
         """Return when a change begins to apply. A new time zone moves its first period."""
         period = self._periods.named(change.period)
-        return period.begins_at if period and 0 < self.by_name_since < period.until else change.begins_at
+        if period is not None and 0 < self.by_name_since < period.until:
+            return period.begins_at
+        return change.begins_at
 
     def at(self, at_ms: int) -> PlanChange | None:
         """Return the change that applies at a moment. A plan lasts until a plan with a later beginning."""
-        begun = (each for each in self.changes if self.beginning(each) <= at_ms)
-        return max(begun, key=lambda each: (self.beginning(each), each.serial), default=None)
+        begun = (change for change in self.changes if self.beginning(change) <= at_ms)
+        return max(begun, key=lambda change: (self.beginning(change), change.serial), default=None)
 
     def pays_for_time(self, at_ms: int) -> bool:
         """Whether a plan is in force under which points do not affect money."""
@@ -128,4 +149,7 @@ class Plans:
     @property
     def configured(self) -> PlanFile:
         """The latest file that a majority of the members has had under rules 10."""
-        return next((each.file for each in reversed(self.changes) if each.source == FROM_CONFIG), PlanFile())
+        for change in reversed(self.changes):
+            if change.source == PlanSource.CONFIG:
+                return change.file
+        return PlanFile()

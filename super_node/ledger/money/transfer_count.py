@@ -14,30 +14,54 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable
-from typing import Literal, NamedTuple
+from enum import StrEnum
+from typing import NamedTuple
 
 import msgspec
 
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.money import journal
-from super_node.ledger.money.journal import DEBIT, REJECT, RETURN, Booking
+from super_node.ledger.money.journal import Booking
+from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
+from super_node.ledger.money.payment_states import (
+    OPEN_STATES,
+    PaymentState,
+)
 
 _STATEMENT = "camt.053"  # the only message that has all bookings of its days
-Cause = Literal["duplicate", "references", "undated", "by hand"]
+
+# The two directions of a booking.
+DEBIT = JournalAction.DEBIT
+RETURN = JournalAction.RETURN
+
+_BY_HAND = (JournalAction.CONFIRM, JournalAction.SETTLE, JournalAction.REVIVE, JournalAction.TAKE_BACK)
+
+
+class DifferenceCause(StrEnum):
+    """Why the bank's reports may differ from the books."""
+
+    DUPLICATE = "duplicate"
+    REFERENCES = "references"
+    UNDATED = "undated"
+    BY_HAND = "by hand"
+
+
+class _DatedReport(NamedTuple):
+    date: int
+    booking: Booking
 
 
 class Event(msgspec.Struct, frozen=True, gc=False):
     """A transaction in a payment's history. One of MONEY RECONCILE, or by hand, has no booking."""
 
-    action: str
+    action: JournalAction
     date: int
     booking: Booking | None = None
 
 
-class Step(NamedTuple):
+class ReportEffect(NamedTuple):
     """What a booking changes. kind: of its entry. redated: the transfers that each date gains or loses."""
 
-    kind: str
+    kind: EntryKind
     redated: dict[int, int]
 
 
@@ -45,7 +69,7 @@ class Difference(NamedTuple):
     """How many more transfers than the books the bank may have made, and why that is not decided."""
 
     transfers: int
-    cause: Cause
+    cause: DifferenceCause
 
 
 class TransferCount:
@@ -53,12 +77,12 @@ class TransferCount:
 
     def __init__(self, history: Iterable[Event]) -> None:
         self.history: list[Event] = []
-        self._booked: dict[str, list[int]] = {DEBIT: [], RETURN: []}  # dates
-        self._anticipated: dict[str, list[int]] = {DEBIT: [], RETURN: []}
+        self._booked: dict[JournalAction, list[int]] = {DEBIT: [], RETURN: []}  # dates
+        self._anticipated: dict[JournalAction, list[int]] = {DEBIT: [], RETURN: []}
         self._reported = {DEBIT: 0, RETURN: 0}  # the fewest that explain the bank's reports
-        self._held = 0  # returns of duplicates whose second debit is not known
+        self._unmatched_duplicates = 0  # returns of duplicates whose second debit is not known
         for event in history:
-            self._take(event)
+            self._apply(event)
 
     @property
     def transfers(self) -> int:
@@ -73,151 +97,195 @@ class TransferCount:
     @property
     def is_only_marked(self) -> bool:
         """Whether nothing but a user's mark says that the payment has left the account."""
-        was_returned = any(each.action in (journal.REVIVE, journal.TAKE_BACK) for each in self.history)
-        return self.transfers == 1 and not (self.is_debited or self._held or was_returned)
+        if self.is_debited or self._unmatched_duplicates or self._was_corrected_by_hand():
+            return False
+        return self.transfers == 1
 
     def has(self, event: Event) -> bool:
         """Whether the history has this very report."""
-        return any((each.action, each.booking) == (event.action, event.booking) for each in self.history)
+        return any(
+            earlier.action == event.action and earlier.booking == event.booking for earlier in self.history
+        )
 
-    def add(self, event: Event, state: str) -> Step:
-        """Take a new report about the payment, which has this state."""
-        before, by_date = self.transfers, self._by_date()
-        evidence = self._evidence(event.action)
-        self._take(event)
+    def add(self, event: Event, state: PaymentState) -> ReportEffect:
+        """Add a new report about the payment, which has this state. Return what the report changes."""
+        transfers_before = self.transfers
+        dates_before = self._by_date()
+        evidence_before = self._evidence(event.action)
+        self._apply(event)
+
         redated = self._by_date()
-        redated.subtract(by_date)
-        redated[event.date] -= self.transfers - before
-        is_confirmed = self._evidence(event.action) != evidence
+        redated.subtract(dates_before)
+        redated[event.date] -= self.transfers - transfers_before
+        is_confirmed = self._evidence(event.action) != evidence_before
         if self._without_booking():  # a year that was reconciled without dates stays as it was reported
             redated.clear()
             is_confirmed = False
-        if self.transfers > before:
-            kind = journal.OVERPAID if before else journal.PAID
-        elif self.transfers < before:
-            kind = journal.REFUNDED if self.transfers else journal.RETURNED
-        elif state in journal.OPEN_STATES and (event.action == REJECT or self._count(RETURN)):
-            kind = journal.RETURNED
-        elif is_confirmed and (event.action, state) in ((DEBIT, journal.PAID), (RETURN, journal.RETURNED)):
-            kind = state
+
+        if self.transfers > transfers_before:
+            kind = EntryKind.OVERPAID if transfers_before else EntryKind.PAID
+        elif self.transfers < transfers_before:
+            kind = EntryKind.REFUNDED if self.transfers else EntryKind.RETURNED
+        elif state in OPEN_STATES and (event.action == JournalAction.REJECT or self._count(RETURN)):
+            kind = EntryKind.RETURNED
+        elif is_confirmed and event.action == DEBIT and state == PaymentState.PAID:
+            kind = EntryKind.PAID
+        elif is_confirmed and event.action == RETURN and state == PaymentState.RETURNED:
+            kind = EntryKind.RETURNED
         else:
-            kind = journal.NOTED
-        return Step(kind, {date: count for date, count in sorted(redated.items()) if count})
+            kind = EntryKind.NOTED
+        return ReportEffect(kind, {date: count for date, count in sorted(redated.items()) if count})
 
     def difference(self) -> Difference | None:
         """Return how the bank's reports may differ from the books; None if they agree."""
         if not self.is_debited:
-            return Difference(-self.transfers, "duplicate") if self._held else None
-        doubts: dict[Cause, int] = {
-            "duplicate": -self._held,
-            "references": self._further(DEBIT) - self._further(RETURN),
-            "undated": self._follows_undated(),
-            "by hand": self._reported[DEBIT] - self._reported[RETURN] - self.transfers,
-        }
-        transfers = max(sum(doubts.values()), -self.transfers)
-        return Difference(transfers, next(each for each in doubts if doubts[each])) if transfers else None
+            return (
+                Difference(-self.transfers, DifferenceCause.DUPLICATE) if self._unmatched_duplicates else None
+            )
 
-    def _count(self, action: str) -> int:
+        by_cause = {
+            DifferenceCause.DUPLICATE: -self._unmatched_duplicates,
+            DifferenceCause.REFERENCES: self._further(DEBIT) - self._further(RETURN),
+            DifferenceCause.UNDATED: 1 if self._follows_undated() else 0,
+            DifferenceCause.BY_HAND: self._reported[DEBIT] - self._reported[RETURN] - self.transfers,
+        }
+        transfers = max(sum(by_cause.values()), -self.transfers)
+        if not transfers:
+            return None
+        first_cause = next(cause for cause, count in by_cause.items() if count)
+        return Difference(transfers, first_cause)
+
+    def _was_corrected_by_hand(self) -> bool:
+        return any(event.action in (JournalAction.REVIVE, JournalAction.TAKE_BACK) for event in self.history)
+
+    def _count(self, action: JournalAction) -> int:
         return len(self._booked[action]) + len(self._anticipated[action])
 
-    def _evidence(self, action: str) -> tuple[int, int]:
+    def _evidence(self, action: JournalAction) -> tuple[int, int]:
         return self._reported.get(action, 0), len(self._booked.get(action, ()))
 
     def _by_date(self) -> Counter[int]:
-        found = Counter(self._booked[DEBIT] + self._anticipated[DEBIT])
-        found.subtract(self._booked[RETURN] + self._anticipated[RETURN])
-        return found
+        """Return the debits less the returns of each date."""
+        transfers = Counter(self._booked[DEBIT] + self._anticipated[DEBIT])
+        transfers.subtract(self._booked[RETURN] + self._anticipated[RETURN])
+        return transfers
 
-    def _take(self, event: Event) -> None:
+    def _apply(self, event: Event) -> None:
         self.history.append(event)
         if event.action in (DEBIT, RETURN):
             self._recount(event.date)
-        elif event.action == REJECT:
-            is_corrected = any(each.action in (journal.REVIVE, journal.TAKE_BACK) for each in self.history)
-            if not self.is_debited and not is_corrected:
+        elif event.action == JournalAction.REJECT:
+            if not self.is_debited and not self._was_corrected_by_hand():
                 self._anticipated[DEBIT] = []
-        elif event.action == journal.REOPEN:
+        elif event.action == JournalAction.REOPEN:
             self._anticipated[DEBIT] = []
-        elif event.action in (journal.CONFIRM, journal.SETTLE, journal.REVIVE, journal.TAKE_BACK):
+        elif event.action in _BY_HAND:
             if not self.transfers:
                 self._anticipated[DEBIT].append(event.date)
-            if event.action == journal.TAKE_BACK:
+            if event.action == JournalAction.TAKE_BACK:
                 self._anticipated[RETURN].append(event.date)
 
     def _recount(self, date: int) -> None:
         """Let the bookings replace what has anticipated them. One report adds at most one transfer."""
-        before = self.transfers
-        for action, dates in self._walk().items():
-            lacking = max(self._count(action), self._reported[action]) - len(dates)
+        transfers_before = self.transfers
+        for action, dates in self._count_bookings().items():
+            unbooked = max(self._count(action), self._reported[action]) - len(dates)
             anticipated = self._anticipated[action]
-            anticipated += [date] * (lacking - len(anticipated))
-            del anticipated[: len(anticipated) - lacking]
+            while len(anticipated) < unbooked:
+                anticipated.append(date)
+            replaced = len(anticipated) - unbooked
+            del anticipated[:replaced]
             self._booked[action] = dates
-        self._anticipated[RETURN] += [date] * (self.transfers - before - 1)
 
-    def _walk(self) -> dict[str, list[int]]:
-        """Return the dates of the bookings that count, and set `_reported` and `_held`.
+        while self.transfers > transfers_before + 1:
+            self._anticipated[RETURN].append(date)
+
+    def _count_bookings(self) -> dict[JournalAction, list[int]]:
+        """Return the dates of the bookings that count, and set `_reported` and `_unmatched_duplicates`.
 
         A return without an earlier debit proves that there was one. The return of a duplicate does not undo
         the only known debit."""
         bookings = self._bookings()
-        failed_on = {
-            day
-            for (day, action, _number), reports in bookings.items()
-            if action == RETURN and not all(each.is_duplicate for _, each in reports)
-        }
-        booked: dict[str, list[int]] = {DEBIT: [], RETURN: []}
-        undated = {each.action for each in self._without_booking()}
-        sent = self._held = 0
+        days_with_failure = set()
+        for (day, action, _number), reports in bookings.items():
+            if action == RETURN and not all(report.booking.is_duplicate for report in reports):
+                days_with_failure.add(day)
+
+        booked: dict[JournalAction, list[int]] = {DEBIT: [], RETURN: []}
+        undated = {event.action for event in self._without_booking()}
+        sent = 0
+        self._unmatched_duplicates = 0
         for (day, action, _number), reports in sorted(bookings.items()):
-            if action == RETURN and sent < 2 and day not in failed_on:
-                self._held += 1
+            if action == RETURN and sent < 2 and day not in days_with_failure:
+                self._unmatched_duplicates += 1
             elif day:
-                booked[action].append(reports[0][0])
-                sent = sent + 1 if action == DEBIT else max(sent - 1, 0)
+                booked[action].append(reports[0].date)
+                if action == DEBIT:
+                    sent += 1
+                elif sent > 0:
+                    sent -= 1
             else:
                 undated.add(action)
-        self._reported[DEBIT] = max(sent + len(booked[RETURN]), bool(undated))
-        self._reported[RETURN] = max(len(booked[RETURN]), RETURN in undated)
+
+        returns = len(booked[RETURN])
+        debits = sent + returns
+        if undated:
+            debits = max(debits, 1)
+        if RETURN in undated:
+            returns = max(returns, 1)
+        self._reported = {DEBIT: debits, RETURN: returns}
         return booked
 
-    def _bookings(self) -> dict[tuple[str, str, int], list[tuple[int, Booking]]]:
+    def _bookings(self) -> dict[tuple[str, JournalAction, int], list[_DatedReport]]:
         """Return the reports of each booking with their dates, by day, action and number."""
-        found = defaultdict(list)
-        by_reference: dict[tuple[str, str], list[Booking]] = defaultdict(list)
+        reports: dict[tuple[str, JournalAction, int], list[_DatedReport]] = defaultdict(list)
+        by_reference: dict[tuple[JournalAction, str], list[Booking]] = defaultdict(list)
         for event in self.history:
-            if event.action == REJECT or (booking := event.booking) is None:
+            booking = event.booking
+            if booking is None or event.action == JournalAction.REJECT:
                 continue
+
             day = booking.day
             if day and booking.reference:
-                alike = by_reference[event.action, booking.reference]
-                if len({it.day for it in alike}) == 1 and all(it.message != booking.message for it in alike):
-                    day = alike[0].day  # two messages disagree about the day of one booking
-                alike.append(msgspec.structs.replace(booking, day=day))
-            found[day, event.action, booking.number].append((event.date, booking))
-        return found
+                same_reference = by_reference[event.action, booking.reference]
+                days = {earlier.day for earlier in same_reference}
+                if len(days) == 1 and all(earlier.message != booking.message for earlier in same_reference):
+                    day = same_reference[0].day  # two messages disagree about the day of one booking
+                same_reference.append(msgspec.structs.replace(booking, day=day))
+            reports[day, event.action, booking.number].append(_DatedReport(event.date, booking))
+        return reports
 
-    def _further(self, action: str) -> int:
+    def _further(self, action: JournalAction) -> int:
         """Return how many more references than counted bookings one kind of message has for the same day."""
         counted: Counter[str] = Counter()
-        references: dict[str, dict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
-        for (day, its_action, _number), reports in self._bookings().items():
-            if its_action == action:
-                counted[day] += 1
-                for _, each in reports:
-                    references[day][each.message] |= {each.reference} - {""}
+        references: dict[str, dict[str, set[str]]] = defaultdict(dict)  # by day and kind of message
+        for (day, booked_action, _number), reports in self._bookings().items():
+            if booked_action != action:
+                continue
+            counted[day] += 1
+            for report in reports:
+                in_message = references[day].setdefault(report.booking.message, set())
+                if report.booking.reference:
+                    in_message.add(report.booking.reference)
+
         further = 0
         for day, by_message in references.items():
-            most = by_message.get(_STATEMENT, max(by_message.values(), key=len))
-            further += max(len(most) - counted[day], 0)
+            most_complete = by_message.get(_STATEMENT, max(by_message.values(), key=len))
+            further += max(len(most_complete) - counted[day], 0)
         return further
 
     def _without_booking(self) -> list[Event]:
-        return [each for each in self.history if each.action in (DEBIT, RETURN) and each.booking is None]
+        """Return the debits and returns that MONEY RECONCILE has recorded."""
+        reports = [event for event in self.history if event.action in (DEBIT, RETURN)]
+        return [report for report in reports if report.booking is None]
 
     def _follows_undated(self) -> bool:
         """Whether all known debits are of a later day than a report of MONEY RECONCILE."""
-        earlier, debits = self._without_booking(), self._booked[DEBIT]
+        earlier = self._without_booking()
+        debits = self._booked[DEBIT]
         if not earlier or len(debits) != self._reported[DEBIT]:
             return False
         return min(debits) > earlier[0].date + DAY_MS // 2  # a booking counts at noon
+
+
+Cause = str  # TRANSITIONAL

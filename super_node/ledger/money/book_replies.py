@@ -1,0 +1,241 @@
+"""The replies of the MONEY commands. Amounts are decimal strings, and times are in ms.
+
+A field that has a default is left out of the JSON while it has that default.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+
+from super_node.ledger.enrollment.owners import Address
+from super_node.ledger.money.journal import Booking, Entry, PaymentFile, Transaction
+from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
+from super_node.ledger.money.payment_states import (
+    OPEN_STATES,
+    PaymentState,
+)
+from super_node.ledger.money.transfer_count import Event
+
+_LoosePaymentState: Any = PaymentState  # TRANSITIONAL
+
+
+class Recipient(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Where a payment file sends an owner's payment. name: of the account's holder."""
+
+    owner: str
+    account: str
+    name: str
+    address: Address | None
+
+
+class ListedBalance(msgspec.Struct, frozen=True, gc=False):
+    """An owner's balance in one currency: credited = owed + pending + paid."""
+
+    owner: str
+    currency: str
+    credited: str
+    owed: str
+    pending: str
+    paid: str
+
+
+class ListedPayment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A payment. at, user, action, reason: of its latest change. file: the latest of its `exports`.
+    recipient: as a new file would have it; None if no new file may have the payment."""
+
+    id: str
+    payout: str
+    owner: str
+    account: str
+    amount: str
+    currency: str
+    state: _LoosePaymentState
+    at: int
+    user: str
+    action: JournalAction
+    reason: str
+    file: str | None
+    exports: int
+    recipient: Recipient | None
+    overpaid: tuple[int, ...] = ()  # the dates of further debits
+    was_paid: bool = False  # before its latest return
+    is_set_off: bool = False  # that return has held it back to repay a debt
+    takes_bookings: bool = False  # only MONEY FIND has these three, since rules 11
+    history: list[Event] | None = None
+    may_be_repaid: bool | None = None
+
+    @property
+    def events(self) -> list[Event]:
+        """The history. Under rules 10, only its latest change is known."""
+        return [Event(self.action, self.at)] if self.history is None else self.history
+
+
+class ListedTransaction(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A transaction of the journal. pages: of an export, the serial numbers that have its recipients."""
+
+    serial: int
+    at: int
+    date: int
+    user: str
+    action: JournalAction
+    currency: str
+    decimals: int
+    payout: str
+    page: int
+    key: str
+    reason: str
+    file: PaymentFile | None
+    booking: Booking | None = None
+    entries: Sequence[Entry] = ()  # unlike the default, an empty list is in the JSON
+    pages: Sequence[int] = ()
+
+    @classmethod
+    def of(
+        cls, transaction: Transaction, *, entries: Sequence[Entry] = (), pages: Sequence[int] = ()
+    ) -> ListedTransaction:
+        """Return a stored transaction as replies have it."""
+        return cls(
+            serial=transaction.serial,
+            at=transaction.at,
+            date=transaction.date,
+            user=transaction.user,
+            action=transaction.action,
+            currency=transaction.currency,
+            decimals=transaction.decimals,
+            payout=transaction.payout,
+            page=transaction.page,
+            key=transaction.key,
+            reason=transaction.reason,
+            file=transaction.file,
+            booking=transaction.booking,
+            entries=entries,
+            pages=pages,
+        )
+
+    @property
+    def issue(self) -> int:
+        """Which message id an export has. The run of a reissued file ends with `/issue-2`, and so on."""
+        suffix = re.search(r"/issue-([0-9]{1,3})\Z", self.key)
+        return int(suffix[1]) if suffix else 1
+
+
+class ApprovedToken(msgspec.Struct, frozen=True):
+    """One user's approval of the token that a Safe file transfers."""
+
+    token: str
+    user: str
+
+
+class ApprovalStatus(msgspec.Struct, frozen=True):
+    """How far a payout is approved.
+
+    users: all who have approved. excluded: the user whose approval would add nothing, if any."""
+
+    is_required: bool
+    is_complete: bool
+    users: list[str]
+    excluded: str
+    tokens: list[ApprovedToken]
+
+    def users_of(self, token: str) -> list[str]:
+        """Return the users who have approved this token."""
+        return sorted({approved.user for approved in self.tokens if approved.token.lower() == token.lower()})
+
+
+class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A reply to MONEY PAYOUT. states: how many payments have each state."""
+
+    opened: ListedTransaction
+    states: dict[_LoosePaymentState, int]
+    fingerprint: str
+    approved: ListedTransaction | None
+    lacks_approval: bool
+    approval: ApprovalStatus | None = None  # None under rules 10
+    exports: list[ListedTransaction]
+    has_unrecorded_files: bool = False
+    is_superseded: bool = False  # whether the cluster has a successor: see ledger/lineage.py
+
+    @property
+    def is_approved(self) -> bool:
+        """Whether the payout is approved as it is now, even if that is not required."""
+        if self.approval:
+            return self.approval.is_complete
+        return self.approved is not None and self.approved.key == self.fingerprint
+
+    @property
+    def is_paid_as_approved(self) -> bool:
+        """Whether all payments are paid to the approved accounts. A new file may still require approval."""
+        is_paid = self.states[PaymentState.PAID] == sum(self.states.values())
+        return is_paid and self.approved is not None and self.approved.key == self.fingerprint
+
+    @property
+    def was_approved(self) -> bool:
+        """Whether any user has approved the payout, or an earlier state of it."""
+        return bool(self.approved or (self.approval and self.approval.users))
+
+    @property
+    def excluded_approver(self) -> str:
+        """The user who cannot give the next approval; "" if anybody can."""
+        return self.approval.excluded if self.approval else self.opened.user
+
+    @property
+    def next_approver(self) -> str:
+        """Who must approve, as the subject of a sentence."""
+        excluded = self.excluded_approver
+        return f"a user other than {excluded}" if excluded else "a user who has not made that change"
+
+    @property
+    def marks_due(self) -> bool:
+        """Whether marking the payout as paid also covers the payments that are due."""
+        return self.has_unrecorded_files or not self.exports
+
+    @property
+    def states_to_mark(self) -> tuple[PaymentState, ...]:
+        """The states of the payments that marking the payout as paid covers."""
+        return OPEN_STATES if self.marks_due else (PaymentState.EXPORTED,)
+
+    @property
+    def is_imported(self) -> bool:
+        """Whether the payout was made without the books, so that its earlier exports are not known."""
+        return self.opened.action == JournalAction.IMPORT
+
+
+class BalancesPage(msgspec.Struct):
+    """A reply to MONEY BALANCES. decimals: by currency; the latest payout's currency comes last."""
+
+    cursor: int | None
+    decimals: dict[str, int]
+    balances: list[ListedBalance]
+
+
+class PaymentsPage(msgspec.Struct):
+    """A reply to MONEY PAYMENTS or FIND."""
+
+    cursor: int | None
+    payments: list[ListedPayment]
+
+
+class JournalPage(msgspec.Struct):
+    """A reply to MONEY JOURNAL, ENTRIES or DOUBTS."""
+
+    cursor: int | None
+    transactions: list[ListedTransaction]
+
+
+class OwnersInDoubt(NamedTuple):
+    """One kind of doubt, and the owners that it concerns."""
+
+    kind: EntryKind
+    owners: list[str]
+
+
+def doubts_by_kind(entries: Iterable[Entry]) -> list[OwnersInDoubt]:
+    """Group the entries of DOUBT transactions."""
+    owners_by_kind: dict[EntryKind, set[str]] = {}
+    for entry in entries:
+        owners_by_kind.setdefault(entry.kind, set()).add(entry.owner)
+    return [OwnersInDoubt(kind, sorted(owners)) for kind, owners in owners_by_kind.items()]

@@ -14,9 +14,6 @@ from super_node.commands import RefusedError
 
 AT_WEB_URL = "web.url"
 IN_MONGODB = "MongoDB"
-# The actions in the audit trail.
-SUPERSEDED = "superseded"
-OVERRULED = "overruled"
 
 REFUSAL = (
     "this cluster is superseded: it has been restored elsewhere, so it pays and notifies nobody. Use the "

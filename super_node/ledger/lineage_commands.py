@@ -3,49 +3,57 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import Annotated
 
 from msgspec.structs import replace
 
-from super_node.commands import OK, WRITE, RefusedError, Reply, Words, command
+from super_node.commands import OK, WRITE, RefusedError, Reply
 from super_node.ledger import arguments
-from super_node.ledger.lineage import OVERRULED, SUPERSEDED, Successor
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.handlers import handler
+from super_node.ledger.lineage import Successor
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 _ID_BYTES = 64
 
-_lineage = partial(command, kind=WRITE, on=Ledger, rules=Rules.SUCCESSORS)
+_lineage = partial(handler, kind=WRITE, rules=Rules.SUCCESSORS)
 
 
-@_lineage("~LINEAGE secret", words=2, group="internal", help="Sets the secret that a successor proves")
-def set_secret(ledger: Ledger, _context: Context, words: Words) -> Reply:
+def _parse_successor_id(raw: bytes) -> str:
+    return arguments.line(raw, "successor-id", _ID_BYTES)
+
+
+SuccessorId = Annotated[str, _parse_successor_id]
+SuccessorJson = Annotated[Successor, arguments.json_named("successor", Successor)]
+
+
+@_lineage("~LINEAGE secret", group="internal", help="Sets the secret that a successor proves")
+def set_secret(ledger: Ledger, _context: Context, raw_secret: bytes) -> Reply:
     """The first secret stays, because backups may have it."""
     if not ledger.lineage.secret:
-        ledger.lineage = replace(ledger.lineage, secret=arguments.line(words[1], "secret", _ID_BYTES))
+        ledger.lineage = replace(ledger.lineage, secret=arguments.line(raw_secret, "secret", _ID_BYTES))
     return OK
 
 
-@_lineage("~SUPERSEDED successor_json", words=2, group="internal", help="A node has found a successor")
-def supersede(ledger: Ledger, context: Context, words: Words) -> Reply:
-    successor = arguments.json(words[1], Successor, "successor")
+@_lineage("~SUPERSEDED successor_json", group="internal", help="A node has found a successor")
+def supersede(ledger: Ledger, context: Context, successor: SuccessorJson) -> Reply:
     lineage = ledger.lineage
     if lineage.successor is None and successor.cluster_id not in lineage.overruled:
         ledger.lineage = replace(lineage, successor=successor, superseded_at=context.at_ms)
         details = {"successor": successor.cluster_id, "place": successor.place}
-        ledger.audit(context.by("(cluster)"), SUPERSEDED, None, details)
+        ledger.audit(context.by("(cluster)"), AuditAction.SUPERSEDED, None, details)
     return OK
 
 
 @_lineage(
     "NODE OVERRULE successor-id",
-    words=3,
     group="cluster",
     admin=True,
     help="Lets a superseded cluster pay and notify again, instead of the cluster with this id",
 )
-def overrule(ledger: Ledger, context: Context, words: Words) -> Reply:
+def overrule(ledger: Ledger, context: Context, cluster_id: SuccessorId) -> Reply:
     """A retry changes nothing."""
-    cluster_id = arguments.line(words[2], "successor-id", _ID_BYTES)
     lineage = ledger.lineage
     if cluster_id in lineage.overruled:
         return OK
@@ -55,5 +63,5 @@ def overrule(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError("ERR the successor has another id, which `status` shows")
 
     ledger.lineage = replace(lineage.taken_over(context.at_ms), overruled=(*lineage.overruled, cluster_id))
-    ledger.audit(context, OVERRULED, None, {"successor": cluster_id})
+    ledger.audit(context, AuditAction.OVERRULED, None, {"successor": cluster_id})
     return OK

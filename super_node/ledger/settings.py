@@ -16,20 +16,23 @@ from super_node.ledger.field_types import Time
 from super_node.ledger.money.plans import FROM_CONFIG, Plan, PlanFile
 from super_node.runtime.rules import Rules
 
-APPROVAL, PERIOD, TIMEZONE = "payouts.approval", "payouts.period", "payouts.timezone"
-PLAN_KEYS = tuple(f"payouts.{each}" for each in Plan.__struct_fields__)
+APPROVAL = "payouts.approval"
+PERIOD = "payouts.period"
+TIMEZONE = "payouts.timezone"
+PLAN_KEYS = tuple(f"payouts.{field}" for field in Plan.__struct_fields__)
 TOKEN = "payouts.token"
 WEB_URL = "web.url"
 # Whoever sets these keys can receive other users' login links, or change what a payment file sends.
 REPORTED_KEYS = (WEB_URL, "notify.mail_server", TOKEN)
 PAYER_IBAN = "payouts.payer_iban"
 PAYER_KEYS = tuple(
-    f"payouts.payer_{each}"
-    for each in ("name", "iban", "bic", "id", "street", "building", "postcode", "town", "country")
+    f"payouts.payer_{field}"
+    for field in ("name", "iban", "bic", "id", "street", "building", "postcode", "town", "country")
 )
 SECRET_KEYS = ("notify.mail_server", "notify.alerts", "notify.heartbeat_url")
-FROM_SET, FROM_EXPORT = "settings set", "export"  # sources, like those of a plan
-AUDITED = "settings"  # the action in the audit trail
+FROM_SET = "settings set"  # a source, like those of a plan
+FROM_EXPORT = "export"  # likewise
+AUDITED = "settings"  # TRANSITIONAL
 HIDDEN = "***"
 REMOVED = ""  # in a file: the key had a value, and now has its default
 
@@ -75,7 +78,7 @@ class SharedSettings:
 
     def differing(self, members: Collection[str]) -> dict[str, list[str]]:
         """Return, by member, the keys for which its file does not have the agreed value."""
-        found = {}
+        keys_by_member = {}
         for member, file in self.files.items():
             keys = [
                 key
@@ -83,8 +86,8 @@ class SharedSettings:
                 if file.values.get(key, REMOVED) != self.agreed.get(key, REMOVED)
             ]
             if keys and member in members:
-                found[member] = keys
-        return found
+                keys_by_member[member] = keys
+        return keys_by_member
 
     def recover(self, entry: AuditEntry) -> None:
         """Repeat a change that was made after a backup. The audit trail has no secrets, so those stay."""
@@ -103,7 +106,7 @@ def without_secret(key: str, value: Any) -> Any:
     if key not in SECRET_KEYS:
         return value
     if isinstance(value, list):
-        return [without_secret(key, each) for each in value]
+        return [without_secret(key, element) for element in value]
     scheme, separator, _ = str(value).partition("://")
     return f"{scheme}://{HIDDEN}" if separator else value
 

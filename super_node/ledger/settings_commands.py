@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import Annotated
 
 import msgspec
 
-from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
+from super_node.commands import OK, READ, WRITE, RefusedError, Reply
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.handlers import handler
 from super_node.ledger.money import plan_commands
 from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plans import CONFIG_USER, FROM_COMMAND, FROM_CONFIG, MAX_PLAN_BYTES, PlanFile
 from super_node.ledger.settings import (
     APPROVAL,
-    AUDITED,
     FROM_SET,
     PERIOD,
     PLAN_KEYS,
@@ -22,12 +24,13 @@ from super_node.ledger.settings import (
     Values,
     without_secret,
 )
+from super_node.ledger.settings_replies import DifferingFile, FormerUrlUse, SettingRow, SettingsReply
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 MAX_VALUE_BYTES = MAX_PLAN_BYTES
 
-_settings = partial(command, on=Ledger, group="cluster", rules=Rules.SHARED_SETTINGS, nested=False)
+_settings = partial(handler, group="cluster", rules=Rules.SHARED_SETTINGS, nested=False)
 
 
 class Update(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,25 +47,35 @@ class Update(msgspec.Struct, frozen=True, kw_only=True):
     plan: PlanFile | None
 
 
+def _parse_key(raw: bytes) -> str:
+    return arguments.line(raw, "key", 64)
+
+
+SettingKey = Annotated[str, _parse_key]
+UpdateJson = Annotated[Update, arguments.json_named("update", Update)]
+
+
 def version_of(ledger: Ledger) -> int:
     """Return a number that grows with every change of a setting or a plan."""
     return ledger.settings.revision + len(ledger.plans.changes)
 
 
-@_settings("~SETTINGS update_json", WRITE, words=2, group="internal", help="Applies the members' files")
-def apply_files(ledger: Ledger, context: Context, words: Words) -> Reply:
+@_settings("~SETTINGS update_json", WRITE, group="internal", help="Applies the members' files")
+def apply_files(ledger: Ledger, context: Context, update: UpdateJson) -> Reply:
     """The leader proposes a new update if this one is refused."""
-    update = arguments.json(words[1], Update, "update")
-    settings, context = ledger.settings, context.by(CONFIG_USER)
+    context = context.by(CONFIG_USER)
     if update.version != version_of(ledger) or ledger.periods.running(context.at_ms) is None:
         raise RefusedError("ERR the settings have changed in the meantime")
     if not ledger.plans.by_name_since:
         _migrate(ledger, context)
+
+    settings = ledger.settings
     settings.files = update.files
     settings.agreed = update.agreed
     settings.configured = update.configured
     settings.revision += 1
     ledger.change_settings(context, update.values, FROM_CONFIG)
+
     if update.plan is not None:
         source = FROM_CONFIG if update.plan.plan == update.configured.plan else FROM_COMMAND
         period = plan_commands.first_period(ledger, context.at_ms, update.plan.unit)
@@ -84,8 +97,8 @@ def _migrate(ledger: Ledger, context: Context) -> None:
         ledger.change_settings(context.by(running.user), {APPROVAL: "true"}, running.source)
     # After a restore from before the upgrade, settings from MongoDB show that these rules applied earlier.
     # A value only has its latest change, and the audit trail drops its oldest entries, so both are read.
-    changed_at = [each.at for each in ledger.settings.values.values()]
-    changed_at += [each.at for each in ledger.audit_trail.entries if each.action == AUDITED]
+    changed_at = [setting.at for setting in ledger.settings.values.values()]
+    changed_at += [entry.at for entry in ledger.audit_trail.entries if entry.action == AuditAction.SETTINGS]
     ledger.plans.by_name_since = min([context.at_ms, *changed_at])
     ledger.plans.files.clear()
 
@@ -97,21 +110,25 @@ def _migrate(ledger: Ledger, context: Context) -> None:
     admin=True,
     help="Changes a shared setting",
 )
-def set_value(ledger: Ledger, context: Context, words: Words) -> Reply:
+def set_value(
+    ledger: Ledger, context: Context, key: SettingKey, raw_value: bytes, *plan_arguments: bytes
+) -> Reply:
     """A key of the pay plan requires the resulting plan, with the arguments of PLAN SET."""
-    key = arguments.line(words[2], "key", 64)
-    if len(words[3]) > MAX_VALUE_BYTES:
+    if len(raw_value) > MAX_VALUE_BYTES:
         raise RefusedError(f"ERR the value of {key} is longer than {MAX_VALUE_BYTES} bytes")
-    value = msgspec.json.encode(arguments.json(words[3], object, "value")).decode()
-    if len(words) != (6 if key in PLAN_KEYS else 4):
+    value = msgspec.json.encode(arguments.json(raw_value, object, "value")).decode()
+    expected = 2 if key in PLAN_KEYS else 0
+    if len(plan_arguments) != expected:
         raise RefusedError("ERR a key of the pay plan requires `file` and `changes`, and no other key does")
-    if key in PLAN_KEYS:
-        file = arguments.json(words[4], PlanFile, "file")
+
+    if plan_arguments:
+        raw_file, raw_changes = plan_arguments
+        file = arguments.json(raw_file, PlanFile, "file")
         period = plan_commands.first_period(ledger, context.at_ms, file.unit)
         if file.plan:
-            plan_commands.replace_plan(
-                ledger, context, period, _with_approval(ledger, context, file), words[5:]
-            )
+            file = _with_approval(ledger, context, file)
+            plan_commands.replace_plan(ledger, context, period, file, [raw_changes])
+
     ledger.change_settings(context, {key: value}, FROM_SET)
     return OK
 
@@ -119,47 +136,48 @@ def set_value(ledger: Ledger, context: Context, words: Words) -> Reply:
 @_settings(
     "SETTINGS SHOW",
     READ,
-    words=2,
+    as_json=True,
     slow=True,
     group="rewards",
     granted_with="period|shares",
     help="Returns the shared settings that have been set as JSON, without secrets",
 )
-def show(ledger: Ledger, context: Context, _words: Words) -> Reply:
-    return _described(ledger, context, with_secrets=False)
+def show(ledger: Ledger, _context: Context) -> SettingsReply:
+    return _describe(ledger, with_secrets=False)
 
 
 @_settings(
     "SETTINGS SECRETS",
     READ,
-    words=2,
+    as_json=True,
     slow=True,
     admin=True,
     granted_with="raft|backup",
     help="Returns what SETTINGS SHOW does, with the secrets",
 )
-def show_secrets(ledger: Ledger, context: Context, _words: Words) -> Reply:
-    return _described(ledger, context, with_secrets=True)
+def show_secrets(ledger: Ledger, _context: Context) -> SettingsReply:
+    return _describe(ledger, with_secrets=True)
 
 
-def _described(ledger: Ledger, context: Context, *, with_secrets: bool) -> bytes:
-    settings, rows = ledger.settings, []
+def _describe(ledger: Ledger, *, with_secrets: bool) -> SettingsReply:
+    settings = ledger.settings
+    rows = []
     for key, setting in settings.values.items():
-        value = settings.get(key) if with_secrets else without_secret(key, settings.get(key))
-        rows.append({"key": key, **msgspec.structs.asdict(setting), "value": value})
+        value = settings.get(key)
+        if not with_secrets:
+            value = without_secret(key, value)
+        rows.append(SettingRow(key=key, value=value, source=setting.source, user=setting.user, at=setting.at))
+
     differing = settings.differing(ledger.followers.members)
-    described: dict[str, object] = {
-        "settings": rows,
-        "differing": [{"member": member, "keys": keys} for member, keys in differing.items()],
-        "calendar_pending": _is_calendar_pending(ledger),
-        "upgraded": bool(ledger.upgraded_at),
-    }
-    if ledger.lineage.successor is not None:
-        described["superseded"] = True
-    if context.rules >= Rules.FORMER_DOMAINS:
-        used = ledger.pushes.jobs_by_former_url()
-        described["former_urls"] = [{"url": url, "jobs": jobs} for url, jobs in sorted(used.items())]
-    return msgspec.json.encode(described)
+    jobs_by_url = ledger.pushes.jobs_by_former_url()
+    return SettingsReply(
+        settings=rows,
+        differing=[DifferingFile(member=member, keys=keys) for member, keys in differing.items()],
+        calendar_pending=_is_calendar_pending(ledger),
+        upgraded=bool(ledger.upgraded_at),
+        has_successor=msgspec.UNSET if ledger.lineage.successor is None else True,
+        former_urls=[FormerUrlUse(url=url, jobs=jobs) for url, jobs in sorted(jobs_by_url.items())],
+    )
 
 
 def _is_calendar_pending(ledger: Ledger) -> bool:

@@ -7,20 +7,24 @@ from __future__ import annotations
 
 import re
 from functools import partial
+from typing import Annotated
 
 import msgspec
 
-from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
+from super_node.commands import OK, READ, WRITE, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.handlers import handler
+from super_node.ledger.site_replies import SiteNames
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-AUDITED = "site"  # the action in the audit trail
+AUDITED = "site"  # TRANSITIONAL
 MAX_SITE_CHARACTERS = 40
 _LINE_BREAK_OR_DIRECTION = re.compile(r"[\u2028-\u202e\u2066-\u2069]")
 
-_node = partial(command, on=Ledger, group="cluster", rules=Rules.SITE_NAMES)
+_node = partial(handler, group="cluster", rules=Rules.SITE_NAMES)
 
 
 def parse_site(raw: bytes) -> str:
@@ -33,12 +37,18 @@ def parse_site(raw: bytes) -> str:
     return name
 
 
+NodeId = Annotated[int, arguments.integer_named("id", low=1)]
+SiteName = Annotated[str, parse_site]
+
+
 def set_site(ledger: Ledger, context: Context, node_id: int, name: str) -> None:
     """Give a node a name that `parse_site` has returned, and record a change in the audit trail."""
     before = ledger.sites.get(node_id)
     if name != before:
         ledger.sites[node_id] = name
-        ledger.audit(context, AUDITED, {"node": node_id, "site": before}, {"node": node_id, "site": name})
+        ledger.audit(
+            context, AuditAction.SITE, {"node": node_id, "site": before}, {"node": node_id, "site": name}
+        )
 
 
 def site_of(ledger: Ledger, follower: str) -> str:
@@ -52,17 +62,15 @@ def recover(ledger: Ledger, entry: AuditEntry) -> None:
     ledger.sites[new["node"]] = new["site"]
 
 
-@_node("NODE SITE id name", WRITE, words=4, admin=True, help="Sets a node's site name")
-def name_node(ledger: Ledger, context: Context, words: Words) -> Reply:
+@_node("NODE SITE id name", WRITE, admin=True, help="Sets a node's site name")
+def name_node(ledger: Ledger, context: Context, node_id: NodeId, name: SiteName) -> Reply:
     """A retry changes nothing."""
-    node_id = arguments.integer(words[2], "id", low=1)
-    name = parse_site(words[3])
     if node_id not in ledger.sites and arguments.member_name(node_id) not in ledger.followers.by_id:
         raise RefusedError(f"ERR node {node_id} has never been a member: `status` lists the ids")
     set_site(ledger, context, node_id, name)
     return OK
 
 
-@_node("NODE SITES", READ, words=2, help="Returns the nodes' site names as JSON")
-def list_sites(ledger: Ledger, _context: Context, _words: Words) -> Reply:
-    return msgspec.json.encode({"sites": ledger.sites})
+@_node("NODE SITES", READ, as_json=True, help="Returns the nodes' site names as JSON")
+def list_sites(ledger: Ledger, _context: Context) -> SiteNames:
+    return SiteNames(sites=ledger.sites)

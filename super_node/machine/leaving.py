@@ -131,13 +131,13 @@ def show_unsettled(ledger: Ledger, context: Context, words: Words) -> Reply:
     bulk=True,
     help="Erases the personal data of an owner who has left, and lists the data that is retained",
 )
-def erase(directory: Directory, words: Words) -> Reply:
-    ledger, context = directory.ledger, directory.context
+def erase(directory: Directory, context: Context, words: Words) -> Reply:
+    ledger = directory.ledger
     owner = arguments.owner_id(words[2])
     if obstacle := _unsettled(ledger, context, owner).obstacle:
         raise RefusedError(f"ERR the owner cannot be erased yet, because {obstacle}")
     booking.require_no_unfinished_payout(ledger)
-    revoke(directory, [b"LOGIN", b"REVOKE", (OWNER_PREFIX + owner).encode()])
+    revoke(directory, context, OWNER_PREFIX + owner)
     erasure.erase(ledger, context, owner)
     ledger.audit(context, audit.ERASE, None, None, owner=owner)
     return [f"kept: {each}" for each in KEPT]

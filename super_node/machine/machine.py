@@ -187,7 +187,8 @@ class Machine:
         return Directory(self.ledger, self.users, self.context())
 
     def _with_directory(self, found: Command, words: Words) -> Reply:
-        reply: Reply = found.function(self.directory(), words)
+        directory = self.directory()
+        reply: Reply = found.function(directory, directory.context, words)
         return reply
 
     def run_as(self, words: Words, *, logged: bool) -> Reply:

@@ -7,17 +7,21 @@ machine/logins.py stores the proposal, and nothing else changes until the decisi
 from __future__ import annotations
 
 from functools import partial
+from typing import Annotated
 
-import msgspec
-
-from super_node.commands import READ, WRITE, RefusedError, Reply, Words, command
+from super_node.commands import READ, WRITE, RefusedError
 from super_node.ledger import arguments
-from super_node.ledger.notification import notices
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.login_replies import OpenProposals
+from super_node.ledger.enrollment.logins import Proposal
+from super_node.ledger.handlers import handler
+from super_node.ledger.notification.notice_kinds import NoticeKind
+from super_node.ledger.state import Context
 from super_node.machine.logins import Directory, check_login, restore_user, set_login
 from super_node.runtime.rules import Rules
 
 _approver = partial(
-    command,
+    handler,
     on=Directory,
     nested=False,
     rules=Rules.TWO_PEOPLE,
@@ -27,41 +31,54 @@ _approver = partial(
 )
 
 
+def _parse_decision(raw: bytes) -> bool:
+    decision = raw.upper()
+    if decision not in (b"CONFIRM", b"REJECT"):
+        raise RefusedError("ERR give CONFIRM or REJECT")
+    return decision == b"CONFIRM"
+
+
+Serial = Annotated[int, arguments.integer_named("serial", low=1)]
+IsConfirmed = Annotated[bool, _parse_decision]
+
+
 @_approver(
     "LOGIN PROPOSALS",
     READ,
-    words=2,
+    as_json=True,
     slow=True,
     help="Returns the staff logins that wait for a second user as JSON",
 )
-def list_proposals(directory: Directory, _words: Words) -> Reply:
-    proposals = directory.ledger.logins.open_proposals(directory.context.at_ms)
-    return msgspec.json.encode({"proposals": proposals})
+def list_proposals(directory: Directory, context: Context) -> OpenProposals:
+    return OpenProposals(proposals=directory.ledger.logins.open_proposals(context.at_ms))
 
 
 @_approver(
     "LOGIN DECIDE serial CONFIRM|REJECT",
     WRITE,
-    words=4,
     help="Confirms or rejects a proposed staff login; returns 0 if the proposal is no longer open",
 )
-def decide(directory: Directory, words: Words) -> Reply:
-    ledger, context = directory.ledger, directory.context
-    serial = arguments.integer(words[2], "serial", low=1)
-    decision = words[3].decode("latin-1").lower()
-    if decision not in ("confirm", "reject"):
-        raise RefusedError("ERR give CONFIRM or REJECT")
-    proposal = next((it for it in ledger.logins.open_proposals(context.at_ms) if it.serial == serial), None)
+def decide(directory: Directory, context: Context, serial: Serial, is_confirmed: IsConfirmed) -> bool:
+    ledger = directory.ledger
+    proposals = ledger.logins.open_proposals(context.at_ms)
+    proposal = next((proposal for proposal in proposals if proposal.serial == serial), None)
     if proposal is None:
-        return 0
-    if decision == "confirm":
-        if proposal.by == context.actor.user:
-            raise RefusedError(f"ERR {proposal.by} has proposed this login: another user must confirm it")
-        rules = [each.encode() for each in proposal.rules]
-        check_login(directory, proposal.user, proposal.role, proposal.email, rules)
-        restore_user(directory, proposal.user)
-        set_login(directory, proposal.user, proposal.role, proposal.email, rules)
-        directory.mail(notices.INVITED, proposal.user)
+        return False
+
+    if is_confirmed:
+        _confirm(directory, context, proposal)
     ledger.logins.proposals.pop(proposal.user, None)
-    ledger.audit(context, f"user.{decision}", None, {"name": proposal.user, "email": proposal.email})
-    return 1
+    action = AuditAction.USER_CONFIRM if is_confirmed else AuditAction.USER_REJECT
+    ledger.audit(context, action, None, {"name": proposal.user, "email": proposal.email})
+    return True
+
+
+def _confirm(directory: Directory, context: Context, proposal: Proposal) -> None:
+    if proposal.by == context.actor.user:
+        raise RefusedError(f"ERR {proposal.by} has proposed this login: another user must confirm it")
+
+    rules = [rule.encode() for rule in proposal.rules]
+    check_login(directory, proposal.user, proposal.role, proposal.email, rules)
+    restore_user(directory, proposal.user)
+    set_login(directory, proposal.user, proposal.role, proposal.email, rules)
+    directory.mail(NoticeKind.INVITED, proposal.user)

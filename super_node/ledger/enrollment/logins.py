@@ -2,14 +2,39 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
+
 import msgspec
 
-from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.field_types import DAY_MS, OpenEnum
 
-OPERATOR, TREASURER, OWNER, OTHER = ROLES = "operator", "treasurer", "owner", "other"
-AUDITOR = "auditor"  # a further role, since Rules.AUDITORS
 OWNER_PREFIX = "owner."  # of the name of an owner's user
 PROPOSAL_MS = 7 * DAY_MS
+
+
+class LoginRole(OpenEnum):
+    """The name for a user's permissions. The values are stored, so they never change."""
+
+    OPERATOR = "operator"
+    TREASURER = "treasurer"
+    OWNER = "owner"
+    OTHER = "other"
+    AUDITOR = "auditor"  # since Rules.AUDITORS
+
+
+OPERATOR = LoginRole.OPERATOR.value  # TRANSITIONAL
+TREASURER = LoginRole.TREASURER.value  # TRANSITIONAL
+OWNER = LoginRole.OWNER.value  # TRANSITIONAL
+OTHER = LoginRole.OTHER.value  # TRANSITIONAL
+AUDITOR = LoginRole.AUDITOR.value  # TRANSITIONAL
+
+
+class TicketKind(StrEnum):
+    """Which of a login's lists has a ticket."""
+
+    LINK = "link"
+    SESSION = "session"
+    FORM = "form"
 
 
 class Ticket(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -26,7 +51,7 @@ class Login(msgspec.Struct, array_like=True, gc=False):
     email: empty for an owner, whose address is in `owners`. deleted: the user was deleted, and no invitation
     may create it again. mailed_at: when the latest links were requested by mail."""
 
-    role: str = OTHER
+    role: str = LoginRole.OTHER.value
     email: str = ""
     deleted: bool = False
     logged_in_at: int | None = None
@@ -37,7 +62,9 @@ class Login(msgspec.Struct, array_like=True, gc=False):
 
     def log_out(self) -> None:
         """End all sessions, and invalidate all links."""
-        self.links, self.sessions, self.mailed_at = [], [], []
+        self.links = []
+        self.sessions = []
+        self.mailed_at = []
 
 
 class Proposal(msgspec.Struct, frozen=True, gc=False):
@@ -63,7 +90,8 @@ class Logins:
 
     def of(self, user: str) -> Login:
         """Return a user's login, which is created if necessary."""
-        return self.by_user.setdefault(user, Login(OWNER if user.startswith(OWNER_PREFIX) else OTHER))
+        role = LoginRole.OWNER if user.startswith(OWNER_PREFIX) else LoginRole.OTHER
+        return self.by_user.setdefault(user, Login(role.value))
 
     def log_out(self, user: str) -> None:
         """End a user's sessions and links, if there are any."""
@@ -72,15 +100,18 @@ class Logins:
 
     def staff(self) -> dict[str, Login]:
         """Return the logins that are not an owner's."""
-        return {user: each for user, each in self.by_user.items() if each.role != OWNER}
+        owner_role = LoginRole.OWNER.value
+        return {user: login for user, login in self.by_user.items() if login.role != owner_role}
 
     def open_proposals(self, at_ms: int) -> list[Proposal]:
         """Return the proposals that have not expired."""
-        return [each for each in self.proposals.values() if at_ms < each.until]
+        return [proposal for proposal in self.proposals.values() if at_ms < proposal.until]
 
     def drop_proposals(self, user: str) -> None:
         """Remove the proposals by a user and for that user."""
-        self.proposals = {name: it for name, it in self.proposals.items() if user not in (name, it.by)}
+        self.proposals = {
+            name: proposal for name, proposal in self.proposals.items() if user not in (name, proposal.by)
+        }
 
     def has_owners(self) -> bool:
         """Whether any owner has a login, even a revoked one. The copy lets any thread call this."""
@@ -89,4 +120,4 @@ class Logins:
     def operator_emails(self) -> list[str]:
         """Return the addresses of the operators. The copy lets any thread call this."""
         logins = list(self.by_user.values())
-        return sorted({each.email for each in logins if each.role == OPERATOR and each.email})
+        return sorted({login.email for login in logins if login.email and login.role == LoginRole.OPERATOR})

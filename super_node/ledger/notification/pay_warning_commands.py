@@ -7,17 +7,18 @@ from __future__ import annotations
 
 from functools import partial
 
-import msgspec
-
-from super_node.commands import ANY, COMMANDS, READ, WRITE, RefusedError, Reply, Words, command, wrong_use
+from super_node.commands import ANY, COMMANDS, READ, WRITE, RefusedError, wrong_use
 from super_node.ledger import arguments
+from super_node.ledger.arguments import Cursor
 from super_node.ledger.enrollment.followers import ACTIVE, OUTSIDE, Follower
+from super_node.ledger.handlers import handler
 from super_node.ledger.measurement.uptime import outside_maintenance_ms
-from super_node.ledger.money.payments import Share
 from super_node.ledger.money.periods import Period
-from super_node.ledger.money.plans import Plan, read_plan
+from super_node.ledger.money.plans import read_plan
 from super_node.ledger.money.shares import PeriodReader
-from super_node.ledger.notification.notices import PAY_AT_RISK
+from super_node.ledger.notification.notice_kinds import PayAtRiskNotice
+from super_node.ledger.notification.pay_warning_replies import DowntimePage as DowntimePage
+from super_node.ledger.notification.pay_warning_replies import PayWarning, ServiceDowntime
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -25,53 +26,67 @@ SERVICES_A_PAGE = 200
 _EXAMINED = 10_000  # followers in one command
 _MAX_PERCENT_BYTES = 32
 
-_command = partial(command, on=Ledger, group="followers", admin=True, nested=False, rules=Rules.PAY_WARNINGS)
-
-
-class DowntimePage(msgspec.Struct):
-    """The reply to NOTICE DOWNTIME. services: each share, the ms that are still to be measured, and the
-    ms of planned maintenance."""
-
-    cursor: int = 0
-    period: str = ""
-    plan: Plan | None = None
-    turn_ms: int = 0
-    services: list[tuple[Share, int, int]] = []
+_command = partial(handler, group="followers", admin=True, nested=False, rules=Rules.PAY_WARNINGS)
 
 
 @_command(
     "NOTICE DOWNTIME cursor",
     READ,
-    words=3,
+    as_json=True,
     slow=True,
     granted_with="notice|list",
     help="Returns the running period's figures of up to 200 services with recent downtime, as JSON",
 )
-def list_downtime(ledger: Ledger, context: Context, words: Words) -> Reply:
-    cursor = arguments.integer(words[2], "cursor", low=0)
+def list_downtime(ledger: Ledger, context: Context, cursor: Cursor) -> DowntimePage:
     period = ledger.periods.running(context.at_ms)
-    change = ledger.plans.at(period.begins_at) if period else None
+    if period is None:
+        return DowntimePage()
+    change = ledger.plans.at(period.begins_at)
     plan = read_plan(change.plan) if change else None
-    if period is None or plan is None or not any(each.steps for each in plan.by_group().values()):
-        return msgspec.json.encode(DowntimePage())
-    followers, watched = ledger.followers.in_order, ledger.notices.watched
-    examined = followers[cursor : cursor + _EXAMINED]
-    found = [each for each in examined if each.id in watched or each.state != ACTIVE]
-    end = found[SERVICES_A_PAGE].ordinal if len(found) > SERVICES_A_PAGE else cursor + _EXAMINED
-    policy, reader = ledger.policy_in_force(), PeriodReader(ledger, period)
-    turn_ms = policy.interval_ms * policy.turn_every
-    page = DowntimePage(end if end < len(followers) else 0, period.name, plan, turn_ms)
-    for follower in found[:SERVICES_A_PAGE]:
-        if follower.kind != OUTSIDE or follower.pay_warning == _warning_key(ledger, follower, period):
-            continue
-        timesheet, terms = ledger.timesheet_of(follower), ledger.terms.of(follower.id)
-        if not timesheet.retired:
-            away = ledger.terms.away_of(follower.id, terms, timesheet.until, period.until)
-            left_ms = outside_maintenance_ms(timesheet.until, period.until, away)
-            planned_ms = period.until - timesheet.until - left_ms
-            shares = reader.shares(follower, reader.measured(follower), full=True)
-            page.services += [(each, left_ms, planned_ms) for each in shares if each.owner == terms.owner]
-    return msgspec.json.encode(page)
+    if plan is None or not any(group.steps for group in plan.by_group().values()):
+        return DowntimePage()
+
+    followers = ledger.followers.in_order
+    watched = ledger.notices.watched
+    end = cursor + _EXAMINED
+    candidates: list[Follower] = []
+    for follower in followers[cursor:end]:
+        if follower.id in watched or follower.state != ACTIVE:
+            if len(candidates) == SERVICES_A_PAGE:
+                end = follower.ordinal
+                break
+            candidates.append(follower)
+
+    policy = ledger.policy_in_force()
+    reader = PeriodReader(ledger, period)
+    services = []
+    for follower in candidates:
+        if follower.kind == OUTSIDE and follower.pay_warning != _warning_key(ledger, follower, period):
+            services += _downtime_of(ledger, reader, period, follower)
+
+    return DowntimePage(
+        cursor=end if end < len(followers) else 0,
+        period=period.name,
+        plan=plan,
+        turn_ms=policy.interval_ms * policy.turn_every,
+        services=services,
+    )
+
+
+def _downtime_of(
+    ledger: Ledger, reader: PeriodReader, period: Period, follower: Follower
+) -> list[ServiceDowntime]:
+    """Return the figures for a service's current owner, unless the service is retired."""
+    timesheet = ledger.timesheet_of(follower)
+    if timesheet.retired:
+        return []
+
+    terms = ledger.terms.of(follower.id)
+    maintenance = ledger.terms.away_of(follower.id, terms, timesheet.until, period.until)
+    left_ms = outside_maintenance_ms(timesheet.until, period.until, maintenance)
+    planned_ms = period.until - timesheet.until - left_ms
+    shares = reader.shares(follower, reader.measured(follower), full=True)
+    return [ServiceDowntime(share, left_ms, planned_ms) for share in shares if share.owner == terms.owner]
 
 
 @_command(
@@ -81,27 +96,38 @@ def list_downtime(ledger: Ledger, context: Context, words: Words) -> Reply:
     granted_with="notice|mark",
     help="Adds a notice for each of up to 200 services that downtime will soon reduce its pay",
 )
-def warn(ledger: Ledger, context: Context, words: Words) -> Reply:
-    if len(words) % 3 or len(words) > 3 + 3 * SERVICES_A_PAGE:
-        raise RefusedError(wrong_use(COMMANDS[b"NOTICE WARN"]))
-    warnings = [
-        (
-            ledger.followers.by_id.get(arguments.follower_id(name)),
-            arguments.integer(spare_ms, "milliseconds", low=0),
-            arguments.line(percent, "percent", _MAX_PERCENT_BYTES),
-        )
-        for name, spare_ms, percent in zip(words[3::3], words[4::3], words[5::3], strict=True)
-    ]
+def warn(ledger: Ledger, context: Context, period_name: bytes, *triples: bytes) -> int:
+    """Return the number of new warnings."""
+    warnings = _parse_warnings(triples)
     period = ledger.periods.running(context.at_ms)
-    if period is None or period.name.encode() != words[2]:
+    if period is None or period.name.encode() != period_name:
         return 0
+
     added = 0
-    for follower, spare_ms, percent in warnings:
-        if follower and follower.pay_warning != (key := _warning_key(ledger, follower, period)):
+    for warning in warnings:
+        follower = ledger.followers.by_id.get(warning.follower)
+        if follower is None:
+            continue
+        key = _warning_key(ledger, follower, period)
+        if follower.pay_warning != key:
             follower.pay_warning = key
-            ledger.notices.add(context, PAY_AT_RISK, follower.id, spare_ms, period.until, percent)
+            notice = PayAtRiskNotice(follower.id, warning.spare_ms, period.until, warning.uptime_percent)
+            ledger.notices.announce(context, notice)
             added += 1
     return added
+
+
+def _parse_warnings(triples: tuple[bytes, ...]) -> list[PayWarning]:
+    if len(triples) % 3 or len(triples) > 3 * SERVICES_A_PAGE:
+        raise RefusedError(wrong_use(COMMANDS[b"NOTICE WARN"]))
+    return [
+        PayWarning(
+            follower=arguments.follower_id(name),
+            spare_ms=arguments.integer(spare_ms, "milliseconds", low=0),
+            uptime_percent=arguments.line(percent, "percent", _MAX_PERCENT_BYTES),
+        )
+        for name, spare_ms, percent in zip(triples[::3], triples[1::3], triples[2::3], strict=True)
+    ]
 
 
 def _warning_key(ledger: Ledger, follower: Follower, period: Period) -> int:

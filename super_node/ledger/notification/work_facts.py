@@ -6,97 +6,38 @@ from collections.abc import Iterator
 from itertools import filterfalse, islice
 from operator import attrgetter
 
-import msgspec
-
-from super_node.commands import READ, Reply, Words, command
+from super_node.commands import READ
 from super_node.ledger.enrollment.followers import LEFT, OUTSIDE
 from super_node.ledger.enrollment.logins import OWNER_PREFIX, PROPOSAL_MS
+from super_node.ledger.handlers import handler
 from super_node.ledger.money import approval, journal
 from super_node.ledger.money.books import PayoutBook
 from super_node.ledger.money.shares import payouts_by_period
+from super_node.ledger.notification.work_replies import (
+    MAX_LISTED_OWNERS,
+    CurrencyTotals,
+    OwedOwner,
+    PayoutInForce,
+    PendingMatter,
+)
+from super_node.ledger.notification.work_replies import Colleague as Colleague
+from super_node.ledger.notification.work_replies import WorkFacts as WorkFacts
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-MOST_PERIODS, MOST_PAYOUTS = 12, 100  # the latest
-MOST_OWNERS = 5  # in each list; the others follow once these are settled
-_MOST_HASHED = 20_000  # payments, after which an older payout's approval is assumed to be current
+MAX_PERIODS = 12  # the latest
+MAX_PAYOUTS = 100  # likewise
+_MAX_HASHED = 20_000  # payments, after which an older payout's approval is assumed to be current
 
 
-class Item(msgspec.Struct, frozen=True):
-    """A pending period, payout or proposal. since: when it became pending. by: a proposal's author."""
-
-    name: str
-    since: int
-    by: str = ""
+Payout = PayoutInForce  # TRANSITIONAL
+MOST_OWNERS = MAX_LISTED_OWNERS  # TRANSITIONAL
 
 
-class Payout(msgspec.Struct, frozen=True):
-    """A payout in force. since: its latest step. approvals: how many it and its tokens have had.
-    excluded: the user who cannot give the approval that it lacks."""
-
-    name: str
-    since: int
-    states: dict[str, int]
-    approvals: int
-    lacks_approval: bool
-    excluded: str
-
-
-class Payee(msgspec.Struct, frozen=True):
-    """An owner who is owed money. since: when a payment was returned."""
-
-    id: str
-    name: str
-    currency: str
-    since: int = 0
-    has_new_account: bool = False
-
-
-class Totals(msgspec.Struct, frozen=True):
-    """The sums of all balances in one currency. An owner's debt does not reduce `owed`."""
-
-    currency: str
-    owed: str
-    pending: str
-    paid: str
-    debts: str = ""  # empty if no balance is negative
-
-
-class Colleague(msgspec.Struct, frozen=True):
-    """A staff login. has_paid: the user has made or approved one of the latest payouts."""
-
-    user: str
-    role: str
-    email: str
-    has_paid: bool
-
-
-class WorkFacts(msgspec.Struct, frozen=True, kw_only=True):
-    """The reply. Periods and payouts are oldest first. size: the rows that the command has examined."""
-
-    at: int
-    size: int
-    staff: list[Colleague]
-    running: str
-    unpaid: list[Item]
-    unplanned: list[Item]
-    interrupted: list[Item]
-    payouts: list[Payout]
-    returned: list[Payee]
-    without_account: list[Payee]
-    totals: list[Totals]
-    proposals: list[Item]
-    requests: int
-    requested_at: int
-    uninvited: list[str]
-    leaving: list[Payee] = []
-
-
-@command(
+@handler(
     "NOTICE WORK",
     READ,
-    on=Ledger,
-    words=2,
+    as_json=True,
     group="followers",
     admin=True,
     slow=True,
@@ -105,35 +46,48 @@ class WorkFacts(msgspec.Struct, frozen=True, kw_only=True):
     granted_with="notice|list",
     help="Returns the periods, payouts, owners and requests that wait for the staff as JSON",
 )
-def show_work(ledger: Ledger, context: Context, _words: Words) -> Reply:
+def show_work(ledger: Ledger, context: Context) -> WorkFacts | None:
+    """There are no facts during booking, during an upgrade, or in a superseded cluster."""
     if ledger.books.queue or context.rules < Rules.PENDING_WORK or ledger.lineage.successor is not None:
-        return b"null"
-    in_force = (each for each in reversed(ledger.books.payouts.values()) if not each.undone)
-    books = [*islice(in_force, MOST_PAYOUTS)]
-    payers = {each.user for book in books for each in (book.opened, *book.approvals)}
+        return None
+
+    in_force = (book for book in reversed(ledger.books.payouts.values()) if not book.undone)
+    books = list(islice(in_force, MAX_PAYOUTS))
     running = ledger.periods.running(context.at_ms)
-    logins = ledger.logins
-    facts = WorkFacts(
+    proposals = [
+        PendingMatter(name=proposal.user, since=proposal.until - PROPOSAL_MS, by=proposal.by)
+        for proposal in ledger.logins.open_proposals(context.at_ms)
+    ]
+
+    return WorkFacts(
         at=context.at_ms,
         size=len(ledger.owners) + len(ledger.books.in_order),
-        staff=[Colleague(user, it.role, it.email, user in payers) for user, it in logins.staff().items()],
+        staff=_staff(ledger, books),
         running=running.name if running and _has_plan(ledger, running.begins_at) else "",
-        unpaid=[*islice(_unpaid(ledger), MOST_PERIODS)][::-1],
+        unpaid=list(islice(_unpaid(ledger), MAX_PERIODS))[::-1],
         unplanned=_unplanned(ledger, context),
-        interrupted=[*_interrupted(ledger)],
-        payouts=[*_payouts(ledger, context, books)][::-1],
-        returned=[*islice(_returned(ledger, books), MOST_OWNERS)],
-        without_account=[*islice(_without_account(ledger), MOST_OWNERS)],
-        leaving=[*islice(_leaving(ledger), MOST_OWNERS)],
-        totals=[*_totals(ledger)],
-        proposals=[
-            Item(it.user, it.until - PROPOSAL_MS, it.by) for it in logins.open_proposals(context.at_ms)
-        ],
+        interrupted=list(_interrupted(ledger)),
+        payouts=list(_payouts(ledger, context, books))[::-1],
+        returned=list(islice(_returned(ledger, books), MAX_LISTED_OWNERS)),
+        without_account=list(islice(_without_account(ledger), MAX_LISTED_OWNERS)),
+        leaving=list(islice(_leaving(ledger), MAX_LISTED_OWNERS)),
+        totals=list(_totals(ledger)),
+        proposals=proposals,
         requests=len(ledger.requests.open),
-        requested_at=max((each.at for each in ledger.requests.open.values()), default=0),
+        requested_at=max((request.at for request in ledger.requests.open.values()), default=0),
         uninvited=_uninvited(ledger),
     )
-    return msgspec.json.encode(facts)
+
+
+def _staff(ledger: Ledger, books: list[PayoutBook]) -> list[Colleague]:
+    payers = set()
+    for book in books:
+        payers.add(book.opened.user)
+        payers.update(step.user for step in book.approvals)
+    return [
+        Colleague(user=user, role=login.role, email=login.email, has_paid=user in payers)
+        for user, login in ledger.logins.staff().items()
+    ]
 
 
 def _has_plan(ledger: Ledger, at_ms: int) -> bool:
@@ -141,10 +95,10 @@ def _has_plan(ledger: Ledger, at_ms: int) -> bool:
     return change is not None and bool(change.plan)
 
 
-def _unpaid(ledger: Ledger) -> Iterator[Item]:
+def _unpaid(ledger: Ledger) -> Iterator[PendingMatter]:
     """Yield the closed periods that have services and a plan but no payout, newest first."""
     paid = payouts_by_period(ledger)
-    first = next((each for each in ledger.followers.in_order if each.kind == OUTSIDE), None)
+    first = next((follower for follower in ledger.followers.in_order if follower.kind == OUTSIDE), None)
     if first is None:
         return
     since = ledger.corrections.enrolled_since(first.id, ledger.timesheet_of(first))
@@ -152,40 +106,42 @@ def _unpaid(ledger: Ledger) -> Iterator[Item]:
         if period.until <= since or period.expired_at:
             return
         if period.closed_at and period.name not in paid and _has_plan(ledger, period.begins_at):
-            yield Item(period.name, period.closed_at)
+            yield PendingMatter(period.name, period.closed_at)
 
 
-def _unplanned(ledger: Ledger, context: Context) -> list[Item]:
+def _unplanned(ledger: Ledger, context: Context) -> list[PendingMatter]:
     """Return the latest closed period, if owners have accounts but nothing says how to pay them."""
     periods = ledger.periods
     if not periods.closed or ledger.payouts or _has_plan(ledger, context.at_ms):
         return []
-    if not any(each.account for each in ledger.owners.values()):
+    if not any(owner.account for owner in ledger.owners.values()):
         return []
-    return [Item(periods.in_order[periods.closed - 1].name, periods.ends[0])]
+    return [PendingMatter(periods.in_order[periods.closed - 1].name, periods.ends[0])]
 
 
-def _interrupted(ledger: Ledger) -> Iterator[Item]:
-    for each in ledger.payout_records.values():
-        is_in_force = each.complete_at is not None and each.undone is None
-        if each.of_period and each.undone_at is None and not is_in_force:
-            yield Item(each.name, each.begun_at or 0)
+def _interrupted(ledger: Ledger) -> Iterator[PendingMatter]:
+    for record in ledger.payout_records.values():
+        is_in_force = record.complete_at is not None and record.undone is None
+        if record.of_period and record.undone_at is None and not is_in_force:
+            yield PendingMatter(record.name, record.begun_at or 0)
 
 
-def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Iterator[Payout]:
+def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Iterator[PayoutInForce]:
     """An approval lapses only when an owner changes. Only then must its payments be hashed."""
     changed = max(map(attrgetter("applied_index"), ledger.owners.values()), default=0)
     hashed = 0
     for book in books:
         lacks_approval = False
-        is_approved = book.approved and (changed < book.approved.applied_index or hashed >= _MOST_HASHED)
+        is_approved = book.approved and (changed < book.approved.applied_index or hashed >= _MAX_HASHED)
         if book.states[journal.DUE] and not is_approved:
             lacks_approval = approval.lacks_approval(ledger, context, book)
-            hashed += len(book.payments) if book.approvals else 0
+            if book.approvals:
+                hashed += len(book.payments)
+
         steps = (book.opened, *book.approvals, *book.reopened, *(export for export, _ in book.exports))
-        yield Payout(
+        yield PayoutInForce(
             name=book.opened.payout,
-            since=max(each.at for each in steps),
+            since=max(step.at for step in steps),
             states={state: book.states[state] for state in journal.OPEN_STATES},
             approvals=len(book.approvals) + len(book.tokens),
             lacks_approval=lacks_approval,
@@ -200,11 +156,11 @@ def _excluded(ledger: Ledger, context: Context, book: PayoutBook) -> str:
     return approval.excluded_user(ledger, context, book)
 
 
-def _returned(ledger: Ledger, books: list[PayoutBook]) -> Iterator[Payee]:
+def _returned(ledger: Ledger, books: list[PayoutBook]) -> Iterator[OwedOwner]:
     """Yield the owners of the returned payments that are still owed. A period's payout pays all balances, so
     only the returns after the latest such payout count."""
-    of_periods = {each.name for each in payouts_by_period(ledger).values()}
-    swept = next((each.opened.serial for each in books if each.opened.payout in of_periods), 0)
+    of_periods = {record.name for record in payouts_by_period(ledger).values()}
+    swept = next((book.opened.serial for book in books if book.opened.payout in of_periods), 0)
     for payment in reversed(ledger.books.returned.values()):
         owner = ledger.owners.get(payment.owner)
         change = payment.changed
@@ -212,52 +168,69 @@ def _returned(ledger: Ledger, books: list[PayoutBook]) -> Iterator[Payee]:
             continue
         if ledger.books.owed(owner.id, change.currency) >= journal.exact(payment.amount):
             is_new = owner.account != payment.account
-            yield Payee(owner.id, owner.name or owner.id, change.currency, change.at, is_new)
+            yield OwedOwner(owner.id, owner.name or owner.id, change.currency, change.at, is_new)
 
 
-def _without_account(ledger: Ledger) -> Iterator[Payee]:
+def _without_account(ledger: Ledger) -> Iterator[OwedOwner]:
     for owner in filterfalse(attrgetter("account"), reversed(ledger.owners.values())):
         for currency in ledger.books.balances:
             if ledger.books.owed(owner.id, currency) > 0:
-                yield Payee(owner.id, owner.name or owner.id, currency)
+                yield OwedOwner(owner.id, owner.name or owner.id, currency)
                 break
 
 
-def _leaving(ledger: Ledger) -> Iterator[Payee]:
+def _leaving(ledger: Ledger) -> Iterator[OwedOwner]:
     """Yield the owners who are owed money and no longer have a service. They may never reach the minimum."""
-    owed = {each.owner: each.currency for each in ledger.books.in_order if each.owed > 0}
-    former = set[str]()
-    for name, terms in ledger.terms.latest.items() if owed else ():
+    currencies = {balance.owner: balance.currency for balance in ledger.books.in_order if balance.owed > 0}
+    if not currencies:
+        return
+
+    former_owners = set[str]()
+    for follower_id, terms in ledger.terms.latest.items():
         if terms.former_owners:
-            former.update(each.owner for each in terms.former_owners)
-        if terms.owner in owed:
-            follower = ledger.known(name)
+            former_owners.update(former.owner for former in terms.former_owners)
+        if terms.owner in currencies:
+            follower = ledger.known(follower_id)
             if follower.state == LEFT and ledger.timesheet_of(follower).retired:
-                former.add(terms.owner)
+                former_owners.add(terms.owner)
             else:
-                del owed[terms.owner]
-    for owner in (ledger.owners[each] for each in owed if each in former):
+                del currencies[terms.owner]
+
+    for owner_id, currency in currencies.items():
+        if owner_id not in former_owners:
+            continue
+        owner = ledger.owners[owner_id]
         if owner.account:
-            yield Payee(owner.id, owner.name or owner.id, owed[owner.id])
+            yield OwedOwner(owner.id, owner.name or owner.id, currency)
 
 
-def _totals(ledger: Ledger) -> Iterator[Totals]:
+def _totals(ledger: Ledger) -> Iterator[CurrencyTotals]:
     for currency, balances in ledger.books.balances.items():
-        owed = sum(each.owed for each in balances.values() if each.owed > 0)
+        owed = sum(balance.owed for balance in balances.values() if balance.owed > 0)
         pending = sum(map(attrgetter("pending"), balances.values()))
         paid = sum(map(attrgetter("paid"), balances.values()))
-        debts = -sum(each.owed for each in balances.values() if each.owed < 0)
-        if owed or pending or paid or debts:
-            decimals = ledger.books.decimals[currency]
-            sums = (owed, pending, paid, debts) if debts else (owed, pending, paid)
-            yield Totals(currency, *(journal.as_decimal(each, decimals) for each in sums))
+        debts = -sum(balance.owed for balance in balances.values() if balance.owed < 0)
+        if not (owed or pending or paid or debts):
+            continue
+
+        decimals = ledger.books.decimals[currency]
+        yield CurrencyTotals(
+            currency=currency,
+            owed=journal.as_decimal(owed, decimals),
+            pending=journal.as_decimal(pending, decimals),
+            paid=journal.as_decimal(paid, decimals),
+            debts=journal.as_decimal(debts, decimals) if debts else "",
+        )
 
 
 def _uninvited(ledger: Ledger) -> list[str]:
     """Return the names of the owners who were added after the newest owner with a login, newest first."""
+    if not ledger.logins.has_owners():
+        return []
+
     names: list[str] = []
-    for owner in reversed(ledger.owners.values()) if ledger.logins.has_owners() else ():
-        if OWNER_PREFIX + owner.id in ledger.logins.by_user or len(names) == MOST_OWNERS:
+    for owner in reversed(ledger.owners.values()):
+        if OWNER_PREFIX + owner.id in ledger.logins.by_user or len(names) == MAX_LISTED_OWNERS:
             break
         if owner.email:
             names.append(owner.name or owner.id)

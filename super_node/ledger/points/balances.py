@@ -4,16 +4,21 @@ and happens once, however often it is asked for.
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Annotated, Any
 
-from super_node.commands import WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.commands import WRITE, Reach, RefusedError
 from super_node.ledger import arguments
+from super_node.ledger.arguments import FollowerId
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.points.claims import Adjustment, Claim, OwnClaim, PayoutClaim, key
 from super_node.ledger.state import Context, Ledger
 
 # How the ids of a payout's claims end where its name alone would be mistaken for another claim.
-PAYOUTS_OWN = OF_PAYOUT, UNDONE = " (payout)", " (undone)"
+OF_PAYOUT = " (payout)"
+UNDONE = " (undone)"
+PAYOUTS_OWN = (OF_PAYOUT, UNDONE)
 
 
 def make_claim(
@@ -27,9 +32,10 @@ def make_claim(
     *,
     owed_to: str | None = None,
 ) -> Claim:
-    """Accepted if the balance covers it; else the penalty is due. A payout knows what it claims, or gives
-    back: an amount below 0. owed_to: the owner ("": none) of an own claim, which waits until REWARD SETTLE
-    marks it as paid."""
+    """Deduct an amount if the balance covers it, or else the penalty. Return the stored claim.
+
+    payout: the payout that makes the claim, which is always accepted. A refund has a negative amount.
+    owed_to: the owner ("": none) of an own claim, which waits until REWARD SETTLE marks it as paid."""
     ledger.begin_day(follower, context)
     accepted = payout is not None or amount <= follower.balance
     if accepted:
@@ -40,6 +46,7 @@ def make_claim(
         follower.penalties += penalty
         follower.balance -= penalty
         ledger.events.amounts["penalty"] += penalty
+
     fields: dict[str, Any] = {
         "id": claim_id,
         "node": follower.id,
@@ -50,52 +57,70 @@ def make_claim(
         "penalty": 0 if accepted else penalty,
         "applied_index": context.index,
     }
-    made: Claim
+    claim: Claim
     if payout is not None:
-        made = PayoutClaim(**fields, payout=payout)
+        claim = PayoutClaim(**fields, payout=payout)
     elif accepted and owed_to is not None:
-        made = OwnClaim(**fields, owner=owed_to)
-        ledger.own_claims.add(made)
+        claim = OwnClaim(**fields, owner=owed_to)
+        ledger.own_claims.add(claim)
     else:
-        made = Claim(**fields)
+        claim = Claim(**fields)
+
     if accepted:
-        ledger.claims.add(made)
+        ledger.claims.add(claim)
     else:
-        ledger.refused_claims[follower.id] = made
-    ledger.for_mongodb(made)
+        ledger.refused_claims[follower.id] = claim
+    ledger.for_mongodb(claim)
     ledger.changed(follower, context)
-    return made
+    return claim
 
 
-@command(
+def _parse_adjustment(_ledger: Ledger, context: Context, raw: bytes) -> int:
+    return context.whole(raw, "amount", -arguments.MAX_ADJUSTMENT, arguments.MAX_ADJUSTMENT)
+
+
+def _parse_reason(raw: bytes) -> str:
+    return arguments.line(raw, "reason", arguments.MAX_REASON_BYTES)
+
+
+AdjustedPoints = Annotated[int, WithLedger(_parse_adjustment)]
+ReasonOrEmpty = Annotated[str, _parse_reason]
+AdjustId = Annotated[str, arguments.id_named("adjust")]
+
+
+@handler(
     "REWARD ADJUST name amount reason adjust-id",
     WRITE,
-    on=Ledger,
-    words=6,
     reach=Reach.FOLLOWER,
     admin=True,
     group="rewards",
     help="Corrects a balance by an amount, once per adjustment id, and returns the new balance",
 )
-def adjust(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """Settles a dispute: what has happened stays as it is. Asked again, the first answer again."""
-    limit = arguments.MAX_ADJUSTMENT
-    follower_id, amount = arguments.follower_id(words[2]), context.whole(words[3], "amount", -limit, limit)
-    reason = arguments.line(words[4], "reason", arguments.MAX_REASON_BYTES)
-    adjust_id = arguments.claim_id(words[5], "adjust")
+def adjust(
+    ledger: Ledger,
+    context: Context,
+    follower_id: FollowerId,
+    amount: AdjustedPoints,
+    reason: ReasonOrEmpty,
+    adjust_id: AdjustId,
+) -> int:
+    """Settle a dispute without changing the history. A retry returns the first reply."""
     follower = ledger.known(follower_id)
-    first = ledger.adjustments.get(key(follower_id, adjust_id))
-    if first is not None:
-        if first.amount != amount:
-            raise RefusedError(f"ERR adjust-id '{adjust_id}' was used for {first.amount} of {follower_id}")
-        return first.balance
+    earlier = ledger.adjustments.get(key(follower_id, adjust_id))
+    if earlier is not None:
+        if earlier.amount != amount:
+            raise RefusedError(f"ERR adjust-id '{adjust_id}' was used for {earlier.amount} of {follower_id}")
+        return earlier.balance
+
+    limit = arguments.MAX_ADJUSTMENT
     if abs(follower.adjusted + amount) > limit:
         raise RefusedError(f"ERR all adjustments of {follower_id} together would pass {limit}")
+
     ledger.begin_day(follower, context)
     ledger.followers.idle.pop(follower.ordinal, None)
     follower.adjusted += amount
     follower.balance += amount
-    made = Adjustment(
+    adjustment = Adjustment(
         id=adjust_id,
         node=follower_id,
         amount=amount,
@@ -104,27 +129,29 @@ def adjust(ledger: Ledger, context: Context, words: Words) -> Reply:
         balance=follower.balance,
         applied_index=context.index,
     )
-    ledger.adjustments[key(follower_id, adjust_id)] = made
-    new = {"balance": made.balance, "id": adjust_id, "reason": reason}
-    ledger.audit(context, "adjustment", {"balance": made.balance - amount}, new, follower=follower_id)
-    ledger.for_mongodb(made)
+    ledger.adjustments[key(follower_id, adjust_id)] = adjustment
+
+    old = {"balance": adjustment.balance - amount}
+    new = {"balance": adjustment.balance, "id": adjust_id, "reason": reason}
+    ledger.audit(context, AuditAction.POINTS_ADJUST, old, new, follower=follower_id)
+    ledger.for_mongodb(adjustment)
     ledger.changed(follower, context)
     ledger.events.cluster(f"adjusted {follower_id} by {amount}: {reason}")
-    return made.balance
+    return adjustment.balance
 
 
 def claim_of(ledger: Ledger, follower: Follower, name: str) -> Claim | None:
-    """What a payout has claimed for a follower. Older rules do not tell it from the follower's own claim."""
+    """Return a payout's claim for a follower. Older rules do not distinguish it from an own claim."""
     if name not in ledger.payouts:
         return None
-    found = ledger.claims.find(follower.id, name)
-    if type(found) in (Claim, OwnClaim) and name in ledger.payout_records:  # the follower's own has that id
+    claim = ledger.claims.find(follower.id, name)
+    if type(claim) in (Claim, OwnClaim) and name in ledger.payout_records:  # the follower's own has that id
         return ledger.claims.find(follower.id, free_id(ledger, follower, name))
-    return found
+    return claim
 
 
-def free_id(ledger: Ledger, follower: Follower, wanted: str, ending: str = OF_PAYOUT) -> str:
-    """An id for a payout's claim that no claim of the follower's own has."""
-    while ledger.claims.is_own(follower.id, wanted):
-        wanted += ending
-    return wanted
+def free_id(ledger: Ledger, follower: Follower, claim_id: str, suffix: str = OF_PAYOUT) -> str:
+    """Return an id for a payout's claim that no claim of the follower's own has."""
+    while ledger.claims.is_own(follower.id, claim_id):
+        claim_id += suffix
+    return claim_id

@@ -10,13 +10,33 @@ from typing import Annotated, Any
 import msgspec
 
 from super_node.commands import Error, Reply
-from super_node.ledger.field_types import Long, Time
+from super_node.ledger.field_types import Long, OpenEnum, Time
 from super_node.ledger.large_dict import LargeDict
 from super_node.ledger.money.payments import Sums
 from super_node.ledger.paged_list import PagedList
 from super_node.runtime.rules import Rules
 
-WAITING, PAID = "waiting", "paid"  # what has become of an accepted claim
+
+class ClaimState(OpenEnum):
+    """What has become of an accepted claim, as the HTTP API and the audit trail name it."""
+
+    WAITING = "waiting"
+    PAID = "paid"
+    UNDONE = "undone"
+
+
+WAITING = ClaimState.WAITING  # TRANSITIONAL
+PAID = ClaimState.PAID  # TRANSITIONAL
+
+
+class AuditedPayoutState(OpenEnum):
+    """A payout's state in the audit trail. The values are stored, so they never change."""
+
+    BEGUN = "begun"
+    COMPLETE = "complete"
+    PAID = "paid"
+    BEING_UNDONE = "being undone"
+    UNDONE = "undone"
 
 
 class ClaimRow(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
@@ -99,19 +119,19 @@ class OwnClaims:
 
     def restored(self, claims: Iterable[Claim]) -> None:
         """Derive the waiting claims from all accepted claims."""
-        own = (each for each in claims if isinstance(each, OwnClaim))
-        self._waiting = sorted((each for each in own if self.mark_of(each) is None), key=_age)
+        own = (claim for claim in claims if isinstance(claim, OwnClaim))
+        self._waiting = sorted((claim for claim in own if self.mark_of(claim) is None), key=_age)
 
 
 def _age(claim: OwnClaim) -> tuple[int, str, str]:
     return claim.applied_index, claim.node, claim.id
 
 
-def payment_state(amount: int, paid_at: int | None, undone_at: int | None) -> str:
-    """Return the state of an OwnClaim or a PayoutClaim, as the HTTP API names it."""
+def payment_state(amount: int, paid_at: int | None, undone_at: int | None) -> ClaimState:
+    """Return the state of an OwnClaim or a PayoutClaim."""
     if amount < 0 or undone_at is not None:
-        return "undone"
-    return WAITING if paid_at is None else PAID
+        return ClaimState.UNDONE
+    return ClaimState.WAITING if paid_at is None else ClaimState.PAID
 
 
 _BLOCK = 128  # columns that are allocated together, so a payout to few followers takes little memory
@@ -134,66 +154,69 @@ class Claims(MutableMapping[str, Claim]):
         self._width = 0
         self._numbers: dict[str, dict[int, array[int]]] = {}  # by claim id and column, from 1; 0: no claim
 
-    def get(self, its_key: str) -> Claim | None:  # type: ignore[override]
+    def get(self, claim_key: str) -> Claim | None:  # type: ignore[override]
         """As Mapping.get, without the cost of an exception."""
-        node, _, claim_id = its_key.partition(" ")
+        node, _, claim_id = claim_key.partition(" ")
         return self.find(node, claim_id)
 
     def find(self, node: str, claim_id: str) -> Claim | None:
         """Return a follower's claim with this id."""
-        blocks, column = self._numbers.get(claim_id), self._columns.get(node)
-        if (
-            blocks
-            and column is not None
-            and (block := blocks.get(column // _BLOCK))
-            and block[column % _BLOCK]
-        ):
-            return self.in_order[block[column % _BLOCK] - 1]
+        blocks = self._numbers.get(claim_id)
+        column = self._columns.get(node)
+        if blocks and column is not None:
+            block = blocks.get(column // _BLOCK)
+            number = block[column % _BLOCK] if block else 0
+            if number:
+                return self.in_order[number - 1]
         return self.own.get(key(node, claim_id)) if self._has_own else None
 
     def is_own(self, node: str, claim_id: str) -> bool:
         """Whether `own` has a follower's claim with this id."""
         return self._has_own and self.own.get(key(node, claim_id)) is not None
 
-    def __getitem__(self, its_key: str) -> Claim:
-        if (claim := self.get(its_key)) is None:
-            raise KeyError(its_key)
+    def __getitem__(self, claim_key: str) -> Claim:
+        if (claim := self.get(claim_key)) is None:
+            raise KeyError(claim_key)
         return claim
 
-    def __setitem__(self, its_key: str, claim: Claim) -> None:
-        known = self.get(its_key)
-        if known is None:
+    def __setitem__(self, claim_key: str, claim: Claim) -> None:
+        existing = self.get(claim_key)
+        if existing is None:
             self.add(claim)
-        elif known != claim:  # only a restore can replace a claim
-            claims = self.in_order
+        elif existing != claim:  # only a restore can replace a claim
+            old_claims = self.in_order
             self.clear()
-            for each in claims:
-                self.add(claim if each == known else each)
+            for old_claim in old_claims:
+                self.add(claim if old_claim == existing else old_claim)
 
     def add(self, claim: Claim) -> None:
         """Append a claim whose key is new."""
         self.in_order.append(claim)
         if not isinstance(claim, PayoutClaim):
-            self.own[key(claim.node, claim.id)], self._has_own = claim, True
+            self.own[key(claim.node, claim.id)] = claim
+            self._has_own = True
             return
+
         column = self._columns.get(claim.node)
         if column is None:
-            column = self._columns[claim.node] = self._width
+            column = self._width
+            self._columns[claim.node] = column
             self._width += 1
+
         blocks = self._numbers.setdefault(claim.id, {})
         if column // _BLOCK not in blocks:
             blocks[column // _BLOCK] = array("I", [0]) * _BLOCK
         blocks[column // _BLOCK][column % _BLOCK] = len(self.in_order)
 
-    def __delitem__(self, its_key: str) -> None:
+    def __delitem__(self, claim_key: str) -> None:
         raise TypeError("a claim is never removed")
 
     def items(self) -> Iterator[tuple[str, Claim]]:  # type: ignore[override]
         """As Mapping.items, without a lookup for each claim."""
-        return ((key(each.node, each.id), each) for each in self.in_order)
+        return ((key(claim.node, claim.id), claim) for claim in self.in_order)
 
     def __iter__(self) -> Iterator[str]:
-        return (its_key for its_key, _ in self.items())
+        return (claim_key for claim_key, _ in self.items())
 
     def __len__(self) -> int:
         return len(self.in_order)
@@ -217,10 +240,10 @@ class Adjustment(AdjustmentRow, frozen=True, array_like=True, gc=False, kw_only=
 
 
 class Payout(msgspec.Struct, array_like=True):
-    """How far a payout got, of all followers that there were when it began."""
+    """A payout's progress through the followers that existed when it began."""
 
     total: int
-    least: int  # points: who had less keeps them
+    least: int  # a follower with fewer points keeps them
     done: int = 0
 
 
@@ -253,7 +276,10 @@ class OfPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def fields(self) -> dict[str, Any]:
         """Return the fields for a reply or a document. An older payout has no `rules`."""
-        return {name: each for name, each in msgspec.structs.asdict(self).items() if name != "rules" or each}
+        fields = msgspec.structs.asdict(self)
+        if not self.rules:
+            del fields["rules"]
+        return fields
 
 
 class PayoutRecord(PayoutRow, frozen=True, array_like=True, gc=False, kw_only=True, tag="payout"):
@@ -261,10 +287,19 @@ class PayoutRecord(PayoutRow, frozen=True, array_like=True, gc=False, kw_only=Tr
 
     name: str
     run: str  # who began it
-    undone: int | None = None  # of how many followers an undo has looked at; None: nobody wants one
+    undone: int | None = None  # how many followers an undo has processed; None: no undo has begun
     of_period: Annotated[OfPeriod | None, Rules.PERIODS] = None
 
+    @property
+    def audited_state(self) -> AuditedPayoutState:
+        """The state that the audit trail records."""
+        if self.undone is not None:
+            return AuditedPayoutState.UNDONE if self.undone_at else AuditedPayoutState.BEING_UNDONE
+        if self.paid_at:
+            return AuditedPayoutState.PAID
+        return AuditedPayoutState.COMPLETE if self.complete_at else AuditedPayoutState.BEGUN
 
-def key(node: str, given_id: str) -> str:
-    """Under which a follower's claim or adjustment is kept. A follower's name has no blank."""
-    return f"{node} {given_id}"
+
+def key(node: str, client_id: str) -> str:
+    """Return the key of a follower's claim or adjustment. A follower's id has no space."""
+    return f"{node} {client_id}"

@@ -8,7 +8,6 @@ claim that an admin makes for the former owner.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import takewhile
 from typing import NamedTuple
 
 from super_node.commands import RefusedError
@@ -40,24 +39,33 @@ def claimant(ledger: Ledger, context: Context, follower: Follower, amount: int) 
     terms = ledger.terms.of(follower.id)
     if not terms.former_owners:
         return terms.owner
-    unpaid = [each for each in _unpaid(ledger, context, follower) if each.points > 0]
+
+    unpaid = [part for part in _unpaid(ledger, context, follower) if part.points > 0]
     if not is_admin(context):
-        if first := next((each for each in unpaid if each.owner != terms.owner), None):
-            raise RefusedError(
-                f"ERR {follower.id} has unpaid points of a former owner, and a claim takes the oldest "
-                f"points: claim again once {_remedy(first)}"
-            )
+        for part in unpaid:
+            if part.owner != terms.owner:
+                raise RefusedError(
+                    f"ERR {follower.id} has unpaid points of a former owner, and a claim takes the oldest "
+                    f"points: claim again once {_remedy(part)}"
+                )
         return terms.owner
-    unclaimed = [each for each in unpaid if not each.payout]
-    if all(each.owner == terms.owner for each in unclaimed):
+
+    unclaimed = [part for part in unpaid if not part.payout]
+    if all(part.owner == terms.owner for part in unclaimed):
         return terms.owner
+
     owner = unclaimed[0].owner
-    most = sum(each.points for each in takewhile(lambda each: each.owner == owner, unclaimed))
-    if amount > most:
+    maximum = 0
+    for part in unclaimed:
+        if part.owner != owner:
+            break
+        maximum += part.points
+
+    if amount > maximum:
         whose = f"belong to {owner}" if owner else "were earned without an owner"
         raise RefusedError(
-            f"ERR a claim takes the points of one owner, and the oldest {most} points of {follower.id} "
-            f"{whose}: claim at most {most}, and the rest with another claim-id"
+            f"ERR a claim takes the points of one owner, and the oldest {maximum} points of {follower.id} "
+            f"{whose}: claim at most {maximum}, and the rest with another claim-id"
         )
     return owner
 
@@ -65,33 +73,44 @@ def claimant(ledger: Ledger, context: Context, follower: Follower, amount: int) 
 def _remedy(unpaid: _Unpaid) -> str:
     if unpaid.payout:
         return f"payout '{unpaid.payout}' is marked as paid"
-    by_payout = f"period {unpaid.period} is paid, or " if unpaid.period else ""
-    return f"{by_payout}an admin has claimed those points for the former owner with REWARD CLAIM"
+    by_admin = "an admin has claimed those points for the former owner with REWARD CLAIM"
+    if unpaid.period:
+        return f"period {unpaid.period} is paid, or {by_admin}"
+    return by_admin
 
 
 def _unpaid(ledger: Ledger, context: Context, follower: Follower) -> Iterator[_Unpaid]:
     """Yield the points that no own claim and no final payout has taken, oldest first."""
-    periods, payouts = ledger.periods, payouts_by_period(ledger)
-    tally, terms = Tally.of(follower, periods), ledger.terms.of(follower.id)
-    kept = [each for each in periods.begun(context.at_ms) if not each.expired_at]
-    claims = {
-        each.name: claim_of(ledger, follower, payouts[each.name].name)
-        for each in kept
-        if each.name in payouts
-    }
-    taken = follower.claimed - sum(each.amount for each in claims.values() if each)
-    if not kept:
-        yield from _outside_periods(terms, taken, follower.balance + follower.claimed, context.at_ms + 1)
+    periods = ledger.periods
+    tally = Tally.of(follower, periods)
+    terms = ledger.terms.of(follower.id)
+    kept_periods = [period for period in periods.begun(context.at_ms) if not period.expired_at]
+    if not kept_periods:
+        gained = follower.balance + follower.claimed
+        yield from _outside_periods(terms, follower.claimed, gained, context.at_ms + 1)
         return
-    first = next((each for each in kept if each.number in tally.kept), kept[0])
+
+    # A period's payout has taken that period's points. All other claims have taken the oldest points.
+    payouts = payouts_by_period(ledger)
+    claimed_by = {}
+    taken = follower.claimed
+    for period in kept_periods:
+        payout = payouts.get(period.name)
+        if payout is not None and (claim := claim_of(ledger, follower, payout.name)):
+            claimed_by[period.name] = payout
+            taken -= claim.amount
+
+    first = next((period for period in kept_periods if period.number in tally.kept), kept_periods[0])
     gained = tally.figures(first, terms).gained_before
     yield from _outside_periods(terms, taken, gained, max(first.begins_at, periods.points_from))
-    for period in kept:
-        payout = payouts[period.name] if claims.get(period.name) else None
-        if payout is None or payout.paid_at is None:
-            reader = PeriodReader(ledger, period)
-            for owner, points in reversed(reader.payable_parts(follower, reader.figures(follower))):
-                yield _Unpaid(owner, points, period.name, payout.name if payout else "")
+
+    for period in kept_periods:
+        payout = claimed_by.get(period.name)
+        if payout is not None and payout.paid_at is not None:
+            continue
+        reader = PeriodReader(ledger, period)
+        for owner, points in reversed(reader.payable_parts(follower, reader.figures(follower))):
+            yield _Unpaid(owner, points, period.name, payout.name if payout else "")
 
 
 def _outside_periods(terms: Terms, taken: int, gained: int, until_ms: int) -> Iterator[_Unpaid]:

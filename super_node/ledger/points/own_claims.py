@@ -7,110 +7,161 @@ claim.
 from __future__ import annotations
 
 from functools import partial
+from typing import Annotated
 
-from super_node.commands import READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.commands import READ, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments
+from super_node.ledger.arguments import FollowerId
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.tenure import Tenure
+from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.points.balances import PAYOUTS_OWN, make_claim
-from super_node.ledger.points.claims import PAID, WAITING, Claim, OwnClaim, PaidClaim, PayoutClaim
+from super_node.ledger.points.claims import Claim, ClaimState, OwnClaim, PaidClaim, PayoutClaim
 from super_node.ledger.points.former_owners import claimant, is_admin
+from super_node.ledger.points.payout_replies import WaitingClaim
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 CLAIMS_A_PAGE = 1000
 
-_command = partial(command, on=Ledger, group="rewards", rules=Rules.PERIODS)
+_command = partial(handler, group="rewards", rules=Rules.PERIODS)
 
 
-@command(
+def _parse_amount(_ledger: Ledger, context: Context, raw: bytes) -> int:
+    amount = context.whole(raw, "amount")
+    if amount <= 0:
+        raise RefusedError("ERR amount must be positive")
+    return amount
+
+
+ClaimAmount = Annotated[int, WithLedger(_parse_amount)]
+ClaimId = Annotated[str, arguments.claim_id]
+
+
+@handler(
     "REWARD CLAIM name amount claim-id",
     WRITE,
-    on=Ledger,
-    words=5,
     reach=Reach.FOLLOWER,
     group="rewards",
     help="Deducts an amount from a balance, once per claim id, and returns the new balance",
 )
-def claim(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """Asked again, the first answer again: for ever if it was accepted, else until the balance covers it or
-    the follower makes another claim.
+def claim_points(
+    ledger: Ledger, context: Context, follower_id: FollowerId, amount: ClaimAmount, claim_id: ClaimId
+) -> Reply:
+    """A claim above the balance returns OVERCLAIM, and costs one penalty. A follower that has left or is
+    banned may still claim what it has earned.
 
-    More than the balance: OVERCLAIM and one penalty. A follower that left or is banned keeps what it earned
-    and may claim it.
-    """
-    follower_id, amount = arguments.follower_id(words[2]), context.whole(words[3], "amount")
-    if amount <= 0:
-        raise RefusedError("ERR amount must be positive")
-    claim_id = arguments.claim_id(words[4])
+    The retry of an accepted claim always returns the first reply. The retry of a refused claim does so until
+    the balance covers it, or the follower makes another claim."""
     penalty = ledger.policy_in_force().penalty
     follower = ledger.known(follower_id)
-    first = ledger.claims.find(follower_id, claim_id)
-    if first is not None and not isinstance(first, PayoutClaim):
-        if context.rules >= Rules.OWN_POINTS and not is_admin(context) and _is_of_former_owner(ledger, first):
-            raise RefusedError(f"ERR claim-id '{claim_id}' was used for a former owner: take another")
-        if first.amount != amount:
-            raise RefusedError(f"ERR claim-id '{claim_id}' was used for {first.amount} by {follower_id}")
-        return first.answer()
+
+    accepted = ledger.claims.find(follower_id, claim_id)
+    if accepted is not None and not isinstance(accepted, PayoutClaim):
+        _check_retry(ledger, context, accepted, amount)
+        return accepted.answer()
+
     refused = ledger.refused_claims.get(follower_id)
-    same = refused is not None and (refused.id, refused.amount) == (claim_id, amount)
-    if refused is not None and same and (amount > follower.balance or context.rules < Rules.CLAIM_RETRY):
-        return refused.answer()
-    reserved = context.rules >= Rules.PAYOUT_RECORDS and claim_id.endswith(PAYOUTS_OWN)
-    if first is not None or reserved or claim_id in ledger.payouts:  # whose list is the same for ever
+    if refused is not None and refused.id == claim_id and refused.amount == amount:
+        may_retry = amount <= follower.balance and context.rules >= Rules.CLAIM_RETRY
+        if not may_retry:
+            return refused.answer()
+
+    is_reserved = context.rules >= Rules.PAYOUT_RECORDS and claim_id.endswith(PAYOUTS_OWN)
+    if accepted is not None or is_reserved or claim_id in ledger.payouts:  # a payout's list never changes
         raise RefusedError(f"ERR claim-id '{claim_id}' belongs to a payout: take another")
     ledger.lineage.require_not_superseded()
-    owner = ledger.terms.of(follower_id).owner if context.rules >= Rules.PERIODS else None
-    if context.rules >= Rules.OWN_POINTS:
+
+    if context.rules < Rules.OWN_POINTS:
+        owner = _claimant_before_own_points(ledger, context, follower)
+    else:
         owner = claimant(ledger, context, follower, amount)
     return make_claim(ledger, context, follower, claim_id, amount, penalty, owed_to=owner).answer()
 
 
-def _is_of_former_owner(ledger: Ledger, made: Claim) -> bool:
-    terms = ledger.terms.of(made.node)
-    if isinstance(made, OwnClaim) and made.owner:
-        return made.owner != terms.owner
-    return not Tenure.of(terms, terms.owner).contains(made.at)
+def _claimant_before_own_points(ledger: Ledger, context: Context, follower: Follower) -> str | None:
+    """Return the current owner, whoever has earned the points. None: claims do not wait for payment yet."""
+    if context.rules < Rules.PERIODS:
+        return None
+    return ledger.terms.of(follower.id).owner
+
+
+def _check_retry(ledger: Ledger, context: Context, claim: Claim, amount: int) -> None:
+    """Raise RefusedError if a command reuses an accepted claim's id for another claim."""
+    if context.rules >= Rules.OWN_POINTS and not is_admin(context) and _is_of_former_owner(ledger, claim):
+        raise RefusedError(f"ERR claim-id '{claim.id}' was used for a former owner: take another")
+    if claim.amount != amount:
+        raise RefusedError(f"ERR claim-id '{claim.id}' was used for {claim.amount} by {claim.node}")
+
+
+def _is_of_former_owner(ledger: Ledger, claim: Claim) -> bool:
+    terms = ledger.terms.of(claim.node)
+    if isinstance(claim, OwnClaim) and claim.owner:
+        return claim.owner != terms.owner
+    return not Tenure.of(terms, terms.owner).contains(claim.at)
 
 
 @_command(
     "REWARD UNPAID [name claim-id]",
     kind=READ,
-    words=(2, 4),
     slow=True,
     help="Returns up to 1000 own claims that are not marked as paid, oldest first",
 )
-def unpaid(ledger: Ledger, _context: Context, words: Words) -> Reply:
+def unpaid(
+    ledger: Ledger, _context: Context, raw_follower: bytes | None = None, raw_claim_id: bytes | None = None
+) -> list[WaitingClaim]:
     """The page begins after the named claim, which may have been paid in the meantime."""
-    if len(words) == 3:
-        raise RefusedError("ERR give both the name and the claim-id of the previous page's last claim")
-    page = ledger.own_claims.waiting_after(_named(ledger, words) if words[2:] else None, CLAIMS_A_PAGE)
-    return [[each.node, each.owner or None, each.id, each.amount, each.at] for each in page]
+    after = None
+    if raw_follower is not None:
+        if raw_claim_id is None:
+            raise RefusedError("ERR give both the name and the claim-id of the previous page's last claim")
+        after = _require_own_claim(
+            ledger, arguments.follower_id(raw_follower), arguments.claim_id(raw_claim_id)
+        )
+
+    return [
+        WaitingClaim(
+            follower=claim.node, owner=claim.owner or None, id=claim.id, points=claim.amount, at=claim.at
+        )
+        for claim in ledger.own_claims.waiting_after(after, CLAIMS_A_PAGE)
+    ]
 
 
 @_command(
     "REWARD SETTLE name claim-id",
     kind=WRITE,
-    words=4,
     help="Marks a follower's own claim as paid, and returns when it was first marked",
 )
-def settle(ledger: Ledger, context: Context, words: Words) -> Reply:
-    claim = _named(ledger, words)
+def settle(ledger: Ledger, context: Context, follower_id: FollowerId, claim_id: ClaimId) -> int:
+    claim = _require_own_claim(ledger, follower_id, claim_id)
     mark = ledger.own_claims.mark_of(claim)
-    if mark is None:
-        mark = PaidClaim(node=claim.node, id=claim.id, at=context.at_ms, applied_index=context.index)
-        ledger.own_claims.mark_paid(claim, mark)
-        ledger.for_mongodb(mark)
-        old, new = ({"id": claim.id, "points": claim.amount, "state": each} for each in (WAITING, PAID))
-        owner, formers = claim.owner, ledger.terms.of(claim.node).former_owners
-        if not owner and context.rules >= Rules.OWN_POINTS and formers and claim.at <= formers[0].until:
-            owner = formers[0].owner  # the first owner also has the time before it was named
-        ledger.audit(context, "claim", old, new, follower=claim.node, owner=owner)
+    if mark is not None:
+        return mark.at
+
+    mark = PaidClaim(node=claim.node, id=claim.id, at=context.at_ms, applied_index=context.index)
+    ledger.own_claims.mark_paid(claim, mark)
+    ledger.for_mongodb(mark)
+
+    old = {"id": claim.id, "points": claim.amount, "state": ClaimState.WAITING}
+    new = old | {"state": ClaimState.PAID}
+    owner = _audited_owner(ledger, context, claim)
+    ledger.audit(context, AuditAction.CLAIM, old, new, follower=claim.node, owner=owner)
     return mark.at
 
 
-def _named(ledger: Ledger, words: Words) -> OwnClaim:
-    """Return the own claim that a command's arguments name. Raises RefusedError."""
-    follower_id, claim_id = arguments.follower_id(words[2]), arguments.claim_id(words[3])
+def _audited_owner(ledger: Ledger, context: Context, claim: OwnClaim) -> str:
+    """Return the owner of a claim's audit entry. The first owner also has the time before it was named."""
+    if claim.owner or context.rules < Rules.OWN_POINTS:
+        return claim.owner
+    former_owners = ledger.terms.of(claim.node).former_owners
+    if former_owners and claim.at <= former_owners[0].until:
+        return former_owners[0].owner
+    return ""
+
+
+def _require_own_claim(ledger: Ledger, follower_id: str, claim_id: str) -> OwnClaim:
+    """Return a follower's own claim. Raises RefusedError."""
     claim = ledger.claims.find(ledger.known(follower_id).id, claim_id)
     if isinstance(claim, OwnClaim):
         return claim

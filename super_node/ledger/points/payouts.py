@@ -1,8 +1,8 @@
-"""Payouts: each claims what every follower has, under one name, and happens once. The payout of a period
-claims only that period's points (ledger/money/period_payouts.py).
+"""Payouts of points. A payout claims each follower's balance under one name, and happens once. The payout of
+a period claims only that period's points (ledger/money/period_payouts.py).
 
-A payout is made piece by piece, so that a million followers hold nothing up. The ledger keeps how far it
-got: it does not matter who asks for the next piece, how often, or where somebody gave up.
+A payout runs in batches, so that a million followers do not block the log. The ledger stores its progress, so
+any client may request the next batch, repeat a batch, or resume an interrupted payout.
 
 A follower may have a claim of its own whose id is the payout's name. The payout's claim then ends with
 " (payout)": no follower may take such an id.
@@ -13,164 +13,215 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import dropwhile, islice
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
 
-from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words, command
+from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words
 from super_node.ledger import arguments
-from super_node.ledger.arguments import integer
+from super_node.ledger.arguments import PayoutName, RunId
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import MEMBER, Follower
-from super_node.ledger.handlers import as_reply
+from super_node.ledger.handlers import WithLedger, as_reply, handler
 from super_node.ledger.money import back_pay, booking
 from super_node.ledger.money.periods import MOST_LISTED
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification import payout_notices
 from super_node.ledger.points.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, claim_of, free_id, make_claim
 from super_node.ledger.points.claims import Claim, OfPeriod, Payout, PayoutRecord, key
-from super_node.ledger.points.payout_replies import PayoutDescription, PayoutSummary
+from super_node.ledger.points.payout_replies import (
+    ClaimBatch,
+    ClaimedPoints,
+    PayoutDescription,
+    PayoutSummary,
+)
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-PIECE, PERIOD_PIECE = 1000, 400  # followers
-_DATED = 100  # followers whose claims may tell when a payout without a record was made
+PIECE = 1000  # followers in one batch
+PERIOD_PIECE = 400  # likewise, in the payout of a period
+_FOLLOWERS_FOR_DATE = 100  # whose claims may show when a payout without a record was made
 
-_payout = partial(command, on=Ledger, group="rewards")
+_payout = partial(handler, group="rewards")
+
+
+def _parse_minimum(_ledger: Ledger, context: Context, raw: bytes) -> int:
+    return context.whole(raw, "min", low=1)
+
+
+def _parse_selection(raw: bytes) -> bool:
+    """Return whether the cluster's own nodes take part."""
+    selection = raw.upper()
+    if selection not in (b"ALL", b"OUTSIDE"):
+        raise RefusedError("ERR all or outside wanted")
+    return selection == b"ALL"
+
+
+MinimumPoints = Annotated[int, WithLedger(_parse_minimum)]
+WithMembers = Annotated[bool, _parse_selection]
+BatchStart = Annotated[int, arguments.integer_named("from", low=0)]
 
 
 @_payout(
     "REWARD START name min all|outside run",
     kind=WRITE,
-    words=6,
     rules=Rules.PAYOUT_RECORDS,
     help="Begins a payout unless it already exists, and returns its state",
 )
-def start(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """run: a text of the caller's, by which it sees in the description whether it has begun the payout."""
-    name, least, members = _name(words[2]), _least(context, words[3:4]), _members(words[4:5])
-    run = arguments.claim_id(words[5], "run")
+def start(
+    ledger: Ledger,
+    context: Context,
+    name: PayoutName,
+    minimum: MinimumPoints,
+    members: WithMembers,
+    run: RunId,
+) -> PayoutSummary:
+    """The caller has begun the payout if the reply has the caller's `run`."""
     if name not in ledger.payouts:
-        begin_payout(ledger, context, name, least, members=members, run=run)
-    return describe(ledger, context, name)
+        begin_payout(ledger, context, name, minimum, members=members, run=run)
+    return describe_payout(ledger, name)
 
 
 @_payout(
     "REWARD PAYOUT name from [min]",
     kind=WRITE,
-    words=(4, 5),
     bulk=True,
     help="Claims the balances of the next 1000 followers for a payout",
 )
-def payout(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """from: 0, then the first number of the last answer, until it is equal to the second. What was claimed
-    before is told again. A payout that was not begun begins, for all followers that have min (1) points. Who
-    joins later is not in it, unless in the place of somebody forgotten or when a restored payout goes on.
-    """
-    name, begin = _name(words[2]), integer(words[3], "from", low=0)
+def claim_batch(
+    ledger: Ledger, context: Context, name: PayoutName, begin: BatchStart, raw_minimum: bytes = b"1"
+) -> ClaimBatch:
+    """Claim a batch, or return its claims again. begin: 0, then `done` of the previous reply.
+
+    An unknown payout begins here, for all followers that have the minimum. A follower that joins later takes
+    part only if it has the place of a forgotten follower, or if a restored payout resumes."""
     payout = ledger.payouts.get(name)
     if payout is None:
-        least = _least(context, words[4:])
-        _check_from(name, begin, 0, len(ledger.followers.in_order))
-        payout = begin_payout(ledger, context, name, least, members=True, run="")
-    _check_from(name, begin, payout.done, payout.total)
+        minimum = _parse_minimum(ledger, context, raw_minimum)
+        _check_batch_start(name, begin, 0, len(ledger.followers.in_order))
+        payout = begin_payout(ledger, context, name, minimum, members=True, run="")
+
+    _check_batch_start(name, begin, payout.done, payout.total)
     record = ledger.payout_records.get(name)
     if record is not None:
         check_not_undone(record)
-    end = min(begin + _piece(record), payout.total)
-    if end > payout.done or (record is not None and record.complete_at is None):
+
+    end = min(begin + _batch_size(record), payout.total)
+    is_incomplete = record is not None and record.complete_at is None
+    if end > payout.done or is_incomplete:
         ledger.lineage.require_not_superseded()
         claim_until(ledger, context, name, payout, end)
-    return [end, payout.total, _claims(ledger, name, begin, end)]
+    return ClaimBatch(done=end, total=payout.total, claims=_claimed_points(ledger, name, begin, end))
 
 
 @_payout(
     "REWARD DUE name from [min [all|outside]]",
     kind=READ,
-    words=(4, 6),
     rules=Rules.PAYOUT_RECORDS,
     slow=True,
     help="Returns what REWARD PAYOUT would claim, without changing anything",
 )
-def due(ledger: Ledger, context: Context, words: Words) -> Reply:
-    name, begin, least, members = (
-        _name(words[2]),
-        integer(words[3], "from", low=0),
-        _least(context, words[4:]),
-        True,
-    )
-    payout, record = ledger.payouts.get(name), ledger.payout_records.get(name)
+def due(
+    ledger: Ledger,
+    _context: Context,
+    name: PayoutName,
+    begin: BatchStart,
+    minimum: MinimumPoints = 1,
+    selection: bytes = b"all",
+) -> ClaimBatch:
+    """A payout that has begun keeps its own minimum and selection."""
+    payout = ledger.payouts.get(name)
+    record = ledger.payout_records.get(name)
+    members = True
     if payout is None:
-        payout, members = Payout(len(ledger.followers.in_order), least), _members(words[5:])
+        payout = Payout(len(ledger.followers.in_order), minimum)
+        members = _parse_selection(selection)
     elif record is not None:
         check_not_undone(record)
         members = record.members
-    end = min(begin + _piece(record), payout.total)
-    found: list[Reply] = []
-    due_of = _due_of(ledger, record, payout.least, members=members)
+
+    end = min(begin + _batch_size(record), payout.total)
+    points_due = _rule_for_points_due(ledger, record, payout.least, members=members)
+    claims = []
     for ordinal, follower in enumerate(ledger.followers.in_order[begin:end], begin):
         claim = claim_of(ledger, follower, name)
         if claim is not None:
-            found.append([claim.node, claim.amount])
-        elif ordinal >= payout.done and (points := due_of(follower)):
-            found.append([follower.id, points])
-    return [end, payout.total, found]
+            claims.append((claim.node, claim.amount))
+        elif ordinal >= payout.done and (points := points_due(follower)):
+            claims.append((follower.id, points))
+    return ClaimBatch(done=end, total=payout.total, claims=claims)
 
 
 @_payout(
     "REWARD UNDO name from",
     kind=WRITE,
-    words=4,
     rules=Rules.PAYOUT_RECORDS,
     bulk=True,
     help="Refunds the claims of an unpaid payout to the next 1000 followers",
 )
-def undo(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """Once, in pieces like the payout, which is over from the first piece on."""
-    name, begin = _name(words[2]), integer(words[3], "from", low=0)
-    record = _record(ledger, name)
+def undo_batch(ledger: Ledger, context: Context, name: PayoutName, begin: BatchStart) -> ClaimBatch:
+    """Refund each claim of a batch once. The payout is no longer in force from the first batch on."""
+    record = _require_record(ledger, name)
     booking.before_undo(ledger, record)
+    _check_may_undo(ledger, context, record)
+    total = ledger.payouts[name].done
+    undone = record.undone or 0
+    _check_batch_start(name, begin, undone, total)
+
+    end = min(begin + PIECE, total)
+    for follower in ledger.followers.in_order[undone:end]:
+        claim = claim_of(ledger, follower, name)
+        if claim is None:
+            continue
+        refund_id = free_id(ledger, follower, claim.id + UNDONE, UNDONE)
+        if key(follower.id, refund_id) not in ledger.claims:  # a restore may begin an undo again
+            make_claim(ledger, context, follower, refund_id, -claim.amount, payout=name)
+
+    is_first_batch = record.undone is None
+    if is_first_batch or end > undone:
+        undone_at = context.at_ms if end == total else None
+        keep(ledger, context, record, undone=end, undone_at=undone_at)
+        if is_first_batch and record.of_period:
+            booking.payout_changed(ledger, context, name)
+        if undone_at is not None:
+            payout_notices.undone(ledger, context, record)
+    return ClaimBatch(done=end, total=total, claims=_claimed_points(ledger, name, begin, end))
+
+
+def undo(ledger: Ledger, context: Context, words: Words) -> None:  # TRANSITIONAL
+    """Use undo_batch."""
+    undo_batch(ledger, context, arguments.claim_id(words[2], "payout"), int(words[3]))
+
+
+def _check_may_undo(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
+    """Raise RefusedError if the payout is paid, or if a later payout depends on it."""
+    name = record.name
     if record.paid_at is not None:
         raise RefusedError(f"ERR payout '{name}' is paid: correct balances with REWARD ADJUST")
+
     if record.of_period and record.of_period.period and record.undone is None:
         latest = next(reversed(payouts_by_period(ledger).values()))
         if latest is not record:
             raise RefusedError(
                 f"ERR payout '{latest.name}' builds on what '{name}' has carried: undo it first"
             )
+
     if context.rules >= Rules.OWED_BACK_PAY and (later := back_pay.built_on(ledger, record)):
         raise RefusedError(f"ERR payout '{later[-1].name}' builds on what '{name}' has paid: undo it first")
-    total, undone = ledger.payouts[name].done, record.undone or 0
-    _check_from(name, begin, undone, total)
-    end = min(begin + PIECE, total)
-    for follower in ledger.followers.in_order[undone:end]:
-        claim = claim_of(ledger, follower, name)
-        if claim is not None:
-            claim_id = free_id(ledger, follower, claim.id + UNDONE, UNDONE)
-            if key(follower.id, claim_id) not in ledger.claims:  # a restore may begin an undo again
-                make_claim(ledger, context, follower, claim_id, -claim.amount, payout=name)
-    undone = max(undone, end)
-    if record.undone is None or undone > record.undone:
-        undone_at = context.at_ms if undone == total else None
-        keep(ledger, context, record, undone=undone, undone_at=undone_at)
-        if record.undone is None and record.of_period:
-            booking.payout_changed(ledger, context, name)
-        if undone_at is not None:
-            payout_notices.undone(ledger, context, record)
-    return [end, total, _claims(ledger, name, begin, end)]
 
 
 @_payout(
     "REWARD PAID name",
     kind=WRITE,
-    words=3,
     rules=Rules.PAYOUT_RECORDS,
     help="Marks a payout as paid, after which it cannot be undone",
 )
-def paid(ledger: Ledger, context: Context, words: Words) -> Reply:
-    name = _name(words[2])
-    record = _record(ledger, name)
+def paid(ledger: Ledger, context: Context, name: PayoutName) -> Reply:
+    record = _require_record(ledger, name)
     if record.complete_at is None or record.undone is not None:
-        raise RefusedError(f"ERR payout '{name}' {'was undone' if record.complete_at else 'is not complete'}")
+        problem = "was undone" if record.complete_at else "is not complete"
+        raise RefusedError(f"ERR payout '{name}' {problem}")
+
     booking.before_paid(ledger, context, record)
     if record.paid_at is None:
         mark_paid(ledger, context, record)
@@ -188,32 +239,30 @@ def mark_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
 @_payout(
     "REWARD PAYOUTS [name]",
     kind=READ,
-    words=(2, 3),
     rules=Rules.PAYOUT_RECORDS,
     bulk=True,
     help="Returns the last 1000 payouts, newest first, or the named payout",
 )
-def payouts(ledger: Ledger, context: Context, words: Words) -> Reply:
-    if len(words) == 3:
-        name = _name(words[2])
-        return [describe(ledger, context, name)] if name in ledger.payouts else []
-    return [describe(ledger, context, name) for name in islice(reversed(ledger.payouts), MOST_LISTED)]
+def latest_payouts(ledger: Ledger, _context: Context, name: PayoutName | None = None) -> list[PayoutSummary]:
+    if name is None:
+        return [describe_payout(ledger, listed) for listed in islice(reversed(ledger.payouts), MOST_LISTED)]
+    if name not in ledger.payouts:
+        return []
+    return [describe_payout(ledger, name)]
 
 
 @_payout(
     "REWARD BEFORE name",
     kind=READ,
-    words=3,
     rules=Rules.OLD_PERIODS,
     slow=True,
     nested=False,
     granted_with="reward|payouts",
     help="Continues REWARD PAYOUTS with the 1000 payouts before this one",
 )
-def earlier_payouts(ledger: Ledger, context: Context, words: Words) -> Reply:
-    last = _name(words[2])
-    names = dropwhile(lambda name: name != last, reversed(ledger.payouts))
-    return [describe(ledger, context, name) for name in islice(names, 1, MOST_LISTED + 1)]
+def earlier_payouts(ledger: Ledger, _context: Context, last_listed: PayoutName) -> list[PayoutSummary]:
+    names = dropwhile(lambda name: name != last_listed, reversed(ledger.payouts))
+    return [describe_payout(ledger, name) for name in islice(names, 1, MOST_LISTED + 1)]
 
 
 def describe(ledger: Ledger, _context: Context, name: str) -> Reply:  # TRANSITIONAL
@@ -263,7 +312,7 @@ def describe_payout(ledger: Ledger, name: str) -> PayoutSummary:
 def _describe_without_record(ledger: Ledger, name: str) -> PayoutSummary:
     """Describe a payout from before Rules.PAYOUT_RECORDS. Only its claims show when it began."""
     begun_at = None
-    for follower in ledger.followers.in_order[:_DATED]:
+    for follower in ledger.followers.in_order[:_FOLLOWERS_FOR_DATE]:
         claim = claim_of(ledger, follower, name)
         if claim is not None:
             begun_at = claim.at
@@ -275,26 +324,10 @@ def _describe_without_record(ledger: Ledger, name: str) -> PayoutSummary:
     )
 
 
-# --- what they share
+# --- The steps of a payout
 
 
-def _name(word: bytes) -> str:
-    return arguments.claim_id(word, "payout")
-
-
-def _least(context: Context, words: Words) -> int:
-    return context.whole(words[0], "min", low=1) if words else 1
-
-
-def _members(words: Words) -> bool:
-    """Whether the cluster's own nodes take part."""
-    who = words[0].upper() if words else b"ALL"
-    if who not in (b"ALL", b"OUTSIDE"):
-        raise RefusedError("ERR all or outside wanted")
-    return who == b"ALL"
-
-
-def _check_from(name: str, begin: int, done: int, total: int) -> None:
+def _check_batch_start(name: str, begin: int, done: int, total: int) -> None:
     if begin > done:
         raise RefusedError(f"ERR payout '{name}' got to {done} of {total}: go on from there")
 
@@ -305,45 +338,59 @@ def check_not_undone(record: PayoutRecord) -> None:
         raise RefusedError(f"ERR payout '{record.name}' was undone: take another name")
 
 
-def _record(ledger: Ledger, name: str) -> PayoutRecord:
+def _require_record(ledger: Ledger, name: str) -> PayoutRecord:
     record = ledger.payout_records.get(name)
-    if record is None:
-        why = "begun by an older release, which kept no record: correct balances with REWARD ADJUST"
-        raise RefusedError(f"ERR payout '{name}' was {why if name in ledger.payouts else 'never begun'}")
-    return record
+    if record is not None:
+        return record
+    if name not in ledger.payouts:
+        raise RefusedError(f"ERR payout '{name}' was never begun")
+    raise RefusedError(
+        f"ERR payout '{name}' was begun by an older release, which kept no record: correct balances with "
+        "REWARD ADJUST"
+    )
 
 
 def keep(ledger: Ledger, context: Context, record: PayoutRecord, **changes: Any) -> None:
-    """Have the record say so, here and in MongoDB."""
+    """Store a payout's record with these changes, here and in MongoDB. A new state gets an audit entry."""
     record = msgspec.structs.replace(record, applied_index=context.index, **changes)
-    old, new = _audited(ledger.payout_records.get(record.name)), _audited(record)
-    if old is None and new is not None and record.of_period:
-        new["plan"] = record.of_period.plan  # MongoDB gets this entry before the claims: a restore needs it
-        if record.of_period.rules:
-            new["rules"] = record.of_period.rules
-    if old is None or new is None or old["state"] != new["state"]:
-        ledger.audit(context, "payout", old, new)
+    previous = ledger.payout_records.get(record.name)
+    if previous is None:
+        ledger.audit(context, AuditAction.PAYOUT, None, _first_audit_details(record))
+    elif previous.audited_state != record.audited_state:
+        ledger.audit(context, AuditAction.PAYOUT, _audit_details(previous), _audit_details(record))
+
     ledger.payout_records[record.name] = record
     ledger.for_mongodb(record)
 
 
-def _audited(record: PayoutRecord | None) -> dict[str, Any] | None:
-    if record is None:
-        return None
-    state = "paid" if record.paid_at else "complete" if record.complete_at else "begun"
-    if record.undone is not None:
-        state = "undone" if record.undone_at else "being undone"
-    shown = {"name": record.name, "state": state, "followers": record.followers, "points": record.points}
-    if of_period := record.of_period:
-        shown |= {"period": of_period.period, "sha256": of_period.sha256 or None}
-    return shown
+def _audit_details(record: PayoutRecord) -> dict[str, object]:
+    details: dict[str, object] = {
+        "name": record.name,
+        "state": record.audited_state,
+        "followers": record.followers,
+        "points": record.points,
+    }
+    if record.of_period:
+        details["period"] = record.of_period.period
+        details["sha256"] = record.of_period.sha256 or None
+    return details
+
+
+def _first_audit_details(record: PayoutRecord) -> dict[str, object]:
+    """Return the details with the plan, which a restore needs: MongoDB gets this entry before the claims."""
+    details = _audit_details(record)
+    if record.of_period:
+        details["plan"] = record.of_period.plan
+        if record.of_period.rules:
+            details["rules"] = record.of_period.rules
+    return details
 
 
 def begin_payout(
     ledger: Ledger,
     context: Context,
     name: str,
-    least: int,
+    minimum: int,
     *,
     members: bool,
     run: str,
@@ -351,58 +398,94 @@ def begin_payout(
 ) -> Payout:
     """Add a payout that has not claimed anything yet. Raises RefusedError."""
     ledger.lineage.require_not_superseded()
-    if context.rules >= Rules.PAYOUT_RECORDS:
-        if name.endswith(PAYOUTS_OWN):
-            raise RefusedError(f"ERR invalid payout id '{name}': it must not end with{OF_PAYOUT} or{UNDONE}")
-        if of_period and context.rules >= Rules.PAYOUT_RULES:
-            of_period = msgspec.structs.replace(of_period, rules=int(context.rules))
-        fields: dict[str, Any] = {
-            "name": name,
-            "run": run,
-            "members": members,
-            "least": least,
-            "of_period": of_period,
-        }
-        keep(ledger, context, PayoutRecord(**fields, begun_at=context.at_ms, applied_index=context.index))
-    claims_points = of_period is None or of_period.period
-    payout = ledger.payouts[name] = Payout(len(ledger.followers.in_order) if claims_points else 0, least)
+    if context.rules < Rules.PAYOUT_RECORDS:
+        return _add_progress(ledger, name, minimum, of_period)
+    if name.endswith(PAYOUTS_OWN):
+        raise RefusedError(f"ERR invalid payout id '{name}': it must not end with{OF_PAYOUT} or{UNDONE}")
+
+    if of_period and context.rules >= Rules.PAYOUT_RULES:
+        of_period = msgspec.structs.replace(of_period, rules=int(context.rules))
+    record = PayoutRecord(
+        name=name,
+        run=run,
+        members=members,
+        least=minimum,
+        of_period=of_period,
+        begun_at=context.at_ms,
+        applied_index=context.index,
+    )
+    keep(ledger, context, record)
+    return _add_progress(ledger, name, minimum, of_period)
+
+
+def _add_progress(ledger: Ledger, name: str, minimum: int, of_period: OfPeriod | None) -> Payout:
+    """Store a new payout's progress. Before Rules.PAYOUT_RECORDS, the ledger stored nothing else."""
+    pays_only_what_is_owed = of_period is not None and not of_period.period
+    total = 0 if pays_only_what_is_owed else len(ledger.followers.in_order)
+    payout = Payout(total, minimum)
+    ledger.payouts[name] = payout
     return payout
 
 
-def _piece(record: PayoutRecord | None) -> int:
+def _batch_size(record: PayoutRecord | None) -> int:
     return PERIOD_PIECE if record and record.of_period else PIECE
 
 
-def _due_of(
-    ledger: Ledger, record: PayoutRecord | None, least: int, *, members: bool
+def _rule_for_points_due(
+    ledger: Ledger, record: PayoutRecord | None, minimum: int, *, members: bool
 ) -> Callable[[Follower], int]:
-    """Return a function that tells how many points a payout claims for a follower."""
+    """Return the function that computes how many points a payout claims for a follower."""
+
+    def whole_balance(follower: Follower) -> int:
+        if follower.balance < minimum:
+            return 0
+        if not members and follower.kind == MEMBER:
+            return 0
+        return follower.balance
+
     if record is None or record.of_period is None:
-        return lambda each: each.balance if each.balance >= least and (members or each.kind != MEMBER) else 0
+        return whole_balance
+
     period = ledger.periods.named(record.of_period.period)
     if period is None:  # a payout that was restored from its list, into a backup without that period
-        return lambda _each: 0
+        return lambda _follower: 0
     reader = PeriodReader(ledger, period)
-    return lambda each: reader.payable_points(each, reader.figures(each))
+    return lambda follower: reader.payable_points(follower, reader.figures(follower))
 
 
 def claim_until(ledger: Ledger, context: Context, name: str, payout: Payout, end: int) -> None:
     """Claim what is due to the followers up to this ordinal, each as one claim."""
     record = ledger.payout_records.get(name)
-    due_of, made = _due_of(ledger, record, payout.least, members=record is None or record.members), []
+    if record is None:
+        _claim_without_record(ledger, context, name, payout, end)
+        return
+
+    points_due = _rule_for_points_due(ledger, record, payout.least, members=record.members)
+    total_followers = record.followers
+    total_points = record.points
     for follower in ledger.followers.in_order[payout.done : end]:
-        if (points := due_of(follower)) and not claim_of(ledger, follower, name):
-            claim_id, of = (name, None) if record is None else (free_id(ledger, follower, name), name)
-            made.append(make_claim(ledger, context, follower, claim_id, points, payout=of).amount)
+        points = points_due(follower)
+        if points and claim_of(ledger, follower, name) is None:
+            make_claim(ledger, context, follower, free_id(ledger, follower, name), points, payout=name)
+            total_followers += 1
+            total_points += points
     payout.done = max(payout.done, end)
-    if record is not None:
-        record = msgspec.structs.replace(
-            record, followers=record.followers + len(made), points=record.points + sum(made)
-        )
-        if payout.done == payout.total and record.of_period is None:
-            complete(ledger, context, record)
-        else:
-            keep(ledger, context, record)
+
+    record = msgspec.structs.replace(record, followers=total_followers, points=total_points)
+    if payout.done == payout.total and record.of_period is None:
+        complete(ledger, context, record)
+    else:
+        keep(ledger, context, record)
+
+
+def _claim_without_record(ledger: Ledger, context: Context, name: str, payout: Payout, end: int) -> None:
+    """Continue a payout from before Rules.PAYOUT_RECORDS. Its claims look like the followers' own."""
+    points_due = _rule_for_points_due(ledger, None, payout.least, members=True)
+    for follower in ledger.followers.in_order[payout.done : end]:
+        points = points_due(follower)
+        if points and claim_of(ledger, follower, name) is None:
+            make_claim(ledger, context, follower, name, points)
+    payout.done = max(payout.done, end)
 
 
 def complete(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
@@ -413,66 +496,82 @@ def complete(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
         booking.payout_changed(ledger, context, record.name)
 
 
-def _claims(ledger: Ledger, name: str, begin: int, end: int) -> list[Reply]:
-    """Lists what the payout has claimed for the followers from begin to end: their names and points."""
+def _claimed_points(ledger: Ledger, name: str, begin: int, end: int) -> list[ClaimedPoints]:
+    """Return what the payout has claimed for the followers from begin to end."""
     ledger.events.worked_on += end - begin
-    found = [claim_of(ledger, each, name) for each in ledger.followers.in_order[begin:end]]
-    return [[claim.node, claim.amount] for claim in found if claim is not None]
+    claims = [claim_of(ledger, follower, name) for follower in ledger.followers.in_order[begin:end]]
+    return [(claim.node, claim.amount) for claim in claims if claim is not None]
 
 
-# --- after a restore
+# --- After a restore
 
 
 def add_from_list(
-    ledger: Ledger, context: Context, name: str, listed: Sequence[tuple[str, int]]
+    ledger: Ledger, context: Context, name: str, listed: Sequence[ClaimedPoints]
 ) -> list[Claim]:
-    """Has the ledger know a payout of which only the list (follower, points) is left, and returns the claims
-    that it lacked. A payout takes all that a follower has: so what its balance lacks was earned since the
-    backup, and what it has too much was lost. The payout is then paid. Raises RefusedError if the ledger
-    knows that it has claimed another amount, or was undone."""
+    """Restore a payout of which only the list is left, mark it as paid, and return the claims that it lacked.
+
+    Raises RefusedError if the ledger knows that the payout has claimed another amount, or was undone."""
     payout = ledger.payouts.get(name)
     if payout is None and _is_of_older_release(ledger, name, listed):
-        payout = ledger.payouts[name] = Payout(len(ledger.followers.in_order), 1)
+        payout = _add_progress(ledger, name, minimum=1, of_period=None)
     elif payout is None:
-        payout = begin_payout(ledger, context, name, 1, members=True, run="")
-    record, made = ledger.payout_records.get(name), []
+        payout = begin_payout(ledger, context, name, minimum=1, members=True, run="")
+
+    record = ledger.payout_records.get(name)
     if record is not None:
         check_not_undone(record)
         if record.of_period and record.complete_at is None:
             raise RefusedError(f"ERR payout '{name}' pays a period, but the list has no owners and amounts")
-    by_id, in_order = ledger.followers.by_id, ledger.followers.in_order
+
+    added = []
     for follower_id, amount in listed:
-        follower = by_id.get(follower_id)
+        follower = ledger.followers.by_id.get(follower_id)
         if follower is None:  # it joined after the backup
             follower = ledger.followers.add_later(follower_id, context.at_ms)
-        known = claim_of(ledger, follower, name)
-        if known is not None:
-            if known.amount != amount:
-                raise RefusedError(f"ERR payout '{name}' paid {known.amount} to {follower_id}, not {amount}")
-            continue
-        ledger.begin_day(follower, context)
-        ledger.followers.idle.pop(follower.ordinal, None)
-        follower.earned += max(0, amount - follower.balance)
-        follower.penalties += max(0, follower.balance - amount)
-        follower.balance = amount
-        claim_id, of = (name, None) if record is None else (free_id(ledger, follower, name), name)
-        made.append(make_claim(ledger, context, follower, claim_id, amount, payout=of))
-    payout.done = payout.total = len(in_order)
+        claim = claim_of(ledger, follower, name)
+        if claim is None:
+            added.append(_restore_claim(ledger, context, name, follower, amount))
+        elif claim.amount != amount:
+            raise RefusedError(f"ERR payout '{name}' paid {claim.amount} to {follower_id}, not {amount}")
+
+    payout.total = len(ledger.followers.in_order)
+    payout.done = payout.total
     if record is not None and record.paid_at is None:
         keep(
             ledger,
             context,
             record,
-            followers=record.followers + len(made),
-            points=record.points + sum(each.amount for each in made),
+            followers=record.followers + len(added),
+            points=record.points + sum(claim.amount for claim in added),
             complete_at=record.complete_at or context.at_ms,
             paid_at=context.at_ms,
         )
-    return made
+    return added
 
 
-def _is_of_older_release(ledger: Ledger, name: str, listed: Sequence[tuple[str, int]]) -> bool:
-    """Whether the claims of that id are the listed ones, but do not say that they are a payout's."""
-    found = [(ledger.claims.find(follower_id, name), amount) for follower_id, amount in listed]
-    same = [claim.amount == amount for claim, amount in found if claim is not None]
-    return bool(same) and all(same)
+def _restore_claim(ledger: Ledger, context: Context, name: str, follower: Follower, amount: int) -> Claim:
+    """Claim a listed amount. The payout took the whole balance, so any difference from the restored balance
+    was earned or lost after the backup."""
+    ledger.begin_day(follower, context)
+    ledger.followers.idle.pop(follower.ordinal, None)
+    follower.earned += max(0, amount - follower.balance)
+    follower.penalties += max(0, follower.balance - amount)
+    follower.balance = amount
+
+    if name not in ledger.payout_records:
+        return make_claim(ledger, context, follower, name, amount)
+    return make_claim(ledger, context, follower, free_id(ledger, follower, name), amount, payout=name)
+
+
+def _is_of_older_release(ledger: Ledger, name: str, listed: Sequence[ClaimedPoints]) -> bool:
+    """Whether there are claims with this id, and all of them match the list, although they name no payout."""
+    has_claims = False
+    for follower_id, amount in listed:
+        claim = ledger.claims.find(follower_id, name)
+        if claim is None:
+            continue
+        if claim.amount != amount:
+            return False
+        has_claims = True
+    return has_claims

@@ -1,0 +1,77 @@
+"""The reply to NOTICE WORK."""
+
+from __future__ import annotations
+
+import msgspec
+
+MAX_LISTED_OWNERS = 5  # in each list; the others follow once these are settled
+
+
+class PendingMatter(msgspec.Struct, frozen=True):
+    """A pending period, payout or proposal. since: when it became pending. by: a proposal's author."""
+
+    name: str
+    since: int
+    by: str = ""
+
+
+class PayoutInForce(msgspec.Struct, frozen=True):
+    """A payout in force. since: its latest step. approvals: how many it and its tokens have had.
+    excluded: the user who cannot give the approval that it lacks."""
+
+    name: str
+    since: int
+    states: dict[str, int]
+    approvals: int
+    lacks_approval: bool
+    excluded: str
+
+
+class OwedOwner(msgspec.Struct, frozen=True):
+    """An owner who is owed money. since: when a payment was returned."""
+
+    id: str
+    name: str
+    currency: str
+    since: int = 0
+    has_new_account: bool = False
+
+
+class CurrencyTotals(msgspec.Struct, frozen=True):
+    """The sums of all balances in one currency. An owner's debt does not reduce `owed`."""
+
+    currency: str
+    owed: str
+    pending: str
+    paid: str
+    debts: str = ""  # empty if no balance is negative
+
+
+class Colleague(msgspec.Struct, frozen=True):
+    """A staff login. has_paid: the user has made or approved one of the latest payouts."""
+
+    user: str
+    role: str
+    email: str
+    has_paid: bool
+
+
+class WorkFacts(msgspec.Struct, frozen=True, kw_only=True):
+    """The reply. Periods and payouts are oldest first. size: the rows that the command has examined."""
+
+    at: int
+    size: int
+    staff: list[Colleague]
+    running: str
+    unpaid: list[PendingMatter]
+    unplanned: list[PendingMatter]
+    interrupted: list[PendingMatter]
+    payouts: list[PayoutInForce]
+    returned: list[OwedOwner]
+    without_account: list[OwedOwner]
+    totals: list[CurrencyTotals]
+    proposals: list[PendingMatter]
+    requests: int
+    requested_at: int
+    uninvited: list[str]
+    leaving: list[OwedOwner] = []

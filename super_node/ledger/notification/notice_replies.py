@@ -54,7 +54,7 @@ class NoticePage(Struct, frozen=True, array_like=True):
     notices: list[NoticeRow]
 
 
-class NotifiedFollower(NamedTuple):
+class NotifiedFollower(Struct, frozen=True, array_like=True, gc=False):
     """A follower and its address. name: its id. claimed: by the payout that the command names."""
 
     name: str
@@ -73,7 +73,7 @@ class NotifiedFollowerPage(Struct, frozen=True, array_like=True):
     followers: list[NotifiedFollower]
 
 
-class FailingFollower(NamedTuple):
+class FailingFollower(Struct, frozen=True, array_like=True, gc=False):
     """A follower that has failed its latest turn. name: its id."""
 
     name: str
@@ -90,7 +90,7 @@ class FailingPage(Struct, frozen=True, array_like=True):
     followers: list[FailingFollower]
 
 
-class NotifiedPayment(NamedTuple):
+class NotifiedPayment(Struct, frozen=True, array_like=True, gc=False):
     """What a payout pays to a payee, which is an owner's id, or UNOWNED and a follower's id."""
 
     payee: str
@@ -102,7 +102,7 @@ class NotifiedPayment(NamedTuple):
     held: str
 
 
-class NotifiedLine(NamedTuple):
+class NotifiedLine(Struct, frozen=True, array_like=True, gc=False):
     """What a follower has earned for a payee. After a transfer, its addresses are no longer the payee's."""
 
     follower: str

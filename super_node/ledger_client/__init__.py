@@ -24,6 +24,7 @@ if TYPE_CHECKING:
     from super_node.ledger_client.node import NodeCommands
     from super_node.ledger_client.notice import NoticeCommands
     from super_node.ledger_client.owner import OwnerCommands
+    from super_node.ledger_client.pages import PageCommands
     from super_node.ledger_client.period import PeriodCommands
     from super_node.ledger_client.plan import PlanCommands
     from super_node.ledger_client.request import RequestCommands
@@ -84,6 +85,12 @@ class LedgerClient:
         from super_node.ledger_client.owner import OwnerCommands
 
         return OwnerCommands(self._cluster)
+
+    @property
+    def pages(self) -> PageCommands:
+        from super_node.ledger_client.pages import PageCommands
+
+        return PageCommands(self._cluster)
 
     @property
     def period(self) -> PeriodCommands:

@@ -2,12 +2,92 @@
 
 from __future__ import annotations
 
+import builtins
+from collections.abc import Iterator, Sequence
+
+from super_node.ledger.enrollment.fleet_replies import AuditTrailPage, FleetListPage, ListedFollower
+from super_node.ledger.measurement.uptime_replies import ListedWindow
 from super_node.ledger.notification.announcements import Posts
-from super_node.ledger_client.section import Section
+from super_node.ledger_client.section import CommandWords, Section, all_pages
+
+
+def lease_command(run: str, length_ms: int) -> CommandWords:
+    """Return FLEET LEASE. A length of 0 releases the lease."""
+    return ("FLEET", "LEASE", run, str(length_ms))
+
+
+def apply_command(run: str, change: Sequence[str]) -> CommandWords:
+    """Return FLEET APPLY around FOLLOWER SET, FOLLOWER RETIRE, OWNER SET or FLEET CORRECT."""
+    return ("FLEET", "APPLY", run, *change)
 
 
 class FleetCommands(Section):
     """The commands about the fleet as a whole."""
+
+    def list(self, cursor: int = 0) -> FleetListPage:
+        """Return a page of the followers that the login may see."""
+        return self._json(FleetListPage, "FLEET", "LIST", cursor)
+
+    def list_pages(self) -> Iterator[FleetListPage]:
+        """Yield all pages of FLEET LIST."""
+        return all_pages("FLEET LIST", self.list)
+
+    def list_all(self) -> builtins.list[ListedFollower]:
+        """Return all followers that the login may see."""
+        followers = []
+        for page in self.list_pages():
+            followers += page.followers
+        return followers
+
+    def lease(self, run: str, length_ms: int) -> int:
+        """Request the lease. Return 0 if it is granted, or else for how many ms another run has it."""
+        return self._ask(int, *lease_command(run, length_ms))
+
+    def apply(self, run: str, change: Sequence[str]) -> None:
+        """Run a change unless another run has taken the lease."""
+        self._send(*apply_command(run, change))
+
+    def audit(self, before: int = 0, owner: str | None = None) -> AuditTrailPage:
+        """Return a page of the audit trail. before: 0 for the newest page."""
+        scope = [] if owner is None else [owner]
+        return self._json(AuditTrailPage, "FLEET", "AUDIT", before, *scope)
+
+    def audit_pages(self, owner: str | None = None) -> Iterator[AuditTrailPage]:
+        """Yield all pages of the audit trail, newest first."""
+        page = self.audit(owner=owner)
+        yield page
+        while page.before is not None:
+            page = self.audit(page.before, owner)
+            yield page
+
+    def announce(
+        self,
+        window_id: str,
+        begin: int | str,
+        seconds: int | str,
+        reason: str,
+        *,
+        follower: str | None = None,
+        group: str | None = None,
+        weekly: str | None = None,
+    ) -> None:
+        """Announce a window for a follower, a group, or else all. weekly: the zone in which it repeats."""
+        options = []
+        if follower is not None:
+            options += ["FOLLOWER", follower]
+        if group is not None:
+            options += ["GROUP", group]
+        if weekly is not None:
+            options += ["WEEKLY", weekly]
+        self._send("FLEET", "ANNOUNCE", window_id, begin, seconds, reason, *options)
+
+    def cancel(self, window_id: str) -> None:
+        """End a window now, and cancel its repetitions."""
+        self._send("FLEET", "CANCEL", window_id)
+
+    def windows(self) -> builtins.list[ListedWindow]:
+        """Return the current and future windows."""
+        return self._ask(list[ListedWindow], "FLEET", "WINDOWS")
 
     def post(self, announcement_id: str, title: str, text: str) -> None:
         """Post an announcement, or correct the announcement with this id."""

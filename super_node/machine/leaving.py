@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
-import msgspec
-
-from super_node.commands import READ, WRITE, RefusedError, Reply, Words, command
-from super_node.ledger import arguments
-from super_node.ledger.enrollment import audit, erasure
+from super_node.commands import READ, WRITE, RefusedError
+from super_node.ledger.arguments import OwnerId
+from super_node.ledger.enrollment import erasure
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
-from super_node.ledger.enrollment.requests import DISPUTE, OPEN
+from super_node.ledger.enrollment.owner_replies import Unsettled as Unsettled
+from super_node.ledger.enrollment.requests import RequestKind, RequestState
+from super_node.ledger.handlers import handler
 from super_node.ledger.money import booking
 from super_node.ledger.money.journal import OPEN_STATES, as_decimal
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
@@ -29,70 +30,59 @@ KEPT = (
     "earlier backups, sheets, downloaded files, mails and the log of notifications: delete these yourself",
 )
 
-_owner = partial(command, words=3, group="fleet", admin=True, nested=False, rules=Rules.ERASURE)
-
-
-class Unsettled(msgspec.Struct, frozen=True):
-    """The reply to OWNER UNSETTLED. checking: retired services whose last turn is open. periods: those that
-    have yet to pay the owner. owed: by currency. payouts: those with an open payment to the owner."""
-
-    services: list[str]
-    checking: list[str]
-    disputes: list[str]
-    periods: list[str]
-    owed: dict[str, str]
-    payouts: list[str]
-    is_erased: bool
-
-    @property
-    def obstacle(self) -> str:
-        """The first reason against an erasure, with its fix; "" if there is none."""
-        if self.services:
-            return f"the service {self.services[0]} is enrolled: retire or transfer it"
-        if self.disputes:
-            return f"the dispute {self.disputes[0]} is open: decide it"
-        if self.periods:
-            return f"period {self.periods[0]} has no payout: pay it once it has closed"
-        for currency, amount in self.owed.items():
-            return f"the balance is {amount} {currency}: pay what is owed, or adjust it to zero"
-        if self.payouts:
-            return f"a payment of payout '{self.payouts[0]}' is pending: send and confirm it"
-        if self.checking:
-            return f"the last check of {self.checking[0]} is running: wait for the end of the interval"
-        return ""
+_owner = partial(handler, group="fleet", admin=True, nested=False, rules=Rules.ERASURE)
 
 
 def _unsettled(ledger: Ledger, context: Context, owner: str) -> Unsettled:
     booking.require_current(ledger)
     if owner not in ledger.owners:
         raise RefusedError(f"ERR there is no owner {owner}: OWNER LIST has the ids")
-    books, interval = ledger.books, ledger.intervals.open
-    services = erasure.services_of(ledger, owner)
-    enrolled = {name for name in services if not ledger.timesheet_of(ledger.known(name)).retired}
-    payments = (each.payments[owner] for each in books.payouts.values() if owner in each.payments)
+
+    interval = ledger.intervals.open
+    enrolled = []
+    checking = []
+    for name in erasure.services_of(ledger, owner):
+        if not ledger.timesheet_of(ledger.known(name)).retired:
+            enrolled.append(name)
+        elif interval is not None and name in interval.turns:
+            checking.append(name)
+
+    open_requests = [request for request in ledger.requests.of(owner) if request.state == RequestState.OPEN]
     return Unsettled(
         services=sorted(enrolled),
-        checking=[name for name in services if interval and name in interval.turns and name not in enrolled],
-        disputes=[
-            each.id for each in ledger.requests.of(owner) if (each.kind, each.state) == (DISPUTE, OPEN)
-        ],
-        periods=[*_unpaid_periods(ledger, context, owner)],
-        owed={
-            currency: as_decimal(units, decimals)
-            for currency, decimals in books.decimals.items()
-            if (units := books.owed(owner, currency))
-        },
-        payouts=[each.payout for each in payments if each.state in OPEN_STATES],
+        checking=checking,
+        disputes=[request.id for request in open_requests if request.kind == RequestKind.DISPUTE],
+        periods=list(_unpaid_periods(ledger, context, owner)),
+        owed=_owed(ledger, owner),
+        payouts=list(_pending_payouts(ledger, owner)),
         is_erased=ledger.owners[owner].is_erased,
     )
 
 
+def _owed(ledger: Ledger, owner: str) -> dict[str, str]:
+    """Return the owner's balances that are not zero, by currency."""
+    owed = {}
+    for currency, decimals in ledger.books.decimals.items():
+        units = ledger.books.owed(owner, currency)
+        if units:
+            owed[currency] = as_decimal(units, decimals)
+    return owed
+
+
+def _pending_payouts(ledger: Ledger, owner: str) -> Iterator[str]:
+    for payout in ledger.books.payouts.values():
+        if owner in payout.payments:
+            payment = payout.payments[owner]
+            if payment.state in OPEN_STATES:
+                yield payment.payout
+
+
 def _ever_owned(ledger: Ledger, owner: str) -> Iterator[str]:
     for name, terms in ledger.terms.latest.items():
-        if terms.owner == owner or owner in [each.owner for each in terms.former_owners]:
+        if terms.owner == owner or owner in [former.owner for former in terms.former_owners]:
             yield name
-    for name, records in ledger.corrections.by_follower.items():
-        if any(each.values and each.values.owner == owner for each in records):
+    for name, corrections in ledger.corrections.by_follower.items():
+        if any(correction.values and correction.values.owner == owner for correction in corrections):
             yield name
 
 
@@ -104,24 +94,30 @@ def _unpaid_periods(ledger: Ledger, context: Context, owner: str) -> Iterator[st
     for period in ledger.periods.begun(context.at_ms):
         payout = payouts.get(period.name)
         change = ledger.plans.at(period.begins_at)
-        pays_money |= bool(payout or (change and change.plan))
-        is_paid = payout and payout.complete_at and payout.undone is None
-        if pays_money and not is_paid and not period.expired_at:
-            reader = PeriodReader(ledger, period)
-            shares = (share for each in followers for share in reader.shares(each, reader.measured(each)))
-            if any(each.owner == owner for each in shares):
+        if payout or (change and change.plan):
+            pays_money = True
+        if not pays_money or period.expired_at:
+            continue
+        if payout and payout.complete_at and payout.undone is None:
+            continue
+
+        reader = PeriodReader(ledger, period)
+        for follower in followers:
+            shares = reader.shares(follower, reader.measured(follower))
+            if any(share.owner == owner for share in shares):
                 yield period.name
+                break
 
 
 @_owner(
     "OWNER UNSETTLED owner",
     READ,
-    on=Ledger,
+    as_json=True,
     slow=True,
     help="Returns what must be settled before an owner's erasure as JSON",
 )
-def show_unsettled(ledger: Ledger, context: Context, words: Words) -> Reply:
-    return msgspec.json.encode(_unsettled(ledger, context, arguments.owner_id(words[2])))
+def show_unsettled(ledger: Ledger, context: Context, owner: OwnerId) -> Unsettled:
+    return _unsettled(ledger, context, owner)
 
 
 @_owner(
@@ -131,13 +127,13 @@ def show_unsettled(ledger: Ledger, context: Context, words: Words) -> Reply:
     bulk=True,
     help="Erases the personal data of an owner who has left, and lists the data that is retained",
 )
-def erase(directory: Directory, context: Context, words: Words) -> Reply:
+def erase(directory: Directory, context: Context, owner: OwnerId) -> list[str]:
     ledger = directory.ledger
-    owner = arguments.owner_id(words[2])
     if obstacle := _unsettled(ledger, context, owner).obstacle:
         raise RefusedError(f"ERR the owner cannot be erased yet, because {obstacle}")
     booking.require_no_unfinished_payout(ledger)
+
     revoke(directory, context, OWNER_PREFIX + owner)
     erasure.erase(ledger, context, owner)
-    ledger.audit(context, audit.ERASE, None, None, owner=owner)
-    return [f"kept: {each}" for each in KEPT]
+    ledger.audit(context, AuditAction.OWNER_ERASE, None, None, owner=owner)
+    return [f"kept: {data}" for data in KEPT]

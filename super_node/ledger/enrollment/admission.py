@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from enum import StrEnum
 from functools import partial
 from operator import attrgetter
+from typing import Annotated
 
 import msgspec
 
-from super_node.commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.commands import OK, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments
+from super_node.ledger.arguments import OutsideId
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import (
     ACTIVE,
     BANNED,
@@ -18,17 +22,30 @@ from super_node.ledger.enrollment.followers import (
     MEMBER,
     OUTSIDE,
     Follower,
+    FollowerKind,
 )
+from super_node.ledger.enrollment.parameters import KnownOutsideFollower
 from super_node.ledger.events import BanEvent
+from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import push_commands
 from super_node.ledger.measurement.intervals import PIECE
 from super_node.ledger.measurement.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
-from super_node.ledger.notification.notices import BY_PROBE, BY_RETIREMENT, RETIRED
+from super_node.ledger.notification.notice_kinds import (
+    NoticeKind,
+)
+from super_node.ledger.notification.notices import BY_PROBE, BY_RETIREMENT
 from super_node.ledger.outbox import BanRow
 from super_node.ledger.state import ADMIN, Context, Ledger
 from super_node.runtime.rules import Rules
 
-_follower = partial(command, kind=WRITE, on=Ledger, group="followers")
+_follower = partial(handler, kind=WRITE, group="followers")
+
+
+class _Dismissal(StrEnum):
+    """How an admin has ended a follower's turns. The audit trail has this in place of the state."""
+
+    RETIRED = "retired"
+    REMOVED = "removed"
 
 
 class Member(msgspec.Struct, frozen=True, gc=False):
@@ -42,7 +59,7 @@ _members_decoder: msgspec.json.Decoder[list[Member]] = msgspec.json.Decoder(list
 
 
 def decode_members(data: bytes) -> list[Member]:
-    """members_json, checked. Raises RefusedError."""
+    """Return the validated members in members_json. Raises RefusedError."""
     try:
         members = _members_decoder.decode(data)
     except (ValueError, RecursionError) as error:
@@ -58,145 +75,176 @@ def _checked(member: Member) -> Member:
     if not name.startswith(arguments.MEMBER_PREFIX):
         raise RefusedError(f"ERR invalid members: '{name}' does not begin with node-")
     raw_address = member.address.encode("utf-8", "replace")
-    return Member(name, arguments.line(raw_address, "address", arguments.MAX_ADDRESS_BYTES))
+    return Member(name, _parse_address(raw_address))
+
+
+def _parse_address(raw: bytes) -> str:
+    return arguments.line(raw, "address", arguments.MAX_ADDRESS_BYTES)
+
+
+FollowerAddress = Annotated[str, _parse_address]
+MemberList = Annotated[list[Member], decode_members]
 
 
 @_follower(
     "FOLLOWER JOIN name version [address]",
-    words=(4, 5),
     reach=Reach.FOLLOWER,
     help="Admits a follower that sends its own reports, and returns its next turn",
 )
-def join(ledger: Ledger, context: Context, words: Words) -> Reply:
+def join(
+    ledger: Ledger,
+    context: Context,
+    follower_id: OutsideId,
+    version: bytes,
+    address: FollowerAddress | None = None,
+) -> Reply:
     """Admit, admit again, or refuse with BANNED or VERSION. A retry is OK again, and a way to ask.
 
     LEAVE and JOIN keep the misses in a row: otherwise they would be a way around the ban.
     """
-    follower_id, version, address = arguments.outside_id(words[2]), words[3], None
-    if len(words) == 5:
-        address = arguments.line(words[4], "address", arguments.MAX_ADDRESS_BYTES)
     policy = ledger.policy_in_force()
     follower = ledger.followers.by_id.get(follower_id)
-    is_removed = follower is not None and follower.state != ACTIVE and ledger.timesheet_of(follower).removed
-    if is_removed and context.actor.role != ADMIN:
-        raise RefusedError(
-            f"RETIRED {follower_id} was removed by an admin; an admin can reverse that with FOLLOWER PARDON"
-        )
-    if follower is not None and follower.state == BANNED:
-        refuse_banned(follower, context, only_if_time_left=True)
-        if context.rules >= Rules.UPTIME and ledger.is_probed(follower) and not follower.departed:
-            seconds = -(-policy.interval_ms // 1000)
-            raise RefusedError(f"BANNED {seconds} seconds or more: {follower_id} returns when a probe passes")
-    if follower is not None and follower.state == LEFT and ledger.timesheet_of(follower).retired:
-        raise RefusedError(
-            f"RETIRED {follower_id} was retired; an admin can reverse that with FOLLOWER PARDON"
-        )
+    if follower is not None and follower.state != ACTIVE:
+        _require_may_return(ledger, context, follower)
     if version.decode("latin-1") not in policy.versions:
-        wanted = " or ".join(f"'{each}'" for each in policy.versions)
+        wanted = " or ".join(f"'{admitted}'" for admitted in policy.versions)
         raise RefusedError(
             f"VERSION {follower_id} has version '{arguments.shown(version)}' but {wanted} is wanted"
         )
+
     if follower is None:
-        return ledger.turn_told(_admit_outside(ledger, context, follower_id, address or ""), context)
-    new_address = follower.address if address is None else address
-    if follower.state == ACTIVE:
-        if new_address != follower.address:
-            follower.address = new_address
-            ledger.changed(follower, context)
-        return ledger.turn_told(follower, context)
+        follower = _admit_outside(ledger, context, follower_id, address or "")
+    elif follower.state != ACTIVE:
+        _rejoin(ledger, context, follower, address)
+    elif address is not None and address != follower.address:
+        follower.address = address
+        ledger.changed(follower, context)
+    return ledger.turn_told(follower, context)
+
+
+def _require_may_return(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """Raise RefusedError unless JOIN can make this banned or departed follower active."""
+    timesheet = ledger.timesheet_of(follower)
+    if timesheet.removed and context.actor.role != ADMIN:
+        raise RefusedError(
+            f"RETIRED {follower.id} was removed by an admin; an admin can reverse that with FOLLOWER PARDON"
+        )
+
+    if follower.state == BANNED:
+        refuse_banned(follower, context, only_if_time_left=True)
+        if context.rules >= Rules.UPTIME and ledger.is_probed(follower) and not follower.departed:
+            seconds = -(-ledger.policy_in_force().interval_ms // 1000)
+            raise RefusedError(f"BANNED {seconds} seconds or more: {follower.id} returns when a probe passes")
+    elif timesheet.retired:
+        raise RefusedError(
+            f"RETIRED {follower.id} was retired; an admin can reverse that with FOLLOWER PARDON"
+        )
+
+
+def _rejoin(ledger: Ledger, context: Context, follower: Follower, address: str | None) -> None:
+    was_removed = ledger.timesheet_of(follower).removed
     if follower.state == BANNED:
         end_ban(ledger, context, follower)
-    follower.address = new_address
-    if is_removed:
-        ledger.audit(context, "enroll", "removed", ACTIVE, follower=follower_id)
+    if address is not None:
+        follower.address = address
+    if was_removed:
+        ledger.audit(context, AuditAction.ENROLL, _Dismissal.REMOVED, ACTIVE, follower=follower.id)
     _admit_again(ledger, context, follower)
-    return ledger.turn_told(follower, context)
 
 
 @_follower(
     "FOLLOWER LEAVE name",
-    words=3,
     reach=Reach.FOLLOWER,
     help="Stops scoring a follower; it keeps its balance, and its later time is downtime",
 )
-def leave(ledger: Ledger, context: Context, words: Words) -> Reply:
+def leave(ledger: Ledger, context: Context, follower: KnownOutsideFollower) -> Reply:
     """No more turns. A ban stands until its end, and then leaves the follower left.
 
     After an admin's LEAVE, only an admin can bring the follower back.
 
     A probed service's time since its last turn is downtime, or unmeasured if it leaves in a maintenance
     window. If its last health continued, LEAVE and JOIN just before a close would hide a failed probe."""
-    follower = ledger.known(arguments.outside_id(words[2]))
     before = _standing(ledger, follower)
     if ledger.is_measured_in_ban(follower) and not ledger.absence(follower):
         is_away = ledger.terms.away_between(follower.id, context.at_ms, context.at_ms + 1)
         ledger.count_time(follower, context, Measured(UNKNOWN) if is_away else Measured(DOWN, HAS_LEFT))
+
     if follower.state == BANNED and follower.seconds_left(context.at_ms):
         _set_departed(ledger, context, follower, True)
     elif follower.state != LEFT:
         if follower.state == BANNED:
             end_ban(ledger, context, follower)
         _depart(ledger, context, follower)
-    if context.actor.role == ADMIN and before not in ("removed", "retired"):
+
+    if context.actor.role == ADMIN and before not in (_Dismissal.REMOVED, _Dismissal.RETIRED):
         ledger.changed(follower, context)
         timesheet = ledger.timesheet_of(follower)
         timesheet.removed = True
         follower.timesheet = timesheet.encode()
-        ledger.audit(context, "remove", before, "removed", follower=follower.id)
+        ledger.audit(context, AuditAction.REMOVE, before, _Dismissal.REMOVED, follower=follower.id)
     return OK
 
 
 def _standing(ledger: Ledger, follower: Follower) -> str:
     """Return the follower's state as the audit trail names it."""
     timesheet = ledger.timesheet_of(follower)
-    return "retired" if timesheet.retired else "removed" if timesheet.removed else follower.state
+    if timesheet.retired:
+        return _Dismissal.RETIRED
+    if timesheet.removed:
+        return _Dismissal.REMOVED
+    return str(follower.state)
 
 
 @_follower(
     "FOLLOWER RETIRE name",
-    words=3,
     reach=Reach.FOLLOWER,
     admin=True,
     rules=Rules.UPTIME,
     help="Ends a follower's enrollment; it keeps its balance, and its later time counts for nothing",
 )
-def retire(ledger: Ledger, context: Context, words: Words) -> Reply:
+def retire(ledger: Ledger, context: Context, follower: KnownOutsideFollower) -> Reply:
     """A retry is OK again. FOLLOWER PARDON and FOLLOWER CHECK enroll the follower again."""
-    follower = ledger.known(arguments.outside_id(words[2]))
     if not ledger.timesheet_of(follower).retired:
-        ledger.audit(context, "retire", _standing(ledger, follower), "retired", follower=follower.id)
+        ledger.audit(
+            context, AuditAction.RETIRE, _standing(ledger, follower), _Dismissal.RETIRED, follower=follower.id
+        )
         if follower.state == BANNED:
             end_ban(ledger, context, follower, BY_RETIREMENT)
         _depart(ledger, context, follower, retire=True)
         push_commands.revoke(ledger, context, follower)
         if context.rules >= Rules.DRAFT_PERIODS and ledger.periods.in_order:
             ledger.cut_running(follower, context)
-        ledger.notify_owner(context, RETIRED, follower.id)
+        ledger.notify_owner(context, NoticeKind.RETIRED, follower.id)
     return OK
 
 
 @_follower(
     "FOLLOWER PARDON name reason",
-    words=4,
     reach=Reach.FOLLOWER,
     admin=True,
     help="Lifts a ban early, or enrolls a retired or removed follower again, and records the reason",
 )
-def pardon(ledger: Ledger, context: Context, words: Words) -> Reply:
+def pardon(ledger: Ledger, context: Context, raw_name: bytes, raw_reason: bytes) -> Reply:
     """The follower begins again without misses."""
-    reason = arguments.line(words[3], "reason", arguments.MAX_REASON_BYTES)
-    follower = ledger.known(arguments.follower_id(words[2]))
+    reason = arguments.line(raw_reason, "reason", arguments.MAX_REASON_BYTES)
+    follower = ledger.known(arguments.follower_id(raw_name))
+
     before = _standing(ledger, follower)
     if follower.state == BANNED:
-        ledger.set_state(follower, LEFT if follower.departed and before != "removed" else ACTIVE, context)
+        ledger.set_state(
+            follower, LEFT if follower.departed and before != _Dismissal.REMOVED else ACTIVE, context
+        )
         end_ban(ledger, context, follower, f"pardon: {reason}")
-    elif follower.kind == OUTSIDE and before in ("retired", "removed"):
+    elif follower.kind == OUTSIDE and before in (_Dismissal.RETIRED, _Dismissal.REMOVED):
         follower.misses_in_row = 0
         _admit_again(ledger, context, follower)
     else:
         raise RefusedError(f"ERR follower {follower.id} is not banned")
+
     follower.pardon_reason = reason
-    ledger.audit(context, "pardon", before, {"state": follower.state, "reason": reason}, follower=follower.id)
+    ledger.audit(
+        context, AuditAction.PARDON, before, {"state": follower.state, "reason": reason}, follower=follower.id
+    )
     ledger.changed(follower, context)
     ledger.events.cluster(f"pardoned {follower.id} {reason}")
     return OK
@@ -209,6 +257,7 @@ def ban(ledger: Ledger, context: Context, follower: Follower, cause: str, cooldo
     follower.banned_until = context.at_ms + cooldown_s * 1000
     follower.ban_reason = cause
     ledger.set_state(follower, BANNED, context)
+
     ledger.events.bans[cause] += 1
     ledger.notices.banned(context, follower)
     _record_ban(ledger, context, follower, None)
@@ -225,8 +274,11 @@ def end_ban(ledger: Ledger, context: Context, follower: Follower, by: str = "tim
     ledger.count_time(follower, context)
     _record_ban(ledger, context, follower, by)
     ledger.notices.ban_ends_now(context, follower, by, deferred=ends_by_itself(ledger, context, follower))
-    follower.misses_in_row = follower.spam = 0
-    follower.banned_until = follower.ban_reason = None
+
+    follower.misses_in_row = 0
+    follower.spam = 0
+    follower.banned_until = None
+    follower.ban_reason = None
     follower.departed = False
 
 
@@ -236,7 +288,8 @@ def ends_by_itself(ledger: Ledger, context: Context, follower: Follower) -> bool
 
 
 def _record_ban(ledger: Ledger, context: Context, follower: Follower, ended_by: str | None) -> None:
-    until, reason = follower.banned_until or 0, follower.ban_reason or ""
+    until = follower.banned_until or 0
+    reason = follower.ban_reason or ""
     if ended_by is not None:
         until = min(until, context.at_ms)  # a pardon ends it early
     ledger.for_mongodb(BanRow(follower.id, follower.banned_at, until, reason, ended_by, context.index))
@@ -251,18 +304,16 @@ def refuse_banned(follower: Follower, context: Context, *, only_if_time_left: bo
         raise RefusedError(f"BANNED 0 seconds left of the ban of {follower.id}, JOIN again")
 
 
-@command(
+@handler(
     "~MEMBERS members_json",
     WRITE,
-    on=Ledger,
-    words=2,
     group="internal",
     help="The members changed while a leader is in office",
 )
-def change_members(ledger: Ledger, context: Context, words: Words) -> Reply:
+def change_members(ledger: Ledger, context: Context, members: MemberList) -> Reply:
     """Nothing is opened, closed or excused: a member removed with a turn open is judged like a follower that
     has left."""
-    set_members(ledger, context, decode_members(words[1]))
+    set_members(ledger, context, members)
     return OK
 
 
@@ -273,6 +324,7 @@ def set_members(ledger: Ledger, context: Context, members: list[Member]) -> None
     for member_id in followers.members:
         if member_id not in listed:
             _depart(ledger, context, followers.by_id[member_id])
+
     followers.members = list(listed)
     for member_id, address in listed.items():
         follower = followers.by_id.get(member_id)
@@ -305,10 +357,12 @@ def readmit(ledger: Ledger, context: Context) -> None:
         return
 
     def served(names: Iterable[str]) -> list[Follower]:
-        banned = [each for each in map(followers.by_id.__getitem__, names) if each.state == BANNED]
-        return [each for each in banned if not each.seconds_left(context.at_ms)]
+        banned = [
+            follower for follower in map(followers.by_id.__getitem__, names) if follower.state == BANNED
+        ]
+        return [follower for follower in banned if not follower.seconds_left(context.at_ms)]
 
-    checked = [each for each in served(ledger.terms.checked) if not each.departed]
+    checked = [follower for follower in served(ledger.terms.checked) if not follower.departed]
     checked.sort(key=attrgetter("banned_until", "ordinal"))
     for follower in (*served(followers.members), *checked[:PIECE]):
         end_ban(ledger, context, follower)
@@ -323,9 +377,10 @@ def banned_to_probe(ledger: Ledger, number: int, turn_every: int) -> list[Follow
     probed = map(
         followers.by_id.__getitem__, {*followers.members, *ledger.terms.checked, *ledger.pushes.jobs}
     )
-    banned = [each for each in probed if each.state == BANNED and not each.departed]
+    banned = [follower for follower in probed if follower.state == BANNED and not follower.departed]
     return sorted(
-        (each for each in banned if (number + each.ordinal) % turn_every == 0), key=attrgetter("ordinal")
+        (follower for follower in banned if (number + follower.ordinal) % turn_every == 0),
+        key=attrgetter("ordinal"),
     )
 
 
@@ -362,7 +417,7 @@ def admit_checked(ledger: Ledger, context: Context, follower_id: str) -> Followe
         return _admit_outside(ledger, context, follower_id, "")
     if follower.state == LEFT or follower.departed:
         after = ACTIVE if follower.state == LEFT else follower.state
-        ledger.audit(context, "enroll", _standing(ledger, follower), after, follower=follower_id)
+        ledger.audit(context, AuditAction.ENROLL, _standing(ledger, follower), after, follower=follower_id)
     if follower.state == LEFT:
         _admit_again(ledger, context, follower)
     _set_departed(ledger, context, follower, False)
@@ -377,7 +432,7 @@ def _admit_outside(ledger: Ledger, context: Context, follower_id: str, address: 
 
 
 def _admit_new(
-    ledger: Ledger, context: Context, place: int, follower_id: str, kind: str, address: str
+    ledger: Ledger, context: Context, place: int, follower_id: str, kind: FollowerKind, address: str
 ) -> Follower:
     follower = ledger.followers.add(place, follower_id, kind, address, context.at_ms)
     ledger.enroll(follower, context)

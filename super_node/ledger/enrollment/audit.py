@@ -8,18 +8,20 @@ from typing import Annotated, Any
 
 import msgspec
 
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.owner_fields import DETAIL_ACTIONS
 from super_node.ledger.field_types import Long, Time
 from super_node.runtime.rules import Rules
 
 MAX_AUDIT_ENTRIES = 250_000  # in the ledger; MongoDB keeps all
 _DROPPED_AT_ONCE = 5000
-BY_OWNERS = "maintenance"  # the action of FOLLOWER AWAY and BACK
-ERASE = "owner.erase"
+BY_OWNERS = AuditAction.MAINTENANCE  # TRANSITIONAL
+ERASE = AuditAction.OWNER_ERASE  # TRANSITIONAL
 # The actions whose values are personal as a whole, and the personal keys in the values of other actions.
-_PERSONAL = {"check", "notify", "owner.name", "owner.email", "owner.account", "owner.holder", "owner.address"}
-_PERSONAL_KEYS = {
-    "add": ("name", "check"),
-    "owner.request": ("note", "value", "holder", "old", "old_holder", "reason"),
+_PERSONAL = DETAIL_ACTIONS | {AuditAction.CHECK, AuditAction.NOTIFY}
+_PERSONAL_KEYS: dict[str, tuple[str, ...]] = {
+    AuditAction.ADD: ("name", "check"),
+    AuditAction.OWNER_REQUEST: ("note", "value", "holder", "old", "old_holder", "reason"),
 }
 
 
@@ -45,14 +47,14 @@ def erased_value(action: str, follower: str | None, value: Any) -> Any:
     """Return what OWNER ERASE leaves of an entry's old or new value, in the ledger and in MongoDB."""
     if value is None or action in _PERSONAL:
         return None
-    if action == "owner.add":
+    if action == AuditAction.OWNER_ADD:
         return {}
-    if action == "name":
+    if action == AuditAction.NAME:
         return follower
-    if action == BY_OWNERS:
+    if action == AuditAction.MAINTENANCE:
         return value | {"reason": ""}
     if action in _PERSONAL_KEYS:
-        return {key: each for key, each in value.items() if key not in _PERSONAL_KEYS[action]}
+        return {key: detail for key, detail in value.items() if key not in _PERSONAL_KEYS[action]}
     return value
 
 
@@ -73,14 +75,16 @@ class AuditTrail:
         self.entries.append(entry)
         if len(self.entries) < MAX_AUDIT_ENTRIES + _DROPPED_AT_ONCE:
             return
-        places = [at for at, each in enumerate(self.entries) if each.action == BY_OWNERS]
+
+        maintenance = AuditAction.MAINTENANCE
+        places = [place for place, older in enumerate(self.entries) if older.action == maintenance]
         if len(places) <= MAX_AUDIT_ENTRIES // 2:
             del self.entries[:_DROPPED_AT_ONCE]
         else:
             end = places[_DROPPED_AT_ONCE]
-            self.entries[:end] = [each for each in self.entries[:end] if each.action != BY_OWNERS]
+            self.entries[:end] = [older for older in self.entries[:end] if older.action != maintenance]
 
-    def before(self, serial: int, most: int) -> list[AuditEntry]:
-        """Return up to `most` entries that precede this serial number, newest first."""
+    def before(self, serial: int, limit: int) -> list[AuditEntry]:
+        """Return up to `limit` entries that precede this serial number, newest first."""
         end = bisect_left(self.entries, serial, key=attrgetter("serial"))
-        return self.entries[max(end - most, 0) : end][::-1]
+        return self.entries[max(end - limit, 0) : end][::-1]

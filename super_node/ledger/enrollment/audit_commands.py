@@ -5,65 +5,76 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from itertools import islice
+from typing import Annotated
 
 import msgspec
 
-from super_node.commands import MOST, READ, Reach, Reply, Words, command
+from super_node.commands import MOST, READ, Reach
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import AuditTrailPage, ListedAuditEntry
+from super_node.ledger.enrollment.parameters import KnownFollower
 from super_node.ledger.enrollment.tenure import Tenure, restricted_owner, tenure_of
-from super_node.ledger.money.corrections import CORRECTED, EXCUSED_AGAIN, WITHDRAWN
+from super_node.ledger.handlers import handler
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-ENTRIES_A_PAGE, _MAX_EXAMINED = 1000, 50_000
-_INHERITED = ("check", "notify")  # actions whose old value can be a former owner's URL or address
+ENTRIES_A_PAGE = 1000
+_MAX_EXAMINED = 50_000
+_INHERITED = (AuditAction.CHECK, AuditAction.NOTIFY)  # the old value can be a former owner's URL or address
 _HIDDEN = msgspec.json.encode("…")
 
-_read = partial(command, kind=READ, on=Ledger, slow=True, nested=False, rules=Rules.OWNERS)
+_parse_before = arguments.integer_named("before", low=0)
+Before = Annotated[int, _parse_before]
+
+_read = partial(handler, kind=READ, as_json=True, slow=True, nested=False, rules=Rules.OWNERS)
 
 
 @_read(
     "FLEET AUDIT [before [owner]]",
-    words=(2, 4),
     reach=Reach.FLEET,
     admin=True,
     group="fleet",
     help="Returns up to 1000 entries of the audit trail as JSON, newest first",
 )
-def audit_fleet(ledger: Ledger, context: Context, words: Words) -> Reply:
+def audit_fleet(
+    ledger: Ledger, context: Context, raw_before: bytes = b"0", raw_owner: bytes | None = None
+) -> AuditTrailPage:
     """An owner's entries are those about the owner, about its followers, and about its former followers from
     the time when it had them. Its login gets only the entries from its own time."""
-    if owner := restricted_owner(context):
-        return _page(ledger, words[2:3], partial(_for_owner, ledger, owner))
-    owner, terms = (
-        context.actor.owner or (arguments.owner_id(words[3]) if len(words) > 3 else ""),
-        ledger.terms,
-    )
-    return _page(
-        ledger,
-        words[2:3],
-        lambda each: each if owner in ("", each.owner, terms.of(each.follower or "").owner) else None,
-    )
+    if login_owner := restricted_owner(context):
+        return _page(ledger, _parse_before(raw_before), partial(_for_owner, ledger, login_owner))
+
+    owner = context.actor.owner
+    if not owner and raw_owner is not None:
+        owner = arguments.owner_id(raw_owner)
+
+    def shown(entry: AuditEntry) -> AuditEntry | None:
+        if not owner or owner in (entry.owner, ledger.terms.of(entry.follower or "").owner):
+            return entry
+        return None
+
+    return _page(ledger, _parse_before(raw_before), shown)
 
 
 @_read(
     "FOLLOWER AUDIT name [before]",
-    words=(3, 4),
     reach=Reach.FOLLOWER,
     group="followers",
     help="Returns up to 1000 of a follower's entries in the audit trail as JSON, newest first",
 )
-def audit_follower(ledger: Ledger, context: Context, words: Words) -> Reply:
-    follower_id = ledger.known(arguments.follower_id(words[2])).id
+def audit_follower(
+    ledger: Ledger, context: Context, follower: KnownFollower, before: Before = 0
+) -> AuditTrailPage:
     owner = restricted_owner(context)
 
     def shown(entry: AuditEntry) -> AuditEntry | None:
-        if entry.follower != follower_id:
+        if entry.follower != follower.id:
             return None
         return _for_owner(ledger, owner, entry) if owner else entry
 
-    return _page(ledger, words[3:], shown)
+    return _page(ledger, before, shown)
 
 
 def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | None:
@@ -71,15 +82,17 @@ def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | No
     terms = ledger.terms.of(entry.follower or "")
     if not terms.former_owners:
         return entry if owner in (entry.owner, terms.owner) else None
-    if entry.action == "owner" and msgspec.json.decode(entry.new) == owner:
+
+    if entry.action == AuditAction.OWNER and msgspec.json.decode(entry.new) == owner:
         return entry
     if entry.owner != owner and (entry.owner or not Tenure.of(terms, owner).contains(entry.at)):
         return None
-    if entry.action == "excuse":  # an excuse can be for the time of a former owner
+
+    if entry.action == AuditAction.EXCUSE:  # an excuse can be for the time of a former owner
         excuse = ledger.excuses.get(msgspec.json.decode(entry.new)["id"])
         if excuse is None or not Tenure.of(terms, owner).overlaps(excuse.begins_at, excuse.until):
             return None
-    if entry.action in (CORRECTED, WITHDRAWN, EXCUSED_AGAIN):
+    if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW, AuditAction.EXCUSE_AGAIN):
         span = msgspec.json.decode(entry.new)
         if not tenure_of(ledger, terms.node, owner).overlaps(span["from"], span["until"]):
             return None
@@ -88,26 +101,33 @@ def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | No
     return entry
 
 
-def _page(ledger: Ledger, before: Words, shown: Callable[[AuditEntry], AuditEntry | None]) -> bytes:
-    """A page may be empty although more entries follow. A `before` of 0 begins with the newest entry."""
-    serial = arguments.integer(before[0], "before", low=0) if before else 0
-    examined = ledger.audit_trail.before(serial or MOST, _MAX_EXAMINED)
-    found = list(islice(filter(None, map(shown, examined)), ENTRIES_A_PAGE))
-    reached = (found if len(found) == ENTRIES_A_PAGE else examined)[-1].serial if examined else 0
-    kept = ledger.audit_trail.entries
-    has_more = bool(examined) and reached > kept[0].serial
-    entries = [
-        {
-            **{name: getattr(each, name) for name in ("serial", "at", "user", "action", "follower", "owner")},
-            "old": msgspec.Raw(each.old),
-            "new": msgspec.Raw(each.new),
-        }
-        for each in found
-    ]
-    return msgspec.json.encode(
-        {
-            "before": reached if has_more else None,
-            "dropped": ledger.audit_trail.newest - len(kept),
-            "entries": entries,
-        }
+def _page(ledger: Ledger, before: int, shown: Callable[[AuditEntry], AuditEntry | None]) -> AuditTrailPage:
+    """Return the entries that `shown` selects. A `before` of 0 begins with the newest entry."""
+    trail = ledger.audit_trail
+    examined = trail.before(before or MOST, _MAX_EXAMINED)
+    selected = list(islice(filter(None, map(shown, examined)), ENTRIES_A_PAGE))
+
+    next_before = None
+    if examined:
+        last = selected[-1] if len(selected) == ENTRIES_A_PAGE else examined[-1]
+        if last.serial > trail.entries[0].serial:
+            next_before = last.serial
+
+    return AuditTrailPage(
+        before=next_before,
+        dropped=trail.newest - len(trail.entries),
+        entries=[_listed(entry) for entry in selected],
+    )
+
+
+def _listed(entry: AuditEntry) -> ListedAuditEntry:
+    return ListedAuditEntry(
+        serial=entry.serial,
+        at=entry.at,
+        user=entry.user,
+        action=AuditAction(entry.action),
+        follower=entry.follower,
+        owner=entry.owner,
+        old=msgspec.Raw(entry.old),
+        new=msgspec.Raw(entry.new),
     )

@@ -15,15 +15,22 @@ from msgspec.structs import replace
 
 from super_node.ledger.enrollment import edits
 from super_node.ledger.enrollment.audit import AuditEntry, erased_value
+from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.notification import notices
+from super_node.ledger.notification.notice_kinds import (
+    OF_PAYOUT,
+    ErasedNotice,
+    NoticeKind,
+)
 from super_node.ledger.notification.notices import Notice
 from super_node.ledger.outbox import Row
 from super_node.ledger.state import Context, Ledger
 
-_MOST_SEARCHED = 20  # ids; for more, it is faster to decode a page of the outbox
-_ROW_TAGS = [msgspec.msgpack.encode(each.__struct_config__.tag) for each in (Owner, AuditEntry)]
+_MAX_SEARCHED = 20  # ids; for more, it is faster to decode a page of the outbox
+_ROW_TAGS = [msgspec.msgpack.encode(kind.__struct_config__.tag) for kind in (Owner, AuditEntry)]
 
 
 def services_of(ledger: Ledger, owner_id: str) -> list[str]:
@@ -37,13 +44,14 @@ def erase(ledger: Ledger, context: Context, owner_id: str) -> None:
     for follower in map(ledger.known, services_of(ledger, owner_id)):
         if not ledger.timesheet_of(follower).retired:  # a restore may lack its transfer
             continue
-        away = tuple(replace(each, reason="") for each in ledger.terms.of(follower.id).away)
+        away = tuple(replace(window, reason="") for window in ledger.terms.of(follower.id).away)
         ledger.put_terms(follower, context, name="", check=None, away=away)
         ledger.terms.at_open.pop(follower.id, None)
         ledger.trails.pop(follower.id, None)
         if follower.address:
             follower.address = ""
             ledger.changed(follower, context)
+
     # An empty name defaults to the id, so a sheet could match a new owner of that name to this owner.
     name = f"Erased owner {[*ledger.owners].index(owner_id) + 1}"
     ledger.owners[owner_id] = Owner(owner_id, name, applied_index=context.index, erased_index=context.index)
@@ -54,7 +62,7 @@ def erase(ledger: Ledger, context: Context, owner_id: str) -> None:
 def erase_history(ledger: Ledger, owner_id: str) -> None:
     """Remove an owner's details from everything that records the past."""
     services = set(services_of(ledger, owner_id))
-    ids = [msgspec.msgpack.encode(each) for each in (owner_id, *services)]
+    ids = [msgspec.msgpack.encode(name) for name in (owner_id, *services)]
 
     def is_theirs(entry: AuditEntry) -> bool:
         return entry.owner == owner_id if entry.owner else entry.follower in services
@@ -62,7 +70,7 @@ def erase_history(ledger: Ledger, owner_id: str) -> None:
     def may_have_theirs(page: bytes) -> bool:
         if not any(map(page.__contains__, _ROW_TAGS)):
             return False
-        return len(ids) > _MOST_SEARCHED or any(map(page.__contains__, ids))
+        return len(ids) > _MAX_SEARCHED or any(map(page.__contains__, ids))
 
     def erased_row(row: Row) -> Row:
         if isinstance(row, Owner) and row.id == owner_id:
@@ -70,44 +78,49 @@ def erase_history(ledger: Ledger, owner_id: str) -> None:
         return _erased_entry(row) if isinstance(row, AuditEntry) and is_theirs(row) else row
 
     trail = ledger.audit_trail.entries
-    theirs = {place: each for place, each in enumerate(trail) if is_theirs(each)}
+    theirs = {place: entry for place, entry in enumerate(trail) if is_theirs(entry)}
     _erase_notices(ledger, ledger.owners[owner_id], services, theirs.values())
     for place, entry in theirs.items():
         trail[place] = _erased_entry(entry)
     ledger.outbox.rows.rewrite(may_have_theirs, erased_row)
+
     ledger.requests.forget(owner_id)
-    ledger.edits.forget(edits.OWNER, owner_id)
+    ledger.edits.forget(EditSubject.OWNER, owner_id)
     for name in services:
         ledger.notices.addresses.pop(name, None)
-        ledger.edits.keep_only(edits.FOLLOWER, name, edits.RETIRED)
+        ledger.edits.keep_only(EditSubject.FOLLOWER, name, edits.RETIRED)
     for login in ledger.logins.by_user.values():  # any form's message may name the owner
-        login.forms = [replace(each, value="") for each in login.forms]
+        login.forms = [replace(form, value="") for form in login.forms]
 
 
 def _erased_entry(entry: AuditEntry) -> AuditEntry:
-    old, new = (
-        msgspec.json.encode(erased_value(entry.action, entry.follower, msgspec.json.decode(each)))
-        for each in (entry.old, entry.new)
-    )
-    return replace(entry, old=old, new=new)
+    old = erased_value(entry.action, entry.follower, msgspec.json.decode(entry.old))
+    new = erased_value(entry.action, entry.follower, msgspec.json.decode(entry.new))
+    return replace(entry, old=msgspec.json.encode(old), new=msgspec.json.encode(new))
 
 
 def _erase_notices(ledger: Ledger, owner: Owner, services: set[str], entries: Collection[AuditEntry]) -> None:
     """Owners may share a name or a mailbox, so a notice must match in both."""
-    subjects = {owner.id, owner.name, OWNER_PREFIX + owner.id, *_former(entries, "name")}
-    subjects.update(services, (each.follower for each in entries if each.follower))
-    emails = {owner.email, owner.earlier_email, *_former(entries, "email")}
+    subjects = {owner.id, owner.name, OWNER_PREFIX + owner.id, *_former(entries, OwnerField.NAME)}
+    subjects.update(services, (entry.follower for entry in entries if entry.follower))
+    emails = {owner.email, owner.earlier_email, *_former(entries, OwnerField.EMAIL)}
 
     def is_theirs(notice: Notice) -> bool:
         if notice.to:
-            return notice.to in emails and notice.about in subjects and notice.kind != notices.STAFF
-        if notice.kind == notices.REQUEST:
+            return notice.to in emails and notice.about in subjects and notice.kind != NoticeKind.STAFF
+        if notice.kind == NoticeKind.REQUEST:
             return notice.about in subjects
-        return notice.about in services and notice.kind not in notices.OF_PAYOUT
+        return notice.about in services and notice.kind not in OF_PAYOUT
 
-    kept = (Notice(it.serial, it.at, notices.ERASED) if is_theirs(it) else it for it in ledger.notices.kept)
+    kept = []
+    for notice in ledger.notices.kept:
+        if is_theirs(notice):
+            kept.append(Notice.with_content(notice.serial, notice.at, ErasedNotice()))
+        else:
+            kept.append(notice)
     ledger.notices.kept = deque(kept, notices.MOST_NOTICES)
 
 
-def _former(entries: Iterable[AuditEntry], field: str) -> list[str]:
-    return [msgspec.json.decode(each.old) for each in entries if each.action == f"owner.{field}"]
+def _former(entries: Iterable[AuditEntry], field: OwnerField) -> list[str]:
+    action = field.action
+    return [msgspec.json.decode(entry.old) for entry in entries if entry.action == action]

@@ -5,8 +5,9 @@ from __future__ import annotations
 from array import array
 from collections import OrderedDict
 from collections.abc import Sequence
+from enum import StrEnum
 from functools import lru_cache
-from typing import Annotated, Final, NamedTuple
+from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple, TypeAlias
 
 import msgspec
 
@@ -15,8 +16,41 @@ from super_node.ledger.field_types import Long, Time
 from super_node.ledger.large_dict import LargeDict
 from super_node.runtime.rules import Rules
 
-MEMBER, OUTSIDE = "member", "outside"
-ACTIVE, BANNED, LEFT = "active", "banned", "left"
+
+class _DocumentEnum(StrEnum):
+    """An enum whose members go into documents unconverted, and so must print like their values."""
+
+    def __repr__(self) -> str:
+        return repr(self.value)
+
+
+class FollowerKind(_DocumentEnum):
+    """Whether a follower is a node of the cluster. The values are stored."""
+
+    MEMBER = "member"
+    OUTSIDE = "outside"
+
+
+class FollowerState(_DocumentEnum):
+    """Whether a follower has turns. The values are stored."""
+
+    ACTIVE = "active"
+    BANNED = "banned"
+    LEFT = "left"
+
+
+if TYPE_CHECKING:  # TRANSITIONAL
+    _FollowerState: TypeAlias = Any
+else:
+    _FollowerState = FollowerState
+
+# Scoring reads these for every turn, and a global is faster than an enum's attribute.
+MEMBER = FollowerKind.MEMBER
+OUTSIDE = FollowerKind.OUTSIDE
+ACTIVE: _FollowerState = FollowerState.ACTIVE
+BANNED: _FollowerState = FollowerState.BANNED
+LEFT: _FollowerState = FollowerState.LEFT
+
 MISSED: Final = 0
 HIT: Final = 1
 EXCUSED: Final = 2
@@ -33,9 +67,9 @@ class FollowerRow(msgspec.Struct, array_like=True, gc=False, kw_only=True):
     """What people see of a follower: its document in `rewards`, with these names, and FOLLOWER INFO."""
 
     id: str = msgspec.field(name="node")
-    kind: str  # MEMBER or OUTSIDE
+    kind: FollowerKind
     address: str
-    state: str  # ACTIVE, BANNED or LEFT
+    state: _FollowerState
     balance: Long = msgspec.field(name="amount", default=0)
     earned: Long = 0
     penalties: Long = 0
@@ -153,14 +187,14 @@ class Followers:
     def __init__(self) -> None:
         self.in_order: list[Follower] = []  # by ordinal
         self.by_id: LargeDict[Follower] = LargeDict()  # the same
-        self.counts: dict[str, int] = {ACTIVE: 0, BANNED: 0, LEFT: 0}
+        self.counts: dict[str, int] = {state.value: 0 for state in FollowerState}
         self.members: list[str] = []  # the cluster's members now
         # Ordinals of those that may be forgotten, in the order in which they went: free_place(). A
         # plain dict that has lost many keys is slow to find its first one, at each JOIN.
         self.idle: OrderedDict[int, None] = OrderedDict()
         self.balances = array("q")  # by ordinal, to find the highest quickly; made anew after a snapshot
 
-    def add(self, ordinal: int, follower_id: str, kind: str, address: str, at_ms: int) -> Follower:
+    def add(self, ordinal: int, follower_id: str, kind: FollowerKind, address: str, at_ms: int) -> Follower:
         """Enter a new follower, not active yet. The caller has checked that id and place are free."""
         follower = Follower(
             id=follower_id,

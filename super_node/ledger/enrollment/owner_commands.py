@@ -1,166 +1,134 @@
-"""Owners: OWNER SET and OWNER LIST, and which followers an owner's login reaches.
-
-Only the shape of an account is checked here. Its checksum needs a library, so the node that receives the
-command verifies it (clients/accounts.py).
-"""
+"""Owners: OWNER SET and OWNER LIST, and which followers an owner's login reaches."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable
+from collections.abc import Mapping
 from functools import partial
 from itertools import islice
+from operator import attrgetter
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
-from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.edits import OWNER, Edit
+from super_node.ledger.arguments import Cursor, OwnerId
+from super_node.ledger.enrollment import account_syntax, owner_fields
+from super_node.ledger.enrollment.account_syntax import abbreviated as abbreviated
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.edit_record import Edit
+from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
-from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, COUNTRIES, Owner
+from super_node.ledger.enrollment.owner_fields import OwnerField, parse_details
+from super_node.ledger.enrollment.owner_replies import ListedOwner, OwnerListPage
+from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.notification import notices
+from super_node.ledger.handlers import handler
+from super_node.ledger.notification.notice_kinds import (
+    AccountNotice,
+    EmailNotice,
+)
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import NEWEST, Rules
+from super_node.runtime.rules import Rules
 
 MAX_OWNERS = 100_000
-MAX_EMAIL_BYTES = 254  # RFC 5321, 4.5.3.1.3, without the angle brackets
 EARLIER_EMAIL_MS = 60 * DAY_MS  # longer than a month, so that it includes the next payout
 OWNERS_A_PAGE = 2000
-PAYEE_FIELDS = ("holder", *ADDRESS_LENGTHS)  # since Rules.PAYEE_DETAILS
 
-MAIL = re.compile(r"[A-Za-z0-9._%+'=-]+@[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
-IBAN = re.compile(r"[A-Z]{2}[0-9]{2}[A-Z0-9]{11,30}")
-ETHEREUM = re.compile(r"0x[0-9A-Fa-f]{40}")
-OTHER = "other:"  # with any text, an account that is paid by hand
-# Characters that are invisible or reorder a text, so that an approver would not see what is stored.
-_INVISIBLE = re.compile(r"[\u00ad\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]")
-_FORMULA = re.compile(r';"*[=+@-]')  # in many countries, spreadsheets split a CSV file at semicolons
-# Spaces that documents put into an IBAN: no-break, typographic, zero-width, narrow no-break and ideographic.
-_SPACES = re.compile(rb"\xc2\xa0|\xe2\x80[\x80-\x8b\xaf]|\xe3\x80\x80")
-# An address after its chain's short name (EIP-3770), as Safe copies it.
-_ON_CHAIN = re.compile(rb"([A-Za-z0-9-]{1,32}):(0x[0-9A-Fa-f]{40})")
+# Reads the fields of an Owner with which ListedOwner begins. Copying them by keyword slows OWNER LIST down.
+_listed_values = attrgetter(
+    *[name for name in ListedOwner.__struct_fields__ if name in Owner.__struct_fields__]
+)
 
-_owner = partial(command, on=Ledger, group="fleet", admin=True, rules=Rules.OWNERS)
-
-
-def parse_email(raw: bytes) -> str:
-    """Return an e-mail address, or "" for an empty argument. Raises RefusedError."""
-    text = raw.strip().decode("latin-1")
-    if text and (len(text) > MAX_EMAIL_BYTES or MAIL.fullmatch(text) is None):
-        raise RefusedError("ERR invalid e-mail address: give one ASCII address such as ann@example.org")
-    return text
+PAYEE_FIELDS = owner_fields.PAYEE_FIELDS  # TRANSITIONAL
+MAX_EMAIL_BYTES = account_syntax.MAX_EMAIL_BYTES  # TRANSITIONAL
+MAIL = account_syntax.MAIL  # TRANSITIONAL
+IBAN = account_syntax.IBAN  # TRANSITIONAL
+ETHEREUM = account_syntax.ETHEREUM  # TRANSITIONAL
+OTHER = account_syntax.OTHER  # TRANSITIONAL
+parse_email = account_syntax.parse_email  # TRANSITIONAL
+parse_account = account_syntax.parse_account  # TRANSITIONAL
 
 
-def parse_account(raw: bytes, rules: int = NEWEST) -> str:
-    """Return an account as it is stored, or "" for an empty argument. Raises RefusedError."""
-    if rules >= Rules.PASTED_ACCOUNTS:
-        raw = _SPACES.sub(b" ", raw).strip()
-        if rules >= Rules.OTHER_ACCOUNTS and raw.lower().startswith(OTHER.encode()):
-            return _other_account(raw)
-        raw = _without_chain(raw)
-    text = raw.strip().decode("latin-1")
-    if not text or ETHEREUM.fullmatch(text) or (len(text) <= MAX_EMAIL_BYTES and MAIL.fullmatch(text)):
-        return text
-    compact = raw.replace(b"\xc2\xa0", b"").translate(None, b" -").upper().decode("latin-1")
-    if rules >= Rules.LABELED_IBANS:
-        compact = re.sub("^IBAN:?", "", compact)
-    if IBAN.fullmatch(compact) is None:
-        by_hand = "; for an account that is paid by hand, write other: before its details"
-        raise RefusedError(
-            "ERR invalid account: give an IBAN, an Ethereum address (0x and 40 hexadecimal digits), "
-            "or the e-mail address of a PayPal account" + (by_hand if rules >= Rules.OTHER_ACCOUNTS else "")
-        )
-    return compact
+_owner = partial(handler, group="fleet", admin=True, rules=Rules.OWNERS)
 
 
-def _other_account(raw: bytes) -> str:
-    text = arguments.label(raw, "the account")[len(OTHER) :].lstrip(" ")
-    if not text:
-        raise RefusedError("ERR invalid account: give the details after other:, such as other:UPI ann@bank")
-    if _INVISIBLE.search(text):
-        raise RefusedError("ERR invalid account: it has invisible characters: type it instead of pasting it")
-    if _FORMULA.search(text):
-        raise RefusedError("ERR invalid account: a spreadsheet may see a formula: replace the semicolon")
-    return OTHER + text
+def parse_payee_field(name: str, raw: bytes) -> str:  # TRANSITIONAL
+    return OwnerField(name).parse(raw)
 
 
-def _without_chain(raw: bytes) -> bytes:
-    """Remove the prefix eth:. Reject another chain, because a contract wallet may exist only there."""
-    found = _ON_CHAIN.fullmatch(raw)
-    if found and found[1].lower() != b"eth":
-        raise RefusedError(
-            f"ERR invalid account: the address is for the chain '{found[1].decode()}', and an account has no "
-            "chain: remove the prefix if the owner can receive at this address on the chain that you pay on"
-        )
-    return found[2] if found else raw
+def parse_fields(words: Words) -> dict[str, str]:  # TRANSITIONAL
+    return {field.value: value for field, value in parse_details(words[3:]).items()}
 
 
-def parse_payee_field(name: str, raw: bytes) -> str:
-    """Return one of PAYEE_FIELDS as it is stored, or "" for an empty argument. Raises RefusedError."""
-    text = arguments.label(raw, f"the {name}")
-    if name == "country":
-        text = raw.strip(b" ").upper().decode()
-        if text and text not in COUNTRIES:
-            raise RefusedError("ERR invalid country: give its ISO 3166 code, such as DE or GB")
-    elif name in ADDRESS_LENGTHS and len(text) > ADDRESS_LENGTHS[name]:
-        raise RefusedError(f"ERR the {name} is longer than {ADDRESS_LENGTHS[name]} characters: abbreviate it")
-    return text
+def set_owner(ledger: Ledger, context: Context, words: Words) -> Reply:  # TRANSITIONAL
+    return set_details(ledger, context, arguments.owner_id(words[2]), *words[3:])
 
 
-def parse_fields(words: Words, rules: int = NEWEST) -> dict[str, str]:
-    """Return the fields that the words of OWNER SET give. Raises RefusedError."""
-    parsers: dict[str, Callable[[bytes], str]] = {
-        "name": partial(arguments.label, name="the name"),
-        "email": parse_email,
-        "account": partial(parse_account, rules=rules),
-    }
-    if rules >= Rules.PAYEE_DETAILS:
-        parsers |= {name: partial(parse_payee_field, name) for name in PAYEE_FIELDS}
-    return {name: parsers[name](raw) for name, raw in arguments.options(words[3:], parsers).items()}
+def _newer_options() -> str:
+    names = [field.name for field in OwnerField if field.since > Rules.OWNERS]
+    return f"{', '.join(names[:-1])} and {names[-1]}"
 
 
 # The usage line is also the text of a replicated error, so only `help` names the newer options.
 @_owner(
     "OWNER SET owner [NAME text] [EMAIL address] [ACCOUNT account]",
     WRITE,
-    words=(3, ANY),
     help="Creates an owner, or changes the given fields; an empty value clears a field. "
-    "Also takes HOLDER, STREET, BUILDING, POSTCODE, TOWN and COUNTRY",
+    f"Also takes {_newer_options()}",
 )
-def set_owner(ledger: Ledger, context: Context, words: Words) -> Reply:
-    owner_id, fields = arguments.owner_id(words[2]), parse_fields(words, context.rules)
+def set_details(ledger: Ledger, context: Context, owner_id: OwnerId, *raw_options: bytes) -> Reply:
+    change_owner(ledger, context, owner_id, parse_details(raw_options, context.rules))
+    return OK
+
+
+def change_owner(ledger: Ledger, context: Context, owner_id: str, details: Mapping[OwnerField, str]) -> None:
+    """Create an owner, or change some details. The values are from OwnerField.parse. Raises RefusedError."""
     before = ledger.owners.get(owner_id)
     if before is None and len(ledger.owners) >= MAX_OWNERS:
         raise RefusedError(f"ERR the ledger is full: it holds {MAX_OWNERS} owners")
-    owner = msgspec.structs.replace(before or Owner(owner_id), applied_index=context.index, **fields)
+
+    by_name = {str(field): value for field, value in details.items()}
+    owner = msgspec.structs.replace(before or Owner(owner_id), applied_index=context.index, **by_name)
     if owner.address and (lacking := owner.address.lacking):
         raise RefusedError(
             f"ERR the postal address lacks {' and '.join(lacking).upper()}: "
             "give a town and a country, or clear all parts of the address"
         )
+
     if before is None:
-        ledger.audit(context, "owner.add", None, fields, owner=owner_id)
+        ledger.audit(context, AuditAction.OWNER_ADD, None, by_name, owner=owner_id)
     else:
-        changes = {name: value for name, value in fields.items() if value != getattr(before, name)}
-        if not changes:
-            return OK
-        for name, value in changes.items():
-            if name not in ADDRESS_LENGTHS:
-                old = getattr(before, name) or None
-                ledger.audit(context, f"owner.{name}", old, value or None, owner=owner_id)
-        if owner.address != before.address:
-            ledger.audit(context, "owner.address", before.address, owner.address, owner=owner_id)
-        if "email" in changes and before.email and not _earlier_email(before, context):
-            owner = msgspec.structs.replace(owner, earlier_email=before.email, email_changed_at=context.at_ms)
-        if "email" in changes and before.email:  # the former mailbox may belong to somebody else now
+        changed = [field for field, value in details.items() if value != field.of(before)]
+        if not changed:
+            return
+        _audit_changes(ledger, context, before, owner, changed)
+        if before.email and owner.email != before.email:
+            if not _earlier_email(before, context):
+                owner = msgspec.structs.replace(
+                    owner, earlier_email=before.email, email_changed_at=context.at_ms
+                )
+            # The former mailbox may belong to somebody else now.
             ledger.logins.log_out(OWNER_PREFIX + owner_id)
-        if "account" in changes:
+        if owner.account != before.account:
             owner = msgspec.structs.replace(owner, account_changed_at=context.at_ms)
         _notify(ledger, context, before, owner)
+
     ledger.owners[owner_id] = owner
     ledger.for_mongodb(owner)
-    return OK
+
+
+def _audit_changes(
+    ledger: Ledger, context: Context, before: Owner, after: Owner, changed: list[OwnerField]
+) -> None:
+    for field in changed:
+        if field.action != AuditAction.OWNER_ADDRESS:
+            old = field.of(before) or None
+            new = field.of(after) or None
+            ledger.audit(context, field.action, old, new, owner=after.id)
+
+    if after.address != before.address:
+        ledger.audit(context, AuditAction.OWNER_ADDRESS, before.address, after.address, owner=after.id)
 
 
 def _earlier_email(owner: Owner, context: Context) -> str:
@@ -172,60 +140,56 @@ def _earlier_email(owner: Owner, context: Context) -> str:
 def _notify(ledger: Ledger, context: Context, before: Owner, after: Owner) -> None:
     name = before.name or before.id
     if after.account != before.account:
-        text = f"from {abbreviated(before.account)} to {abbreviated(after.account)}"
-        for address in filter(
-            None, dict.fromkeys((_earlier_email(before, context), before.email, after.email))
-        ):
-            ledger.notices.add(context, notices.ACCOUNT, name, text=text, to=address)
+        notice = AccountNotice(
+            owner_name=name, old_account=abbreviated(before.account), new_account=abbreviated(after.account)
+        )
+        for address in dict.fromkeys((_earlier_email(before, context), before.email, after.email)):
+            if address:
+                ledger.notices.announce(context, notice, to=address)
+
     if after.email != before.email and before.email:
-        text = f"to {abbreviated(after.email)}"
-        ledger.notices.add(context, notices.EMAIL, name, text=text, to=before.email)
-
-
-def abbreviated(value: str) -> str:
-    """Return enough of an account or address for its owner to recognize it."""
-    if value.startswith(OTHER):
-        is_short = len(value.removeprefix(OTHER)) < 8
-        return f"{OTHER}...{'' if is_short else value[-4:]}"
-    if "@" in value:
-        local, _, domain = value.partition("@")
-        return f"{local[:2]}... at {domain}"
-    return f"{value[:4]}...{value[-4:]}" if value else "none"
+        email_notice = EmailNotice(owner_name=name, new_email=abbreviated(after.email))
+        ledger.notices.announce(context, email_notice, to=before.email)
 
 
 @_owner(
     "OWNER LIST [cursor]",
     READ,
-    words=(2, 3),
+    as_json=True,
     reach=Reach.FLEET,
     slow=True,
     nested=False,
     help="Returns up to 2000 owners as JSON",
 )
-def list_owners(ledger: Ledger, context: Context, words: Words) -> Reply:
+def list_owners(ledger: Ledger, context: Context, cursor: Cursor = 0) -> OwnerListPage:
     """Owners are never removed, so the cursor is a place in the order of their creation."""
-    begin = min(arguments.integer(words[2], "cursor", low=0) if len(words) > 2 else 0, len(ledger.owners))
-    end, own = begin + OWNERS_A_PAGE, context.actor.owner
-    if own:
-        page, end = [ledger.owners[own]] if own in ledger.owners else [], len(ledger.owners)
-    else:
-        page = list(islice(ledger.owners.values(), begin, end))
-    details = PAYEE_FIELDS if context.rules >= Rules.PAYEE_DETAILS else ()
-    owners = [
-        {"id": each.id, "name": each.name or each.id, "email": each.email, "account": each.account}
-        | {"account_changed_at": each.account_changed_at}
-        | {name: getattr(each, name) for name in details}
-        | ({"erased": True} if each.is_erased else {})
-        | listed_edits(ledger, context, OWNER, each.id)
-        for each in page
-    ]
-    return msgspec.json.encode({"cursor": end if end < len(ledger.owners) else None, "owners": owners})
+    if context.actor.owner:
+        owner = ledger.owners.get(context.actor.owner)
+        return OwnerListPage(cursor=None, owners=[_listed(ledger, context, owner)] if owner else [])
+
+    begin = min(cursor, len(ledger.owners))
+    end = begin + OWNERS_A_PAGE
+    return OwnerListPage(
+        cursor=end if end < len(ledger.owners) else None,
+        owners=[_listed(ledger, context, owner) for owner in islice(ledger.owners.values(), begin, end)],
+    )
 
 
-def listed_edits(ledger: Ledger, context: Context, kind: str, its_id: str) -> dict[str, tuple[Edit, ...]]:
-    """Return the field `edits` of a list's item, if it has any. An owner's login does not get the field."""
-    edits = ledger.edits.of(kind, its_id)
-    return {"edits": edits} if edits and not context.actor.owner else {}
+def _listed(ledger: Ledger, context: Context, owner: Owner) -> ListedOwner:
+    row = ListedOwner(*_listed_values(owner))
+    row.erased_if_true = owner.is_erased or UNSET
+    row.edits_if_any = listed_edits(ledger, context, EditSubject.OWNER, owner.id)
+    return row
+
+
+def listed_edits(
+    ledger: Ledger, context: Context, subject: EditSubject, subject_id: str
+) -> tuple[Edit, ...] | UnsetType:
+    """Return the field `edits` of a list's row, if it has any. An owner's login does not get the field."""
+    edits = ledger.edits.of(subject, subject_id)
+    if not edits or context.actor.owner:
+        return UNSET
+    return edits
 
 
 def known_owner(ledger: Ledger, raw: bytes) -> str:

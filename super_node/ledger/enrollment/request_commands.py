@@ -7,26 +7,38 @@ therefore cannot be separated, and the first of two decisions wins.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from functools import partial
 from itertools import islice
 from operator import attrgetter
-from typing import Any
+from typing import Annotated
 
 import msgspec
 from msgspec.structs import replace
 
-from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
-from super_node.ledger import arguments, times
+from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words
+from super_node.ledger import arguments
+from super_node.ledger.arguments import Cursor, LookupKey
 from super_node.ledger.enrollment import owner_commands, requests, roster
-from super_node.ledger.enrollment.requests import ACCEPTED, ACCOUNT, DISPUTE, OPEN, URL, Request
+from super_node.ledger.enrollment.account_syntax import abbreviated
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.owner_fields import OwnerField
+from super_node.ledger.enrollment.parameters import Moment
+from super_node.ledger.enrollment.request_replies import ListedRequest, RequestListPage
+from super_node.ledger.enrollment.requests import (
+    Request,
+    RequestKind,
+    RequestState,
+)
 from super_node.ledger.enrollment.tenure import tenure_of
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.measurement import evidence, excuse_commands
 from super_node.ledger.measurement.check_parser import parse_check, words_keeping_secrets
 from super_node.ledger.measurement.check_types import Check, target_of
 from super_node.ledger.measurement.why import Why
-from super_node.ledger.notification import notices
+from super_node.ledger.notification.notice_kinds import (
+    RequestNotice,
+)
 from super_node.ledger.state import ADMIN, UNNAMED, Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -37,7 +49,7 @@ _BY_HAND = "an operator must first change the URL in the service's settings"
 _REVOKED = "The login that made this proposal was revoked."
 
 _asked = attrgetter("kind", "owner", "follower", "begins_at", "until", "value", "holder", "note")
-_command = partial(command, on=Ledger, rules=Rules.REQUESTS, nested=False)
+_command = partial(handler, rules=Rules.REQUESTS, nested=False)
 _by_owner = partial(_command, kind=WRITE, group="followers", reach=Reach.FLEET, bulk=True)
 _by_operator = partial(_command, kind=WRITE, group="fleet", admin=True, bulk=True)
 
@@ -45,14 +57,21 @@ _by_operator = partial(_command, kind=WRITE, group="fleet", admin=True, bulk=Tru
 # --- Making a request ---
 
 
-@_by_owner(
-    "REQUEST DISPUTE id name from until note", words=7, help="Asks the operator to excuse past downtime"
-)
-def dispute(ledger: Ledger, context: Context, words: Words) -> Reply:
-    begin, end = times.moment(words[4], context), times.moment(words[5], context)
-    request = replace(_about_service(ledger, context, DISPUTE, words, words[6]), begins_at=begin, until=end)
+@_by_owner("REQUEST DISPUTE id name from until note", help="Asks the operator to excuse past downtime")
+def dispute(
+    ledger: Ledger,
+    context: Context,
+    raw_id: bytes,
+    raw_name: bytes,
+    begin: Moment,
+    end: Moment,
+    raw_note: bytes,
+) -> Reply:
+    request = _about_service(ledger, context, RequestKind.DISPUTE, raw_id, raw_name, raw_note)
+    request = replace(request, begins_at=begin, until=end)
     if _is_retry(ledger, request):
         return OK
+
     if not request.note:
         raise RefusedError("ERR the note is empty: say why this downtime should not count")
     if not begin < end <= context.at_ms:
@@ -62,19 +81,24 @@ def dispute(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError("ERR the service had another owner in that time: dispute only your own time")
     if why := obstacle(ledger, request, context.rules):
         raise RefusedError(f"ERR {why}")
+
     whys = evidence.between(evidence.kept(ledger, request.follower), begin, end)
-    return _open(ledger, context, replace(request, evidence=tuple(each.encode() for each in whys)))
+    return _open(ledger, context, replace(request, evidence=tuple(turn.encode() for turn in whys)))
 
 
-@_by_owner("REQUEST URL id name url [note]", words=(5, 6), help="Proposes a new URL for a health check")
-def propose_url(ledger: Ledger, context: Context, words: Words) -> Reply:
-    request = _about_service(ledger, context, URL, words, b"".join(words[5:]))
-    proposed, check = parse_check(words[4], []), ledger.terms.of(request.follower).check
+@_by_owner("REQUEST URL id name url [note]", help="Proposes a new URL for a health check")
+def propose_url(
+    ledger: Ledger, context: Context, raw_id: bytes, raw_name: bytes, raw_url: bytes, raw_note: bytes = b""
+) -> Reply:
+    request = _about_service(ledger, context, RequestKind.URL, raw_id, raw_name, raw_note)
+    proposed = parse_check(raw_url, [])
     request = replace(request, value=proposed.url)
     if proposed.credentials is not None:
         raise RefusedError("ERR the URL has a user or password: remove them, and give them to the operator")
     if _is_retry(ledger, request):
         return OK
+
+    check = ledger.terms.of(request.follower).check
     if check is None or ledger.timesheet_of(ledger.known(request.follower)).retired:
         raise RefusedError("ERR the service is retired or has no health check: contact the operator")
     if check.url == request.value:
@@ -82,25 +106,32 @@ def propose_url(ledger: Ledger, context: Context, words: Words) -> Reply:
     return _open(ledger, context, replace(request, old=check.url))
 
 
-@_by_owner(
-    "REQUEST ACCOUNT id owner account holder [note]", words=(6, 7), help="Proposes a new account for an owner"
-)
-def propose_account(ledger: Ledger, context: Context, words: Words) -> Reply:
+@_by_owner("REQUEST ACCOUNT id owner account holder [note]", help="Proposes a new account for an owner")
+def propose_account(
+    ledger: Ledger,
+    context: Context,
+    raw_id: bytes,
+    raw_owner: bytes,
+    raw_account: bytes,
+    raw_holder: bytes,
+    raw_note: bytes = b"",
+) -> Reply:
     """The node that receives the command verifies the checksum, as for OWNER SET."""
-    _require_acts_for(context, arguments.owner_id(words[3]))
-    owner = ledger.owners[owner_commands.known_owner(ledger, words[3])]
+    _require_acts_for(context, arguments.owner_id(raw_owner))
+    owner = ledger.owners[owner_commands.known_owner(ledger, raw_owner)]
     request = Request(
-        id=_parse_id(words[2]),
-        kind=ACCOUNT,
+        id=_parse_id(raw_id),
+        kind=RequestKind.ACCOUNT,
         owner=owner.id,
-        value=owner_commands.parse_account(words[4], context.rules),
-        holder=owner_commands.parse_payee_field("holder", words[5]),
-        note=_parse_note(b"".join(words[6:])),
+        value=OwnerField.ACCOUNT.parse(raw_account, context.rules),
+        holder=OwnerField.HOLDER.parse(raw_holder, context.rules),
+        note=_parse_note(raw_note),
         old=owner.account,
         old_holder=owner.holder,
     )
     if _is_retry(ledger, request):
         return OK
+
     if not request.value or (request.value, request.holder) == (owner.account, owner.holder):
         raise RefusedError("ERR give an account or a holder that differs from the current one")
     return _open(ledger, context, request)
@@ -123,35 +154,47 @@ def _require_acts_for(context: Context, owner: str) -> None:
         raise RefusedError("NOPERM only the owner's login or an admin may make or withdraw this request")
 
 
-def _about_service(ledger: Ledger, context: Context, kind: str, words: Words, note: bytes) -> Request:
-    name = arguments.follower_id(words[3])
+def _about_service(
+    ledger: Ledger, context: Context, kind: RequestKind, raw_id: bytes, raw_name: bytes, raw_note: bytes
+) -> Request:
+    name = arguments.follower_id(raw_name)
     owner = ledger.terms.of(name).owner
     _require_acts_for(context, owner)
     if not owner:
         raise RefusedError(f"ERR {name} is not a service with an owner")
-    return Request(id=_parse_id(words[2]), kind=kind, owner=owner, follower=name, note=_parse_note(note))
+    return Request(id=_parse_id(raw_id), kind=kind, owner=owner, follower=name, note=_parse_note(raw_note))
 
 
 def _is_retry(ledger: Ledger, request: Request) -> bool:
-    known = ledger.requests.by_id.get(request.id)
-    if known is not None and _asked(known) != _asked(request):
+    earlier = ledger.requests.by_id.get(request.id)
+    if earlier is not None and _asked(earlier) != _asked(request):
         raise RefusedError("ERR this id was used for another request: take a new id, or reload the form")
-    return known is not None
+    return earlier is not None
+
+
+def _have_same_subject(first: Request, second: Request) -> bool:
+    if first.kind != second.kind or first.follower != second.follower:
+        return False
+    if first.kind == RequestKind.DISPUTE:
+        return first.begins_at < second.until and second.begins_at < first.until
+    return True
 
 
 def _open(ledger: Ledger, context: Context, request: Request) -> Reply:
     own = ledger.requests.of(request.owner)
-    waiting = [each for each in own if each.state == OPEN]
-    for each in waiting:
-        overlaps = each.kind != DISPUTE or (each.begins_at < request.until and request.begins_at < each.until)
-        if overlaps and (each.kind, each.follower) == (request.kind, request.follower):
+    waiting = [earlier for earlier in own if earlier.state == RequestState.OPEN]
+    recent = [earlier for earlier in own if earlier.at > context.at_ms - DAY_MS]
+
+    for earlier in waiting:
+        if _have_same_subject(earlier, request):
             raise RefusedError("ERR a request about this is already open: withdraw that request first")
     if len(waiting) >= requests.MAX_OPEN_EACH:
         raise RefusedError(f"ERR {len(waiting)} requests are open: withdraw one, or wait for a decision")
-    if sum(each.at > context.at_ms - DAY_MS for each in own) >= requests.MAX_A_DAY:
+    if len(recent) >= requests.MAX_A_DAY:
         raise RefusedError(f"ERR an owner can make {requests.MAX_A_DAY} requests a day: try again tomorrow")
     if len(ledger.requests.open) >= requests.MAX_OPEN:
         raise RefusedError(f"ERR {requests.MAX_OPEN} requests await a decision: contact the operator")
+
     serial = ledger.audit_trail.newest + 1
     return _record(
         ledger, context, replace(request, serial=serial, at=context.at_ms, user=context.actor.user)
@@ -161,44 +204,18 @@ def _open(ledger: Ledger, context: Context, request: Request) -> Reply:
 def _record(ledger: Ledger, context: Context, request: Request) -> Reply:
     """The audit entry names no follower, so that a later owner of the service cannot read it."""
     ledger.requests.put(request)
-    shown, owner = request.audited(), ledger.owners[request.owner]
-    ledger.audit(context, requests.AUDITED, None, shown, owner=owner.id)
-    if request.kind == ACCOUNT:
-        shown["value"] = owner_commands.abbreviated(request.value)
+    shown = request.audited()
+    owner = ledger.owners[request.owner]
+    ledger.audit(context, AuditAction.OWNER_REQUEST, None, shown, owner=owner.id)
+    if request.kind == RequestKind.ACCOUNT:
+        shown["value"] = abbreviated(request.value)
     text = msgspec.json.encode(shown | {"old": ""}).decode()
-    ledger.notices.add(context, notices.REQUEST, owner.name or owner.id, text=text, to=owner.email)
+    notice = RequestNotice(owner_name=owner.name or owner.id, request_json=text)
+    ledger.notices.announce(context, notice, to=owner.email)
     return OK
 
 
 # --- Closing a request ---
-
-
-@_by_owner("REQUEST WITHDRAW id", words=3, help="Withdraws an open request")
-def withdraw(ledger: Ledger, context: Context, words: Words) -> Reply:
-    request = _known(ledger, context, words[2])
-    _require_acts_for(context, request.owner)
-    return _close(ledger, context, request, requests.WITHDRAWN, "")
-
-
-@_by_operator("REQUEST ACCEPT id [reason]", words=(3, 4), help="Accepts a request, and makes its change")
-def accept(ledger: Ledger, context: Context, words: Words) -> Reply:
-    reason = arguments.line(b"".join(words[3:]).strip(), "reason", arguments.MAX_REASON_BYTES)
-    return _close(ledger, context, _known(ledger, context, words[2]), ACCEPTED, reason)
-
-
-@_by_operator("REQUEST REJECT id reason", words=4, help="Rejects a request")
-def reject(ledger: Ledger, context: Context, words: Words) -> Reply:
-    request = _known(ledger, context, words[2])
-    return _close(ledger, context, request, requests.REJECTED, arguments.reason(words[3]))
-
-
-def void_proposals(ledger: Ledger, context: Context, user: str) -> None:
-    """Reject the open proposals of a revoked user. Disputes stay open, because their evidence decides."""
-    if context.rules < Rules.LASTING_REVOCATIONS:
-        return
-    for request in [each for each in ledger.requests.open.values() if each.user == user]:
-        if request.kind != DISPUTE:
-            _close(ledger, context, request, requests.REJECTED, _REVOKED)
 
 
 def _known(ledger: Ledger, context: Context, raw_id: bytes) -> Request:
@@ -208,15 +225,45 @@ def _known(ledger: Ledger, context: Context, raw_id: bytes) -> Request:
     return request
 
 
-def _close(ledger: Ledger, context: Context, request: Request, state: str, reason: str) -> Reply:
+KnownRequest = Annotated[Request, WithLedger(_known)]
+
+
+@_by_owner("REQUEST WITHDRAW id", help="Withdraws an open request")
+def withdraw(ledger: Ledger, context: Context, request: KnownRequest) -> Reply:
+    _require_acts_for(context, request.owner)
+    return _close(ledger, context, request, RequestState.WITHDRAWN, "")
+
+
+@_by_operator("REQUEST ACCEPT id [reason]", help="Accepts a request, and makes its change")
+def accept(ledger: Ledger, context: Context, raw_id: bytes, raw_reason: bytes = b"") -> Reply:
+    reason = arguments.line(raw_reason.strip(), "reason", arguments.MAX_REASON_BYTES)
+    return _close(ledger, context, _known(ledger, context, raw_id), RequestState.ACCEPTED, reason)
+
+
+@_by_operator("REQUEST REJECT id reason", help="Rejects a request")
+def reject(ledger: Ledger, context: Context, request: KnownRequest, reason: arguments.Reason) -> Reply:
+    return _close(ledger, context, request, RequestState.REJECTED, reason)
+
+
+def void_proposals(ledger: Ledger, context: Context, user: str) -> None:
+    """Reject the open proposals of a revoked user. Disputes stay open, because their evidence decides."""
+    if context.rules < Rules.LASTING_REVOCATIONS:
+        return
+    for request in list(ledger.requests.open.values()):
+        if request.user == user and request.kind != RequestKind.DISPUTE:
+            _close(ledger, context, request, RequestState.REJECTED, _REVOKED)
+
+
+def _close(ledger: Ledger, context: Context, request: Request, state: RequestState, reason: str) -> Reply:
     if request.state == state:
         return OK
-    if request.state != OPEN:
+    if request.state != RequestState.OPEN:
         raise RefusedError(f"ERR the request was already {request.state}")
+
     closed = replace(
         request, state=state, closed_at=context.at_ms, closed_by=context.actor.user, reason=reason
     )
-    if state == ACCEPTED:
+    if state == RequestState.ACCEPTED:
         if why := obstacle(ledger, request, context.rules):
             raise RefusedError(f"ERR the request cannot be accepted: {why}")
         _carry_out(ledger, context, closed)
@@ -225,15 +272,25 @@ def _close(ledger: Ledger, context: Context, request: Request, state: str, reaso
 
 def _carry_out(ledger: Ledger, context: Context, request: Request) -> None:
     context = context.with_origin(in_browser=True)  # an older fleet file must not revert it: see edits.py
-    if request.kind == DISPUTE:
-        correction = excuse_id(request), request.begins_at, request.until
-        words = _words("FLEET", "EXCUSE", *correction, request.reason or "dispute accepted")
-        excuse_commands.excuse(ledger, context, words + _words("FOLLOWER", request.follower))
-    elif request.kind == ACCOUNT:
-        words = _words("OWNER", "SET", request.owner, "ACCOUNT", request.value, "HOLDER", request.holder)
-        owner_commands.set_owner(ledger, context, words)
-    elif (check := ledger.terms.of(request.follower).check) and check.url != request.value:
-        roster.set_follower(ledger, context, _url_command(request, check))
+    if request.kind == RequestKind.DISPUTE:
+        _excuse_disputed(ledger, context, request)
+    elif request.kind == RequestKind.ACCOUNT:
+        details = {
+            OwnerField.ACCOUNT: OwnerField.ACCOUNT.parse(request.value.encode(), context.rules),
+            OwnerField.HOLDER: OwnerField.HOLDER.parse(request.holder.encode(), context.rules),
+        }
+        owner_commands.change_owner(ledger, context, request.owner, details)
+    else:
+        check = ledger.terms.of(request.follower).check
+        if check is not None and check.url != request.value:
+            roster.change_follower(ledger, context, request.follower, *_url_options(request, check))
+
+
+def _excuse_disputed(ledger: Ledger, context: Context, dispute: Request) -> None:
+    reason = dispute.reason or "dispute accepted"
+    excuse = ["FLEET", "EXCUSE", excuse_id(dispute), str(dispute.begins_at), str(dispute.until), reason]
+    excuse += ["FOLLOWER", dispute.follower]
+    excuse_commands.excuse(ledger, context, [argument.encode() for argument in excuse])
 
 
 def excuse_id(dispute: Request) -> str:
@@ -244,25 +301,20 @@ def excuse_id(dispute: Request) -> str:
 def reject_after_all(ledger: Ledger, context: Context, withdrawn_id: str, reason: str) -> None:
     """If a withdrawn excuse came from a dispute, reject that dispute, which notifies the owner."""
     request = ledger.requests.by_id.get(withdrawn_id.rpartition(" ")[2])
-    if request is not None and request.state == ACCEPTED and excuse_id(request) == withdrawn_id:
-        _close(ledger, context, replace(request, state=OPEN), requests.REJECTED, reason)
+    if request is not None and request.state == RequestState.ACCEPTED and excuse_id(request) == withdrawn_id:
+        _close(ledger, context, replace(request, state=RequestState.OPEN), RequestState.REJECTED, reason)
 
 
-def _words(*values: object) -> Words:
-    return [str(each).encode() for each in values]
-
-
-def _url_command(request: Request, check: Check) -> Words:
-    """Return the command that gives the service's first check the proposed URL."""
-    change = words_keeping_secrets(replace(check, url=request.value))
-    return _words("FOLLOWER", "SET", request.follower) + change
+def _url_options(request: Request, check: Check) -> Words:
+    """Return the options of FOLLOWER SET that give the service's first check the proposed URL."""
+    return words_keeping_secrets(replace(check, url=request.value))
 
 
 def obstacle(ledger: Ledger, request: Request, rules: int) -> str:
     """Return why an open request cannot be accepted now; "" if it can."""
-    if request.kind == URL:
+    if request.kind == RequestKind.URL:
         return _url_obstacle(ledger, request, rules)
-    if request.kind == DISPUTE:
+    if request.kind == RequestKind.DISPUTE:
         gone = "no downtime is on record in that time; it may be excused already, or be too old"
         return "" if _downtime(ledger, request) else gone
     owner = ledger.owners[request.owner]
@@ -280,12 +332,13 @@ def _url_obstacle(ledger: Ledger, request: Request, rules: int) -> str:
         return ""
     if terms.check.url != request.old:
         return "the URL has changed since the proposal"
+
     if terms.check.has_secrets and not terms.check.has_origin_of(request.value):
         return f"the check's secret headers or password would go to another server, so {_BY_HAND}"
     if (terms.check.connect or terms.check.pin) and terms.check.target.host != target_of(request.value).host:
         return f"the check's CONNECT or PIN belongs to the current host, so {_BY_HAND}"
     try:
-        roster.split_settings(_url_command(request, terms.check)).parse_check(rules)
+        roster.parse_settings(_url_options(request, terms.check)).parse_check(rules)
     except RefusedError:
         return f"the check has options that do not fit the new URL, so {_BY_HAND}"
     return ""
@@ -305,6 +358,7 @@ def _downtime(ledger: Ledger, request: Request) -> list[tuple[int, int]]:
     "REQUEST LIST cursor [OWNER owner] [ID id] [OPEN | CLOSED]",
     READ,
     words=(3, 8),
+    as_json=True,
     reach=Reach.FLEET,
     group="fleet",
     admin=True,
@@ -312,23 +366,44 @@ def _downtime(ledger: Ledger, request: Request) -> list[tuple[int, int]]:
     slow=True,
     help="Returns up to 100 requests as JSON, newest first",
 )
-def list_requests(ledger: Ledger, context: Context, words: Words) -> Reply:
+def list_requests(
+    ledger: Ledger,
+    context: Context,
+    cursor: Cursor,
+    *,
+    owner: LookupKey = "",
+    id_: LookupKey | None = None,
+    open_: bool = False,
+    closed: bool = False,
+) -> RequestListPage:
     """The cursor is a serial number, so a decision between two pages hides no request."""
-    before = arguments.integer(words[2], "cursor", low=0)
-    found = _selected(ledger, context, arguments.options(words[3:], ("owner", "id"), ("open", "closed")))
-    page = [*islice((it for it in reversed(found) if not before or it.serial < before), REQUESTS_A_PAGE)]
-    cursor = page[-1].serial if page and page[-1] is not found[0] else None
-    shown = [_listed(ledger, context, each) for each in page]
-    return msgspec.json.encode({"cursor": cursor, "total": len(found), "requests": shown})
+    selected = _selected(ledger, context.actor.owner or owner, id_)
+    open_state = RequestState.OPEN
+    if open_:
+        selected = [request for request in selected if request.state == open_state]
+    if closed:
+        selected = [request for request in selected if request.state != open_state]
+
+    remaining = (request for request in reversed(selected) if not cursor or request.serial < cursor)
+    page = list(islice(remaining, REQUESTS_A_PAGE))
+    has_more = bool(page) and page[-1] is not selected[0]
+    return RequestListPage(
+        cursor=page[-1].serial if has_more else None,
+        total=len(selected),
+        requests=[_listed(ledger, context, request) for request in page],
+    )
 
 
-def _selected(ledger: Ledger, context: Context, given: dict[str, bytes]) -> list[Request]:
-    kept, owner = ledger.requests, context.actor.owner or given.get("owner", b"").decode("latin-1")
-    found: Iterable[Request] = kept.of(owner) if owner else kept.by_id.values()
-    if "id" in given:
-        request = kept.by_id.get(given["id"].decode("latin-1"))
-        found = [request] if request and owner in ("", request.owner) else []
-    return [each for each in found if ("closed" if each.state == OPEN else "open") not in given]
+def _selected(ledger: Ledger, owner: str, request_id: str | None) -> list[Request]:
+    """Return the matching requests, oldest first. owner: "" for all owners."""
+    if request_id is not None:
+        request = ledger.requests.by_id.get(request_id)
+        if request is None or owner not in ("", request.owner):
+            return []
+        return [request]
+    if owner:
+        return ledger.requests.of(owner)
+    return list(ledger.requests.by_id.values())
 
 
 def _may_be_from_former_address(ledger: Ledger, request: Request) -> bool:
@@ -337,20 +412,21 @@ def _may_be_from_former_address(ledger: Ledger, request: Request) -> bool:
     return changed_at is not None and request.at < changed_at + owner_commands.EARLIER_EMAIL_MS
 
 
-def _listed(ledger: Ledger, context: Context, request: Request) -> dict[str, Any]:
-    terms, is_open = ledger.terms.of(request.follower), request.state == OPEN
+def _listed(ledger: Ledger, context: Context, request: Request) -> ListedRequest:
+    terms = ledger.terms.of(request.follower)
     name = terms.name if context.actor.owner in ("", terms.owner) else ""  # a new owner may have renamed it
-    shown = request.shown()
-    if (
-        is_open
-        and context.rules >= Rules.LASTING_REVOCATIONS
-        and _may_be_from_former_address(ledger, request)
-    ):
-        shown["email_replaced"] = True
-    return shown | {
-        "owner_name": ledger.owners[request.owner].name or request.owner,
-        "name": name or request.follower,
-        "obstacle": obstacle(ledger, request, context.rules) if is_open else "",
-        "downtime": _downtime(ledger, request) if is_open and request.kind == DISPUTE else [],
-        "probes": [evidence.shown(ledger, context, Why.decode(each)) for each in request.evidence],
-    }
+
+    is_open = request.state == RequestState.OPEN
+    email_replaced = False
+    if is_open and context.rules >= Rules.LASTING_REVOCATIONS:
+        email_replaced = _may_be_from_former_address(ledger, request)
+
+    return ListedRequest(
+        **msgspec.structs.asdict(replace(request, evidence=())),
+        email_replaced=email_replaced,
+        owner_name=ledger.owners[request.owner].name or request.owner,
+        name=name or request.follower,
+        obstacle=obstacle(ledger, request, context.rules) if is_open else "",
+        downtime=_downtime(ledger, request) if is_open and request.kind == RequestKind.DISPUTE else [],
+        probes=[evidence.probed_turn(ledger, context, Why.decode(packed)) for packed in request.evidence],
+    )

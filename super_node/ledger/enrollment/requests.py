@@ -7,14 +7,44 @@ from typing import Any
 import msgspec
 
 from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.field_types import OpenEnum
 from super_node.ledger.measurement.check_types import PRIVATE_FIELDS
 
-DISPUTE, ACCOUNT, URL = "dispute", "account", "url"
-OPEN, ACCEPTED, REJECTED, WITHDRAWN = "open", "accepted", "rejected", "withdrawn"
-AUDITED = "owner.request"  # the action in the audit trail
+# Limits for one owner
+MAX_OPEN_EACH = 20
+MAX_A_DAY = 30
+MAX_KEPT_EACH = 100
 
-MAX_OPEN_EACH, MAX_A_DAY, MAX_KEPT_EACH = 20, 30, 100  # of one owner
-MAX_OPEN, MAX_KEPT = 5000, 20_000
+# Limits for all owners together
+MAX_OPEN = 5000
+MAX_KEPT = 20_000
+
+
+class RequestKind(OpenEnum):
+    """What an owner asks for. The values are stored."""
+
+    DISPUTE = "dispute"
+    ACCOUNT = "account"
+    URL = "url"
+
+
+class RequestState(OpenEnum):
+    """Whether a request is decided, and how. The values are stored."""
+
+    OPEN = "open"
+    ACCEPTED = "accepted"
+    REJECTED = "rejected"
+    WITHDRAWN = "withdrawn"
+
+
+DISPUTE = RequestKind.DISPUTE  # TRANSITIONAL
+ACCOUNT = RequestKind.ACCOUNT  # TRANSITIONAL
+URL = RequestKind.URL  # TRANSITIONAL
+OPEN = RequestState.OPEN  # TRANSITIONAL
+ACCEPTED = RequestState.ACCEPTED  # TRANSITIONAL
+REJECTED = RequestState.REJECTED  # TRANSITIONAL
+WITHDRAWN = RequestState.WITHDRAWN  # TRANSITIONAL
+AUDITED = "owner.request"  # TRANSITIONAL
 
 
 class Request(msgspec.Struct, frozen=True, gc=False, kw_only=True, omit_defaults=True):
@@ -24,7 +54,7 @@ class Request(msgspec.Struct, frozen=True, gc=False, kw_only=True, omit_defaults
     evidence: packed Whys of a disputed outage. reason: the operator's explanation of the decision."""
 
     id: str
-    kind: str
+    kind: RequestKind
     owner: str
     serial: int = 0
     at: int = 0
@@ -38,19 +68,23 @@ class Request(msgspec.Struct, frozen=True, gc=False, kw_only=True, omit_defaults
     holder: str = ""
     old: str = ""
     old_holder: str = ""
-    state: str = OPEN
+    # A RequestState. msgspec omits a default only if it is the same object, so a restored request has "open"
+    # in its stored form. Decoding that as the enum would drop the key, and change the digest.
+    state: str = RequestState.OPEN
     closed_at: int = 0
     closed_by: str = ""
     reason: str = ""
 
-    def shown(self) -> dict[str, Any]:
-        """Return the state and the fields that are set, without the evidence."""
-        return {**msgspec.to_builtins(msgspec.structs.replace(self, evidence=())), "state": self.state}
-
     def audited(self) -> dict[str, Any]:
-        """Return the same without the query of a URL, which may hold a key."""
-        hide = PRIVATE_FIELDS["url"]
-        return self.shown() | ({"value": hide(self.value), "old": hide(self.old)} if self.kind == URL else {})
+        """Return the state and the fields that are set, without the evidence and without the query of a URL,
+        which may hold a key."""
+        fields: dict[str, Any] = msgspec.to_builtins(msgspec.structs.replace(self, evidence=()))
+        fields["state"] = str(self.state)
+        if self.kind == RequestKind.URL:
+            hide_query = PRIVATE_FIELDS["url"]
+            fields["value"] = hide_query(self.value)
+            fields["old"] = hide_query(self.old)
+        return fields
 
 
 class Requests:
@@ -71,7 +105,7 @@ class Requests:
     def _index(self, request: Request) -> None:
         self._by_owner.setdefault(request.owner, {})[request.id] = request
         self._disputed = None
-        if request.state == OPEN:
+        if request.state == RequestState.OPEN:
             self.open[request.id] = request
         else:
             self.open.pop(request.id, None)
@@ -79,7 +113,9 @@ class Requests:
     def is_disputed(self, follower: str) -> bool:
         """Whether a dispute about the follower is open."""
         if self._disputed is None:
-            self._disputed = {each.follower for each in self.open.values() if each.kind == DISPUTE}
+            self._disputed = {
+                request.follower for request in self.open.values() if request.kind == RequestKind.DISPUTE
+            }
         return follower in self._disputed
 
     def of(self, owner: str) -> list[Request]:
@@ -90,9 +126,17 @@ class Requests:
         """Add or replace a request. Beyond a bound, forget the oldest closed request."""
         self.by_id[request.id] = request
         self._index(request)
-        for kept, most in ((self._by_owner[request.owner], MAX_KEPT_EACH), (self.by_id, MAX_KEPT)):
-            if len(kept) > most and (oldest := next((it for it in kept.values() if it.state != OPEN), None)):
-                del self.by_id[oldest.id], self._by_owner[oldest.owner][oldest.id]
+
+        if len(self._by_owner[request.owner]) > MAX_KEPT_EACH:
+            self._forget_oldest_closed(self._by_owner[request.owner])
+        if len(self.by_id) > MAX_KEPT:
+            self._forget_oldest_closed(self.by_id)
+
+    def _forget_oldest_closed(self, candidates: dict[str, Request]) -> None:
+        oldest = next((request for request in candidates.values() if request.id not in self.open), None)
+        if oldest is not None:
+            del self.by_id[oldest.id]
+            del self._by_owner[oldest.owner][oldest.id]
 
     def forget(self, owner: str) -> None:
         """Remove all requests of an owner."""
@@ -104,9 +148,15 @@ class Requests:
     def recover(self, entry: AuditEntry) -> None:
         """Take over a request from an audit entry that is newer than the backup."""
         request = msgspec.json.decode(entry.new, type=Request)
-        if known := self.by_id.get(request.id):
-            request = msgspec.structs.replace(request, evidence=known.evidence)
-        elif request.kind == URL and request.state == OPEN and "?" in request.value + request.old:
+        if earlier := self.by_id.get(request.id):
+            request = msgspec.structs.replace(request, evidence=earlier.evidence)
+        elif (
+            request.kind == RequestKind.URL
+            and request.state == RequestState.OPEN
+            and "?" in request.value + request.old
+        ):
             reason = "A restore lost the query of the URL. Please propose the URL again."
-            request = msgspec.structs.replace(request, state=REJECTED, closed_at=entry.at, reason=reason)
+            request = msgspec.structs.replace(
+                request, state=RequestState.REJECTED, closed_at=entry.at, reason=reason
+            )
         self.put(request)

@@ -19,6 +19,7 @@ from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.field_types import Long, Spans, Time
 from super_node.ledger.measurement.check_types import Check, without_private
 from super_node.ledger.measurement.intervals import OpenInterval
+from super_node.ledger.measurement.uptime_replies import MaintenanceSpan
 from super_node.ledger.points.policy import Amount
 from super_node.runtime.rules import Rules
 
@@ -39,9 +40,12 @@ class Away(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """Of the turns that it touches."""
         return f"maintenance: {self.reason}"
 
-    def shown(self) -> dict[str, int | str]:
-        """As FOLLOWER INFO has it."""
-        return {"from": self.begins_at, "until": self.until, "reason": self.reason}
+    def as_reply(self) -> MaintenanceSpan:
+        """Return the maintenance as replies and the audit trail have it."""
+        return MaintenanceSpan(begins_at=self.begins_at, until=self.until, reason=self.reason)
+
+    def shown(self) -> dict[str, int | str]:  # TRANSITIONAL
+        return dict(msgspec.to_builtins(self.as_reply()))
 
 
 class AwayRules(msgspec.Struct, frozen=True, gc=False):
@@ -108,10 +112,6 @@ class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms")
     def owned_since(self) -> int:
         """When the follower was last transferred; 0 if it never was."""
         return self.former_owners[-1].until if self.former_owners else 0
-
-    def profile(self, follower_id: str) -> dict[str, str]:
-        """Return the name, the group and the owner's id, as replies have them."""
-        return {"name": self.name or follower_id, "group": self.group, "owner": self.owner}
 
     def owner_at(self, at_ms: int) -> str:
         """Return who owned the follower up to a moment."""

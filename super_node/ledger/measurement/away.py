@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
+from operator import attrgetter
 
 import msgspec
 
-from super_node.commands import OK, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.commands import OK, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.audit import BY_OWNERS
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.parameters import KnownFollower, Moment
 from super_node.ledger.enrollment.terms import Away, AwayRules
+from super_node.ledger.handlers import handler
 from super_node.ledger.state import Context, Ledger
 from super_node.ledger.times import JUST_NOW_MS, YEAR_S, moment, month_begins
 from super_node.runtime.rules import Rules
@@ -18,24 +21,20 @@ from super_node.runtime.rules import Rules
 MOST_ANNOUNCED = 100  # in the budget's month or year, and after it
 _MEAN_MONTH_MS = 2_629_746_000
 
-_follower = partial(
-    command, kind=WRITE, on=Ledger, reach=Reach.FOLLOWER, group="followers", rules=Rules.HEALTH_CHECKS
-)
+_follower = partial(handler, kind=WRITE, reach=Reach.FOLLOWER, group="followers", rules=Rules.HEALTH_CHECKS)
 
 
-@command(
+@handler(
     "~BUDGET rules_json",
     WRITE,
-    on=Ledger,
-    words=2,
     rules=Rules.HEALTH_CHECKS,
     group="internal",
     help="Sets AWAY's rules",
 )
-def set_budget(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    """What is announced stays, also beyond a lower budget."""
+def set_budget(ledger: Ledger, _context: Context, rules_json: bytes) -> Reply:
+    """Announced windows stay, even if they exceed a lower budget."""
     try:
-        ledger.terms.away_rules = msgspec.json.decode(words[1], type=AwayRules)
+        ledger.terms.away_rules = msgspec.json.decode(rules_json, type=AwayRules)
     except (ValueError, RecursionError):
         raise RefusedError("ERR invalid rules of maintenance") from None
     return OK
@@ -43,103 +42,154 @@ def set_budget(ledger: Ledger, _context: Context, words: Words) -> Reply:
 
 @_follower(
     "FOLLOWER AWAY name from seconds reason",
-    words=6,
     help="Announces a maintenance window, in which turns neither earn nor cost points",
 )
-def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """It excuses every turn that it touches, but for one that is open already. A retry is OK again."""
-    parse = arguments.duration if context.rules >= Rules.TYPED_ARGUMENTS else arguments.integer
-    begins_at, seconds = moment(words[3], context), parse(words[4], "seconds", 1, YEAR_S)
-    reason = arguments.line(words[5], "reason", arguments.MAX_REASON_BYTES)
-    follower, rules = ledger.known(arguments.follower_id(words[2])), ledger.terms.away_rules
-    new, terms = Away(begins_at, begins_at + seconds * 1000, reason), ledger.terms.of(follower.id)
-    if new in terms.away:
+def announce(
+    ledger: Ledger, context: Context, raw_name: bytes, raw_begin: bytes, raw_seconds: bytes, raw_reason: bytes
+) -> Reply:
+    """The window excuses every turn that it touches, except for a turn that is open. A retry is OK again."""
+    begins_at = moment(raw_begin, context)
+    seconds = _parse_seconds(raw_seconds, context.rules)
+    reason = arguments.line(raw_reason, "reason", arguments.MAX_REASON_BYTES)
+    follower = ledger.known(arguments.follower_id(raw_name))
+
+    window = Away(begins_at, begins_at + seconds * 1000, reason)
+    terms = ledger.terms.of(follower.id)
+    if window in terms.away:
         return OK
+
+    rules = ledger.terms.away_rules
     if rules is None:
         raise RefusedError("ERR the ledger has no budget for maintenance yet: the leader is taking office")
-    ahead_ms = begins_at - context.at_ms
-    if context.rules >= Rules.FORGOTTEN_PLUS and words[3].isdigit() and int(words[3]) <= YEAR_S:
+    _refuse_forgotten_plus(raw_begin, context.rules)
+    _require_notice(rules, begins_at - context.at_ms)
+    if other := terms.away_between(window.begins_at, window.until):
         raise RefusedError(
-            f"ERR {int(words[3])} is a Unix time in 1970: write +{int(words[3])} for seconds from now"
+            f"ERR {follower.id} is away from {other.begins_at} until {other.until} already: "
+            f"FOLLOWER BACK {follower.id} {other.begins_at} ends that"
         )
+
+    budget_begins_at, _ = _period(rules, context.at_ms)
+    kept = [earlier for earlier in terms.away if earlier.until > budget_begins_at]
+    if len(kept) >= MOST_ANNOUNCED:
+        raise RefusedError(f"ERR {follower.id} has announced {MOST_ANNOUNCED} times: no more are kept")
+    _require_budget(ledger, context, rules, follower.id, window)
+
+    ledger.put_terms(follower, context, away=tuple(sorted([*kept, window], key=attrgetter("begins_at"))))
+    ledger.audit(context, AuditAction.MAINTENANCE, None, window.as_reply(), follower=follower.id)
+    return OK
+
+
+def _parse_seconds(raw: bytes, rules: int) -> int:
+    if rules < Rules.TYPED_ARGUMENTS:
+        return arguments.integer(raw, "seconds", 1, YEAR_S)
+    return arguments.duration(raw, "seconds", 1, YEAR_S)
+
+
+def _refuse_forgotten_plus(raw_begin: bytes, rules: int) -> None:
+    if rules < Rules.FORGOTTEN_PLUS or not raw_begin.isdigit():
+        return
+    number = int(raw_begin)
+    if number <= YEAR_S:
+        raise RefusedError(f"ERR {number} is a Unix time in 1970: write +{number} for seconds from now")
+
+
+def _require_notice(rules: AwayRules, ahead_ms: int) -> None:
     if not rules.away_notice_s * 1000 - JUST_NOW_MS <= ahead_ms <= YEAR_S * 1000:
         raise RefusedError(
             f"ERR a maintenance is announced from {rules.away_notice_s} seconds (rewards.away_notice_s) to a "
             f"year ahead; this one begins in {ahead_ms // 1000} seconds"
         )
-    if other := terms.away_between(new.begins_at, new.until):
-        raise RefusedError(
-            f"ERR {follower.id} is away from {other.begins_at} until {other.until} already: "
-            f"FOLLOWER BACK {follower.id} {other.begins_at} ends that"
-        )
-    kept = [each for each in terms.away if each.until > _period(rules, context.at_ms)[0]]
-    if len(kept) >= MOST_ANNOUNCED:
-        raise RefusedError(f"ERR {follower.id} has announced {MOST_ANNOUNCED} times: no more are kept")
-    at_ms, least_ms = begins_at, _least_ms(ledger, context)
-    while at_ms < max(new.until, begins_at + least_ms):
-        begin, at_ms = _period(rules, at_ms)
-        wanted_s = _spent_s([new], least_ms, begin, at_ms)
-        left_s = seconds_left(ledger, context, terms.away, begin)
+
+
+def _require_budget(ledger: Ledger, context: Context, rules: AwayRules, name: str, window: Away) -> None:
+    """Raise RefusedError unless a new window fits the budget of each month or year that it touches."""
+    announced = ledger.terms.of(name).away
+    min_cost_ms = _min_cost_ms(ledger, context)
+    at_ms = window.begins_at
+    while at_ms < max(window.until, window.begins_at + min_cost_ms):
+        begin, end = _period(rules, at_ms)
+        wanted_s = _spent_s([window], min_cost_ms, begin, end)
+        left_s = seconds_left(ledger, context, announced, begin)
         if wanted_s > left_s:
             raise RefusedError(
-                f"ERR {follower.id} has {left_s} of {rules.away_budget_s} seconds (rewards.away_budget_s) "
+                f"ERR {name} has {left_s} of {rules.away_budget_s} seconds (rewards.away_budget_s) "
                 f"left in that {rules.away_budget_per}, and wants {wanted_s}"
             )
-    ledger.put_terms(follower, context, away=tuple(sorted([*kept, new], key=lambda each: each.begins_at)))
-    ledger.audit(context, BY_OWNERS, None, new.shown(), follower=follower.id)
-    return OK
+        at_ms = end
 
 
 @_follower(
     "FOLLOWER BACK name [from]",
-    words=(3, 4),
     help="Ends the current maintenance window, or cancels a future window",
 )
-def come_back(ledger: Ledger, context: Context, words: Words) -> Reply:
-    follower, now_ms = ledger.known(arguments.follower_id(words[2])), context.at_ms
-    terms, at_ms = ledger.terms.of(follower.id), moment(words[3], context) if len(words) > 3 else now_ms
+def come_back(
+    ledger: Ledger, context: Context, follower: KnownFollower, at_ms: Moment | None = None
+) -> Reply:
+    if at_ms is None:
+        at_ms = context.at_ms
+    terms = ledger.terms.of(follower.id)
     ended = terms.away_between(at_ms, at_ms + 1)
-    if ended is None or ended.until <= now_ms:
+    if ended is None or ended.until <= context.at_ms:
         raise RefusedError(f"ERR {follower.id} has no maintenance to end then: FOLLOWER INFO lists them")
-    interval = ledger.intervals.open
-    excusing = interval and ledger.terms.in_force(follower.id).away_in(interval)
-    if interval and excusing and excusing.begins_at == ended.begins_at:
-        now_ms = max(now_ms, min(interval.due_at, ended.until))  # that turn stays excused, so it is paid for
-    kept = [each for each in terms.away if each != ended or each.begins_at < now_ms]
-    cut = msgspec.structs.replace(ended, until=now_ms)
-    ledger.put_terms(follower, context, away=tuple(cut if each == ended else each for each in kept))
-    if cut != ended:
-        left = cut.shown() if ended in kept else None
-        ledger.audit(context, BY_OWNERS, ended.shown(), left, follower=follower.id)
+
+    shortened = msgspec.structs.replace(ended, until=_earliest_end(ledger, context, follower.id, ended))
+    has_begun = shortened.begins_at < shortened.until
+    windows = []
+    for window in terms.away:
+        if window != ended:
+            windows.append(window)
+        elif has_begun:
+            windows.append(shortened)
+    ledger.put_terms(follower, context, away=tuple(windows))
+
+    if shortened != ended:
+        remainder = shortened.as_reply() if has_begun else None
+        ledger.audit(context, AuditAction.MAINTENANCE, ended.as_reply(), remainder, follower=follower.id)
     return OK
 
 
+def _earliest_end(ledger: Ledger, context: Context, name: str, window: Away) -> int:
+    """Return when a window can end. An open turn that it excuses stays excused, so the budget pays for it."""
+    interval = ledger.intervals.open
+    if interval is None:
+        return context.at_ms
+
+    excusing = ledger.terms.in_force(name).away_in(interval)
+    if excusing is None or excusing.begins_at != window.begins_at:
+        return context.at_ms
+    return max(context.at_ms, min(interval.due_at, window.until))
+
+
 def seconds_left(ledger: Ledger, context: Context, announced: Sequence[Away], at_ms: int) -> int:
-    """Of the budget of the month or year of at_ms."""
+    """Return what is left of the budget of the month or year of at_ms."""
     rules = ledger.terms.away_rules
     if rules is None:
         return 0
-    return max(
-        0, rules.away_budget_s - _spent_s(announced, _least_ms(ledger, context), *_period(rules, at_ms))
-    )
+
+    begin, end = _period(rules, at_ms)
+    spent_s = _spent_s(announced, _min_cost_ms(ledger, context), begin, end)
+    return max(0, rules.away_budget_s - spent_s)
 
 
-def _least_ms(ledger: Ledger, context: Context) -> int:
+def _min_cost_ms(ledger: Ledger, context: Context) -> int:
     """Return what the shortest window costs. It excuses a whole turn, whose time is then unmeasured."""
     policy = ledger.policy_in_force()
-    return policy.interval_ms * (policy.turn_every if context.rules >= Rules.UPTIME else 1)
+    if context.rules < Rules.UPTIME:
+        return policy.interval_ms
+    return policy.interval_ms * policy.turn_every
 
 
-def _spent_s(announced: Sequence[Away], least_ms: int, begin_ms: int, end_ms: int) -> int:
+def _spent_s(announced: Sequence[Away], min_cost_ms: int, begin_ms: int, end_ms: int) -> int:
     spent_ms = 0
-    for each in announced:
-        until = max(each.until, each.begins_at + least_ms)
-        spent_ms += max(0, min(until, end_ms) - max(each.begins_at, begin_ms))
+    for window in announced:
+        until = max(window.until, window.begins_at + min_cost_ms)
+        spent_ms += max(0, min(until, end_ms) - max(window.begins_at, begin_ms))
     return -(-spent_ms // 1000)
 
 
 def _period(rules: AwayRules, at_ms: int) -> tuple[int, int]:
-    """When the budget's month or year of at_ms begins and ends."""
+    """Return when the budget's month or year of at_ms begins and ends."""
     months = 1970 * 12 + at_ms // _MEAN_MONTH_MS + 1
     while month_begins(months) > at_ms:
         months -= 1

@@ -6,8 +6,8 @@ command's syntax, the sheet's columns and the form follow from them.
 A URL is stored as it was typed, without its credentials and fragment. The prober applies IDNA and
 percent-encoding, because the ledger must not depend on Unicode tables.
 
-Header values and credentials are secrets. Whatever shows a check uses `Check.shown`, and no error repeats an
-argument: with a missing quote, any argument can be a part of a secret.
+Header values and credentials are secrets. Whatever shows a check uses `Check.as_reply`, and no error repeats
+an argument: with a missing quote, any argument can be a part of a secret.
 """
 
 from __future__ import annotations
@@ -17,12 +17,20 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from operator import itemgetter
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from super_node.commands import RefusedError
+from super_node.ledger.measurement.check_replies import (
+    AgeCondition,
+    CheckReply,
+    EndpointReply,
+    FreshCondition,
+    JsonCondition,
+)
 from super_node.runtime.rules import Rules
 
 MAX_SENT_BYTES = 4096  # of all BODY, SEND and headers of a service: 80 MiB for the most checks of a cluster
@@ -111,7 +119,7 @@ def address_url(address: str) -> str:
 Comparison = tuple[str, str, str]  # JSONPath, operator, value
 Secrets = tuple[tuple[tuple[str, str], ...], str | None]  # headers, credentials
 _NO_SECRETS: Secrets = (), None
-_FIELDS_8 = ("url", "status", "text", "within_ms", "certificate_days")
+_Reply = TypeVar("_Reply", bound=EndpointReply)
 
 
 class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -226,37 +234,45 @@ class Endpoint(msgspec.Struct, frozen=True, array_like=True, gc=False):
             and (stored.insecure or (not self.insecure and self.pin in (None, stored.pin)))
         )
 
-    def shown(self, rules: int) -> dict[str, Any]:
-        """Return the check without its secrets, as FOLLOWER INFO has it under a rules version.
-
-        The fields of Rules.CHECK_TYPES appear only if they are set: `fleet apply` of 0.9.0 compares the whole
-        map with its own."""
-        fields = {name: getattr(self, name) for name in _FIELDS_8}
+    def _as_reply(self, kind: type[_Reply], rules: int) -> _Reply:
+        reply = kind(
+            url=self.url,
+            status=self.status,
+            text=self.text,
+            within_ms=self.within_ms,
+            certificate_days=self.certificate_days,
+        )
         if rules < Rules.CHECK_OPTIONS:
-            return fields
-        comparisons = [dict(zip(("path", "op", "value"), each, strict=True)) for each in self.comparisons]
-        newer = {
-            "statuses": self.statuses,
-            "more_text": list(self.more_text),
-            "more_json": comparisons[1:],
-            "more_send": list(self.more_send),
-            "connect": self.connect,
-            "pin": self.pin,
-            "insecure": int(self.insecure),
-            "age": self.age and dict(zip(("path", "seconds"), self.age, strict=True)),
-            "peers": self.peers,
-        }
-        return fields | {
-            "method": self.method,
-            "body": self.body,
-            "headers": [name for name, _ in self.headers],
-            "credentials": int(self.credentials is not None),
-            "json": self.json and comparisons[0],
-            "fresh": self.fresh and dict(zip(("path", "lag"), self.fresh, strict=True)),
-            "redirects": self.redirects,
-            "send": self.send,
-            **{name: value for name, value in newer.items() if value},
-        }
+            return reply
+
+        conditions = [JsonCondition(*comparison) for comparison in self.comparisons]
+        reply.method = self.method
+        reply.body = self.body
+        reply.headers = [name for name, _ in self.headers]
+        reply.credentials = int(self.credentials is not None)
+        reply.json = conditions[0] if conditions else None
+        reply.fresh = FreshCondition(*self.fresh) if self.fresh else None
+        reply.redirects = self.redirects
+        reply.send = self.send
+
+        reply.statuses = self.statuses or UNSET
+        reply.more_text = list(self.more_text) or UNSET
+        reply.more_json = conditions[1:] or UNSET
+        reply.more_send = list(self.more_send) or UNSET
+        reply.connect = self.connect or UNSET
+        reply.pin = self.pin or UNSET
+        reply.insecure = 1 if self.insecure else UNSET
+        reply.age = AgeCondition(*self.age) if self.age else UNSET
+        reply.peers = self.peers or UNSET
+        return reply
+
+    def as_reply(self, rules: int) -> EndpointReply:
+        """Return the endpoint without its secrets, as replies have it under a rules version."""
+        return self._as_reply(EndpointReply, rules)
+
+    def shown(self, rules: int) -> dict[str, Any]:
+        """Return the fields of `as_reply` by name."""
+        return self.as_reply(rules).as_dict()
 
 
 class Check(Endpoint, frozen=True):
@@ -271,14 +287,14 @@ class Check(Endpoint, frozen=True):
         """All endpoints, beginning with this one."""
         return (self, *self.also)
 
-    def shown(self, rules: int) -> dict[str, Any]:
-        """See Endpoint.shown."""
-        fields = super().shown(rules)
+    def as_reply(self, rules: int) -> CheckReply:
+        """Return all endpoints without their secrets, as replies have them under a rules version."""
+        reply = self._as_reply(CheckReply, rules)
         if rules >= Rules.CHECK_OPTIONS:
-            fields["secrets_lost"] = int(self.secrets_lost)
+            reply.secrets_lost = int(self.secrets_lost)
         if self.also:
-            fields["also"] = [each.shown(rules) for each in self.also]
-        return fields
+            reply.also = [endpoint.as_reply(rules) for endpoint in self.also]
+        return reply
 
     @classmethod
     def from_shown(cls, shown: Mapping[str, Any]) -> Check:

@@ -3,26 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
 
-import msgspec
-
-from super_node.commands import READ, Reach, Reply, Words, command
-from super_node.ledger import arguments
+from super_node.commands import READ, Reach
 from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.enrollment.parameters import KnownFollower
 from super_node.ledger.enrollment.tenure import tenure_of
 from super_node.ledger.field_types import Spans
+from super_node.ledger.handlers import handler
+from super_node.ledger.measurement.evidence_replies import ListedOutage, ProbedTurn, node_findings
 from super_node.ledger.measurement.uptime import Outage
 from super_node.ledger.measurement.why import Trail, Why
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 
-@command(
+@handler(
     "FOLLOWER OUTAGES name",
     READ,
-    on=Ledger,
-    words=3,
+    as_json=True,
     reach=Reach.FOLLOWER,
     group="followers",
     rules=Rules.REQUESTS,
@@ -30,29 +28,43 @@ from super_node.runtime.rules import Rules
     nested=False,
     help="Returns the outages in the current owner's time as JSON, with each node's results",
 )
-def list_outages(ledger: Ledger, context: Context, words: Words) -> Reply:
-    follower = ledger.known(arguments.follower_id(words[2]))
-    terms, whys = ledger.terms.of(follower.id), kept(ledger, follower.id)
-    found = [
-        outage.shown(ledger.trails.get(follower.id))
-        | {"from": begin, "until": end, "ongoing": outage.until is None}
-        | {"probes": [shown(ledger, context, each) for each in between(whys, begin, end)]}
-        for begin, end, outage in outages(ledger, follower, tenure_of(ledger, follower.id, terms.owner).spans)
-    ]
-    return msgspec.json.encode(found[::-1])
+def list_outages(ledger: Ledger, context: Context, follower: KnownFollower) -> list[ListedOutage]:
+    tenure = tenure_of(ledger, follower.id, ledger.terms.of(follower.id).owner)
+    whys = kept(ledger, follower.id)
+
+    rows = []
+    for begin, end, outage in reversed(outages(ledger, follower, tenure.spans)):
+        described = outage.as_reply(ledger.trails.get(follower.id))
+        row = ListedOutage(
+            begins_at=begin,
+            until=end,
+            code=described.code,
+            reason=described.reason,
+            ongoing=outage.until is None,
+            probes=[probed_turn(ledger, context, why) for why in between(whys, begin, end)],
+        )
+        rows.append(row)
+    return rows
 
 
 def outages(ledger: Ledger, follower: Follower, spans: Spans) -> list[tuple[int, int, Outage]]:
     """Return the begin and end of each kept outage within these spans, oldest first. The current outage ends
     at the latest counted moment."""
     timesheet = ledger.timesheet_of(follower)
-    return [
-        (begin, end, each)
-        for each in filter(None, (*timesheet.past_outages(), timesheet.outage))
-        for first, last in spans
-        if each.begins_at < last
-        and (begin := max(each.begins_at, first)) < (end := min(each.until or timesheet.until, last))
-    ]
+    all_outages = timesheet.past_outages()
+    if timesheet.outage:
+        all_outages.append(timesheet.outage)
+
+    clipped = []
+    for outage in all_outages:
+        for first, last in spans:
+            if outage.begins_at >= last:
+                continue
+            begin = max(outage.begins_at, first)
+            end = min(outage.until or timesheet.until, last)
+            if begin < end:
+                clipped.append((begin, end, outage))
+    return clipped
 
 
 def kept(ledger: Ledger, name: str) -> list[Why]:
@@ -65,10 +77,12 @@ def kept(ledger: Ledger, name: str) -> list[Why]:
 
 def between(whys: Sequence[Why], begin: int, end: int) -> list[Why]:
     """Return the first and the last of the turns that opened in this time."""
-    found = [each for each in whys if begin <= each.opened_at < end]
-    return found[:1] + found[1:][-1:]
+    turns = [why for why in whys if begin <= why.opened_at < end]
+    if len(turns) <= 2:
+        return turns
+    return [turns[0], turns[-1]]
 
 
-def shown(ledger: Ledger, context: Context, why: Why) -> dict[str, Any]:
+def probed_turn(ledger: Ledger, context: Context, why: Why) -> ProbedTurn:
     """Return a turn as replies have it."""
-    return {"opened_at": why.opened_at, "seen": why.seen(context.rules, ledger.sites)}
+    return ProbedTurn(opened_at=why.opened_at, seen=node_findings(why.seen(context.rules, ledger.sites)))

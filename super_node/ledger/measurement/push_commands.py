@@ -4,25 +4,32 @@ from __future__ import annotations
 
 from copy import copy
 from functools import partial
+from typing import Annotated
 
 import msgspec
 
-from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments
+from super_node.ledger.arguments import LookupKey
 from super_node.ledger.enrollment.audit import AuditEntry
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import LEFT, MISSED, Follower
+from super_node.ledger.enrollment.parameters import KnownOutsideFollower
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.measurement import pushes
 from super_node.ledger.measurement.push_urls import host_of, url_in
-from super_node.ledger.measurement.pushes import Job, default_grace_s
-from super_node.ledger.notification.notices import MOVED
-from super_node.ledger.settings import AUDITED, WEB_URL
+from super_node.ledger.measurement.pushes import Job, TokenChange, default_grace_s
+from super_node.ledger.notification.notice_kinds import (
+    MovedNotice,
+)
+from super_node.ledger.settings import WEB_URL
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 UNKNOWN_TOKEN = "NOFOLLOWER this push token is unknown or was revoked: ask the operator for a new token"
 
-_command = partial(command, on=Ledger, rules=Rules.PUSHES)
+_command = partial(handler, rules=Rules.PUSHES)
 
 
 @_command(
@@ -34,16 +41,25 @@ _command = partial(command, on=Ledger, rules=Rules.PUSHES)
     group="followers",
     help="Sets the token and the schedule of a follower's reports to /push/TOKEN; OFF revokes the token",
 )
-def set_push(ledger: Ledger, context: Context, words: Words) -> Reply:
-    follower = ledger.known(arguments.outside_id(words[2]))
-    given = arguments.options(words[3:], ("token", "every", "grace"), ("off",))
-    if "off" in given:
-        if len(given) > 1:
+def set_push(
+    ledger: Ledger,
+    context: Context,
+    follower: KnownOutsideFollower,
+    *,
+    token: bytes | None = None,
+    every: bytes | None = None,
+    grace: bytes | None = None,
+    off: bool = False,
+) -> Reply:
+    if off:
+        if token is not None or every is not None or grace is not None:
             raise RefusedError("ERR OFF takes no other option")
         revoke(ledger, context, follower)
         return OK
-    name, before = follower.id, ledger.pushes.jobs.get(follower.id)
-    job = _changed(before, given)
+
+    name = follower.id
+    before = ledger.pushes.jobs.get(name)
+    job = _changed(before, token, every, grace)
     if ledger.timesheet_of(follower).retired:
         raise RefusedError(f"ERR {name} is retired: enroll it again first")
     if not job.key or ledger.pushes.by_key.get(job.key, name) != name:
@@ -52,6 +68,7 @@ def set_push(ledger: Ledger, context: Context, words: Words) -> Reply:
         raise RefusedError(f"ERR {pushes.MAX_TOKENS} followers have a push token: revoke one first")
     if job == before:
         return OK
+
     is_new = before is None or job.key != before.key
     if is_new:
         job.issued_at = context.at_ms
@@ -61,45 +78,47 @@ def set_push(ledger: Ledger, context: Context, words: Words) -> Reply:
         job.steady_from = 0
         wait_ms = before.valid_ms if before and not is_new else max(1000 * pushes.SETUP_S, job.valid_ms)
         job.waits_until = max(job.waits_until, context.at_ms + wait_ms)
-    _put(ledger, context, follower, job, pushes.NEW if is_new else pushes.KEPT)
+    _put(ledger, context, follower, job, TokenChange.NEW if is_new else TokenChange.KEPT)
     return OK
 
 
-def _changed(before: Job | None, given: dict[str, bytes]) -> Job:
+def _changed(before: Job | None, token: bytes | None, every: bytes | None, grace: bytes | None) -> Job:
     """Return the job with these options. A default grace time follows the period. Raises RefusedError."""
     job = copy(before) if before else Job(pushes.EVERY_S, default_grace_s(pushes.EVERY_S))
     has_default = job.grace_s == default_grace_s(job.every_s)
-    if "token" in given:
-        job.key = arguments.secret_hash(given["token"]).decode()
-    if "every" in given:
-        job.every_s = arguments.duration(given["every"], "EVERY", 1, pushes.LONGEST_S)
-    if "grace" in given:
-        job.grace_s = arguments.duration(given["grace"], "GRACE", 1, pushes.LONGEST_S)
+    if token is not None:
+        job.key = arguments.secret_hash(token).decode()
+    if every is not None:
+        job.every_s = arguments.duration(every, "EVERY", 1, pushes.LONGEST_S)
+    if grace is not None:
+        job.grace_s = arguments.duration(grace, "GRACE", 1, pushes.LONGEST_S)
     elif has_default:
         job.grace_s = default_grace_s(job.every_s)
     return job
 
 
-def _put(ledger: Ledger, context: Context, follower: Follower, job: Job | None, token: str) -> None:
+def _put(ledger: Ledger, context: Context, follower: Follower, job: Job | None, token: TokenChange) -> None:
     before = ledger.pushes.jobs.get(follower.id)
     if ledger.absence(follower):  # with a job, a banned follower's turns count its time from here on
         ledger.count_time(follower, context)
         ledger.changed(follower, context)
-    old, new = before and before.schedule(), job and job.schedule() | {"token": token}
-    ledger.audit(context, pushes.AUDITED, old, new, follower=follower.id)
+
+    old = before.schedule() if before else None
+    new = job.schedule() | {"token": token} if job else None
+    ledger.audit(context, AuditAction.PUSH, old, new, follower=follower.id)
     ledger.pushes.put(follower.id, job)
 
 
 def revoke(ledger: Ledger, context: Context, follower: Follower) -> None:
     """End a follower's push reports, if it has any."""
     if follower.id in ledger.pushes.jobs:
-        _put(ledger, context, follower, None, pushes.ENDED)
+        _put(ledger, context, follower, None, TokenChange.ENDED)
 
 
 def end_token(ledger: Ledger, context: Context, follower: Follower) -> None:
     """End the former owner's token at a transfer. The follower is unmeasured until it has a new token."""
     if (job := ledger.pushes.jobs.get(follower.id)) and job.key:
-        _put(ledger, context, follower, Job(job.every_s, job.grace_s), pushes.ENDED)
+        _put(ledger, context, follower, Job(job.every_s, job.grace_s), TokenChange.ENDED)
 
 
 def reported(ledger: Ledger, context: Context, follower: Follower) -> None:
@@ -110,7 +129,7 @@ def reported(ledger: Ledger, context: Context, follower: Follower) -> None:
             revoke(ledger, context, follower)
 
 
-def _job_of(ledger: Ledger, key: bytes) -> Job:
+def _job_of(ledger: Ledger, _context: Context, key: bytes) -> Job:
     name = ledger.pushes.by_key.get(key.decode("latin-1"))
     if name is None:
         raise RefusedError(UNKNOWN_TOKEN)
@@ -120,43 +139,46 @@ def _job_of(ledger: Ledger, key: bytes) -> Job:
     return ledger.pushes.jobs[name]
 
 
-@_command("~SPACING hash", READ, words=2, group="internal", help="Returns the ms between logged pushes")
-def spacing(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    job = _job_of(ledger, words[1])
+JobOfToken = Annotated[Job, WithLedger(_job_of)]
+FailingMs = Annotated[int, arguments.integer_named("failing_ms", low=0)]
+
+
+@_command("~SPACING hash", READ, group="internal", help="Returns the ms between logged pushes")
+def spacing(_ledger: Ledger, _context: Context, job: JobOfToken) -> int:
     is_first = job.waits_until and not job.steady_from
     return 0 if is_first or job.reported_down else job.spacing_ms
 
 
-@_command("~PUSH hash [host]", WRITE, words=(2, 3), group="internal", help="Records a push")
-def push(ledger: Ledger, context: Context, words: Words) -> Reply:
-    _record(ledger, context, words, is_down=False)
+@_command("~PUSH hash [host]", WRITE, group="internal", help="Records a push")
+def push(ledger: Ledger, context: Context, job: JobOfToken, host: LookupKey | None = None) -> Reply:
+    _record(ledger, context, job, host, is_down=False)
     return OK
 
 
 @_command(
     "~PUSHDOWN hash [host]",
     WRITE,
-    words=(2, 3),
     rules=Rules.PUSHED_FAILURES,
     group="internal",
     help="Records a push which reports that the service is down",
 )
-def push_down(ledger: Ledger, context: Context, words: Words) -> Reply:
-    _record(ledger, context, words, is_down=True)
+def push_down(ledger: Ledger, context: Context, job: JobOfToken, host: LookupKey | None = None) -> Reply:
+    _record(ledger, context, job, host, is_down=True)
     return OK
 
 
-def _record(ledger: Ledger, context: Context, words: Words, *, is_down: bool) -> None:
-    """The nodes add the request's Host header since Rules.FORMER_DOMAINS."""
-    job = _job_of(ledger, words[1])
-    if words[2:] and ledger.pushes.former_urls:
-        host = host_of(words[2].decode("latin-1"))
-        ledger.pushes.note_host(job, host, _web_url(ledger), context.at_ms)
+def _record(ledger: Ledger, context: Context, job: Job, host: str | None, *, is_down: bool) -> None:
+    """Record a push. host: the request's Host header, which the nodes add since Rules.FORMER_DOMAINS."""
+    if host is not None and ledger.pushes.former_urls:
+        ledger.pushes.note_host(job, host_of(host), _web_url(ledger), context.at_ms)
+
     if context.rules >= Rules.PUSH_SETUP:
         job.note_setup(context.at_ms)
     else:
         job.waits_until = 0
-    job.pushed_at = ledger.pushes.received_at = context.at_ms
+
+    ledger.pushes.received_at = context.at_ms
+    job.pushed_at = context.at_ms
     job.silent_ms = 0
     job.was_overdue = False
     job.reported_down = is_down
@@ -165,15 +187,15 @@ def _record(ledger: Ledger, context: Context, words: Words, *, is_down: bool) ->
 @_command(
     "~INGRESS url [failing_ms]",
     WRITE,
-    words=(2, 3),
     rules=Rules.PUSH_OUTAGES,
     group="internal",
     help="The leader's test of web.url passes, or has been failing for at most this long",
 )
-def ingress_tested(ledger: Ledger, context: Context, words: Words) -> Reply:
-    url = words[1].decode("latin-1")
-    if words[2:]:
-        since = context.at_ms - arguments.integer(words[2], "failing_ms", low=0)
+def ingress_tested(
+    ledger: Ledger, context: Context, url: LookupKey, failing_ms: FailingMs | None = None
+) -> Reply:
+    if failing_ms is not None:
+        since = context.at_ms - failing_ms
         ledger.pushes.test_failed(url, context.at_ms, since)
     else:
         ledger.pushes.test_passed(url, context.at_ms)
@@ -183,14 +205,15 @@ def ingress_tested(ledger: Ledger, context: Context, words: Words) -> Reply:
 @_command(
     "~FORMERURL url [failing_ms]",
     WRITE,
-    words=(2, 3),
     rules=Rules.FORMER_DOMAINS,
     group="internal",
     help="The leader's test of a former web.url passes, or has been failing for at most this long",
 )
-def former_url_tested(ledger: Ledger, context: Context, words: Words) -> Reply:
-    since = context.at_ms - arguments.integer(words[2], "failing_ms", low=0) if words[2:] else None
-    ledger.pushes.former_url_tested(words[1].decode(errors="replace"), context.at_ms, since)
+def former_url_tested(
+    ledger: Ledger, context: Context, raw_url: bytes, failing_ms: FailingMs | None = None
+) -> Reply:
+    since = None if failing_ms is None else context.at_ms - failing_ms
+    ledger.pushes.former_url_tested(raw_url.decode(errors="replace"), context.at_ms, since)
     return OK
 
 
@@ -210,13 +233,14 @@ def announce_url(ledger: Ledger, context: Context) -> None:
         return
 
     for name, job in outdated.items():
-        ledger.notices.add(context, MOVED, name, text=f"{job.former_url or job.told_url} {url}")
+        notice = MovedNotice(follower=name, old_url=job.former_url or job.told_url, new_url=url)
+        ledger.notices.announce(context, notice)
         job.told_url = ""
 
 
 def repeat_url_change(ledger: Ledger, entry: AuditEntry) -> None:
     """Follow a change of web.url that is known only from the audit trail."""
-    if entry.action == AUDITED:
+    if entry.action == AuditAction.SETTINGS:
         old = msgspec.json.decode(entry.old)
         new = msgspec.json.decode(entry.new)
         ledger.pushes.settings_changed(old, new, entry.at)

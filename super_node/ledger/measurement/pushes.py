@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
+from enum import StrEnum
 from typing import Annotated, Any
 
 import msgspec
@@ -24,6 +25,7 @@ import msgspec
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.measurement.push_urls import KEPT_MS, FormerUrl, host_of, url_in
+from super_node.ledger.measurement.uptime_replies import PushState, PushStatus
 from super_node.ledger.settings import WEB_URL
 from super_node.runtime.rules import Rules
 
@@ -35,21 +37,33 @@ DOUBTED = 2  # periods with their grace times: interruptions excuse no longer si
 SILENT_OWNERS = 3  # the jobs of so many owners are unlikely to stop together
 SILENCE_S = 86_400  # for how long silence alone counts as an outage of the ingress
 UNTESTED_MS = 3_600_000  # where no test passes, a new web.url is announced once it has lasted this long
-AUDITED = "push"  # the action in the audit trail
-NEW, KEPT, ENDED = "new", "kept", "ended"  # what an audited change did to the token
+AUDITED = "push"  # TRANSITIONAL
 
-# The states of a job.
-ON_TIME, OVERDUE = "on_time", "overdue"
-WAITING, INTERRUPTED, NO_TOKEN = "waiting", "interrupted", "no_token"
-BLOCKED, FAILED = "blocked", "failed"  # by an outage of the ingress; by the job's own report
+# These are read for every turn, and a global is faster than an enum's attribute.
+ON_TIME = PushState.ON_TIME
+OVERDUE: Any = PushState.OVERDUE
+WAITING = PushState.WAITING
+INTERRUPTED = PushState.INTERRUPTED
+NO_TOKEN = PushState.NO_TOKEN
+BLOCKED = PushState.BLOCKED
+FAILED = PushState.FAILED
+
 _SHOWN = {BLOCKED: INTERRUPTED, FAILED: OVERDUE}  # clients of 0.10.0 accept no further states
-EXCUSES = {
+EXCUSES: dict[str, str] = {
     BLOCKED: "pushes could not reach the cluster",
     WAITING: "waiting for the first push",
     INTERRUPTED: "waiting for the next push after maintenance or an interruption of the cluster",
     NO_TOKEN: "a transfer or a restore has ended its push token; the operator must create a new token",
 }
-OUTCOMES = {ON_TIME: HIT, OVERDUE: MISSED, FAILED: MISSED, **dict.fromkeys(EXCUSES, EXCUSED)}
+OUTCOMES: dict[str, int] = {ON_TIME: HIT, OVERDUE: MISSED, FAILED: MISSED, **dict.fromkeys(EXCUSES, EXCUSED)}
+
+
+class TokenChange(StrEnum):
+    """What a change in the audit trail did to a job's token."""
+
+    NEW = "new"
+    KEPT = "kept"
+    ENDED = "ended"
 
 
 def default_grace_s(every_s: int) -> int:
@@ -103,7 +117,7 @@ class Job(msgspec.Struct, array_like=True, gc=False):
         self.silent_ms = 0
 
     def schedule(self) -> dict[str, Any]:
-        """Return the fields that replies and the audit trail have."""
+        """Return the fields that the audit trail has."""
         return {"every_s": self.every_s, "grace_s": self.grace_s}
 
 
@@ -284,12 +298,12 @@ class Pushes:
         last = job.pushed_at or 0
         return 0 < self.ingress.failed_at < last < self.received_at - 1000 * job.every_s
 
-    def state(self, name: str, at_ms: int, terms: AllTerms) -> str:
+    def state(self, name: str, at_ms: int, terms: AllTerms) -> PushState:
         """Return the state of a follower's job. A reported failure lasts while a recovery could be pushed."""
         state = self._punctuality(name, at_ms, terms)
         return FAILED if self.jobs[name].reported_down and state not in (NO_TOKEN, BLOCKED) else state
 
-    def _punctuality(self, name: str, at_ms: int, terms: AllTerms) -> str:
+    def _punctuality(self, name: str, at_ms: int, terms: AllTerms) -> PushState:
         """Return the state that follows from the times of the job's pushes.
 
         Maintenance counts only if it began while a push was valid. Otherwise a short window in each period
@@ -312,7 +326,7 @@ class Pushes:
             return BLOCKED
         return INTERRUPTED if was_away or (may_be_alive and self.interrupted_at >= since) else OVERDUE
 
-    def close_turn(self, name: str, at_ms: int, turn_ms: int, terms: AllTerms, rules: int) -> str:
+    def close_turn(self, name: str, at_ms: int, turn_ms: int, terms: AllTerms, rules: int) -> PushState:
         """Return the state at the close of a turn, and count the job's silence. Without that count, a nightly
         restart of the cluster would hide a dead daily job forever."""
         state = self._punctuality(name, at_ms, terms)
@@ -325,18 +339,25 @@ class Pushes:
             self.jobs[name].was_overdue = True
         return self.state(name, at_ms, terms) if self.jobs[name].reported_down else state
 
-    def shown(self, name: str, at_ms: int, terms: AllTerms) -> dict[str, Any] | None:
+    def status(self, name: str, at_ms: int, terms: AllTerms) -> PushStatus | None:
         """Return a follower's job as FOLLOWER INFO has it."""
-        if (job := self.jobs.get(name)) is None:
+        job = self.jobs.get(name)
+        if job is None:
             return None
-        times = {"issued_at": job.issued_at, "pushed_at": job.pushed_at}
+
         state = self.state(name, at_ms, terms)
-        return {"state": _SHOWN.get(state, state), **job.schedule(), **times}
+        return PushStatus(
+            state=_SHOWN.get(state, state),
+            every_s=job.every_s,
+            grace_s=job.grace_s,
+            issued_at=job.issued_at,
+            pushed_at=job.pushed_at,
+        )
 
     def recover(self, name: str, audited: bytes) -> None:
         """Repeat a change from after a backup. The audit trail has no hashes, so a new token is lost."""
         new = msgspec.json.decode(audited)
-        if new and new["token"] == KEPT and (job := self.jobs.get(name)):
+        if new and new["token"] == TokenChange.KEPT and (job := self.jobs.get(name)):
             job.every_s, job.grace_s = new["every_s"], new["grace_s"]
         else:
             self.put(name, new and Job(new["every_s"], new["grace_s"]))

@@ -19,6 +19,7 @@ import msgspec
 from super_node.ledger.enrollment.terms import Away
 from super_node.ledger.field_types import Spans
 from super_node.ledger.measurement.descriptions import describe
+from super_node.ledger.measurement.uptime_replies import OutageSpan, ServiceHealth
 from super_node.ledger.measurement.why import Trail
 from super_node.runtime.rules import NEWEST, Rules
 
@@ -26,7 +27,8 @@ UNKNOWN: Final = 0
 UP: Final = 1
 DOWN: Final = 2
 MAINTENANCE: Final = 3
-HEALTH_NAMES = ("unknown", "up", "down", "maintenance")
+HEALTH_BY_NUMBER = tuple(ServiceHealth)
+HEALTH_NAMES = tuple(health.value for health in ServiceHealth)
 
 # Why a follower is down: a finding's code and number (see reason_of), or one of these.
 NO_REPORT, HAS_LEFT, IS_BANNED, NO_PUSH, REPORTED_DOWN = 1, 2, 3, 4, 5
@@ -139,11 +141,14 @@ class Outage(NamedTuple):
     until: int | None
     reason: int
 
-    def shown(self, trail: Trail | None = None) -> dict[str, int | str | None]:
-        """Return the fields that replies have. trail: the follower's, to name the check that has failed."""
+    def as_reply(self, trail: Trail | None = None) -> OutageSpan:
+        """Return the outage as replies have it. trail: the follower's, to name the check that has failed."""
         part = trail.part(*split_reason(self.reason), self.begins_at, self.until) if trail else ""
-        code, words = describe_reason(self.reason, part)
-        return {"from": self.begins_at, "until": self.until, "code": code, "reason": words}
+        code, description = describe_reason(self.reason, part)
+        return OutageSpan(begins_at=self.begins_at, until=self.until, code=code, reason=description)
+
+    def shown(self, trail: Trail | None = None) -> dict[str, int | str | None]:  # TRANSITIONAL
+        return dict(msgspec.to_builtins(self.as_reply(trail)))
 
 
 class Untimed(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -183,11 +188,18 @@ class Totals(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def percentages(self, rules: int = NEWEST, steps: Sequence[Fraction] = ()) -> dict[str, float | None]:
         """Return the uptime, and the unmeasured share of the enrolled time, under their public names."""
-        others = self.up_ms + self.down_ms + self.maintenance_ms
         return {
-            "uptime_percent": percent(self.up_ms, self.down_ms, rules, steps),
-            "unmeasured_percent": unmeasured_percent(others, self.unmeasured_ms),
+            "uptime_percent": self.uptime_percent(rules, steps),
+            "unmeasured_percent": self.unmeasured_percent(),
         }
+
+    def uptime_percent(self, rules: int = NEWEST, steps: Sequence[Fraction] = ()) -> float | None:
+        """Return the uptime as `percent` rounds it."""
+        return percent(self.up_ms, self.down_ms, rules, steps)
+
+    def unmeasured_percent(self) -> float | None:
+        """Return the unmeasured share of the enrolled time."""
+        return unmeasured_percent(self.up_ms + self.down_ms + self.maintenance_ms, self.unmeasured_ms)
 
 
 class Timesheet(msgspec.Struct, array_like=True, gc=False):
@@ -239,10 +251,6 @@ class Timesheet(msgspec.Struct, array_like=True, gc=False):
     def past_outages(self) -> list[Outage]:
         """Return the kept outages that have ended, oldest first."""
         return list(map(Outage._make, _OUTAGE.iter_unpack(self.outages)))
-
-    def shown_outages(self, trail: Trail | None = None) -> list[dict[str, int | str | None]]:
-        """Return the current outage and the kept ones as replies have them, newest first."""
-        return [each.shown(trail) for each in (self.outage, *reversed(self.past_outages())) if each]
 
     def keep(self, outage: Outage, followers: int, *, disputed: bool = False) -> None:
         """Keep an outage that has ended. followers: how many the ledger holds."""

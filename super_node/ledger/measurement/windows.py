@@ -7,16 +7,22 @@ ahead of time (fleet/weekly.py).
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from functools import partial
 from operator import attrgetter
-from typing import Any
+from typing import Annotated
 
 import msgspec
+from msgspec import UNSET
 
-from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words, command
+from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words
 from super_node.ledger import arguments, times
+from super_node.ledger.arguments import LookupKey
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.terms import Window
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.handlers import handler
+from super_node.ledger.measurement.uptime_replies import ListedWindow
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import NEWEST, Rules
 
@@ -27,32 +33,40 @@ MAX_WEEKLY_S = 6 * 86_400
 _ZONE = re.compile(rb"[A-Za-z][A-Za-z0-9_+/-]{0,63}")
 
 _request = attrgetter("scope", "seconds", "zone", "reason")  # the same for a retry
-_admin = partial(command, on=Ledger, group="fleet", admin=True, rules=Rules.OWNERS)
+_admin = partial(handler, group="fleet", admin=True, rules=Rules.OWNERS)
+
+WindowId = Annotated[str, arguments.id_named("window")]
+Week = Annotated[int, arguments.integer_named("week", 1, 10**6)]
+OccurrenceBegin = Annotated[int, arguments.integer_named("from", 0, 10**15)]
 
 
-def parse_group(given: dict[str, bytes]) -> str:
+def parse_group(options: dict[str, bytes]) -> str:
     """Return the group in a command's options; "" for all followers. Raises RefusedError."""
-    group = arguments.label(given.get("group", b""), "the group")
-    if "group" in given and not group:
+    group = arguments.label(options.get("group", b""), "the group")
+    if "group" in options and not group:
         raise RefusedError("ERR the group is empty: leave GROUP out to include all followers")
     return group
 
 
 def require_group(ledger: Ledger, group: str) -> None:
     """Raise RefusedError if no follower is in the group: a typing error would affect nobody."""
-    if group and not any(each.group == group for each in ledger.terms.latest.values()):
+    if group and not any(terms.group == group for terms in ledger.terms.latest.values()):
         raise RefusedError("ERR no follower is in that group: give its name exactly as FLEET LIST shows it")
 
 
-def parse_options(words: Words, rules: int = NEWEST) -> dict[str, bytes]:
+def parse_options(words: Words) -> dict[str, bytes]:  # TRANSITIONAL
+    return parse_window_options(words[6:])
+
+
+def parse_window_options(raw_options: Sequence[bytes], rules: int = NEWEST) -> dict[str, bytes]:
     """Return the options of FLEET ANNOUNCE. Raises RefusedError."""
     names = ("group", "weekly", "follower") if rules >= Rules.SERVICE_WINDOWS else ("group", "weekly")
-    given = arguments.options(words[6:], names)
-    if "group" in given and "follower" in given:
+    options = arguments.options(raw_options, names)
+    if "group" in options and "follower" in options:
         raise RefusedError("ERR give GROUP or FOLLOWER, but not both")
-    if "weekly" in given and _ZONE.fullmatch(given["weekly"]) is None:
+    if "weekly" in options and _ZONE.fullmatch(options["weekly"]) is None:
         raise RefusedError("ERR WEEKLY takes the name of a time zone, such as Europe/Berlin or UTC")
-    return given
+    return options
 
 
 @_admin(
@@ -62,95 +76,119 @@ def parse_options(words: Words, rules: int = NEWEST) -> dict[str, bytes]:
     bulk=True,
     help="Announces a maintenance window for a follower, a group or all, once or weekly",
 )
-def announce(ledger: Ledger, context: Context, words: Words) -> Reply:
+def announce(
+    ledger: Ledger,
+    context: Context,
+    window_id: WindowId,
+    raw_begin: bytes,
+    raw_seconds: bytes,
+    raw_reason: bytes,
+    *raw_options: bytes,
+) -> Reply:
     """A retry is OK again. As with FOLLOWER AWAY, a turn that is open already is not excused."""
-    window_id, begins_at = arguments.claim_id(words[2], "window"), times.moment(words[3], context)
-    given = parse_options(words, context.rules)
-    group, zone = parse_group(given), given.get("weekly", b"").decode()
-    seconds = arguments.duration(words[4], "seconds", 1, MAX_WEEKLY_S if zone else times.YEAR_S)
+    begins_at = times.moment(raw_begin, context)
+    options = parse_window_options(raw_options, context.rules)
+    group = parse_group(options)
+    zone = options.get("weekly", b"").decode()
+    seconds = arguments.duration(raw_seconds, "seconds", 1, MAX_WEEKLY_S if zone else times.YEAR_S)
+    reason = arguments.reason(raw_reason)
+    follower = _with_terms(ledger, options["follower"]) if "follower" in options else ""
+
     first = (begins_at, begins_at + seconds * 1000)
-    window = Window(window_id, group, arguments.reason(words[5]), begins_at, seconds, zone, 1, (first,))
-    if "follower" in given:
-        window = msgspec.structs.replace(window, follower=_with_terms(ledger, given["follower"]))
+    window = Window(
+        id=window_id,
+        group=group,
+        reason=reason,
+        begins_at=begins_at,
+        seconds=seconds,
+        zone=zone,
+        next_week=1,
+        spans=(first,),
+        follower=follower,
+    )
+
     before = ledger.terms.windows.get(window_id)
     if before is not None and not before.is_over(context.at_ms):
-        is_same_time = 0 <= begins_at - before.begins_at <= RETRY_MS * times.is_relative(words[3])
+        tolerance_ms = RETRY_MS if times.is_relative(raw_begin) else 0
+        is_same_time = 0 <= begins_at - before.begins_at <= tolerance_ms
         if is_same_time and _request(before) == _request(window):
             return OK
         raise RefusedError(
             f"ERR the window '{window_id}' exists: take another id, or end it with FLEET CANCEL"
         )
+
     if not -times.JUST_NOW_MS <= begins_at - context.at_ms <= times.YEAR_S * 1000:
         if before is not None and before.begins_at == begins_at:
             return OK
         raise RefusedError("ERR a window begins between now and a year ahead: FLEET EXCUSE corrects the past")
+
     require_group(ledger, group)
     if before is not None:
         if before.scope != window.scope and before.spans:
             raise RefusedError(f"ERR the window '{window_id}' was for other followers: take another id")
         window = msgspec.structs.replace(window, spans=(*_recent(before, context), first))
+
     ledger.terms.forget_windows(context.at_ms - KEPT_MS)
     if before is None and len(ledger.terms.windows) >= MAX_WINDOWS:
         raise RefusedError(f"ERR {MAX_WINDOWS} windows are announced or have ended lately: no more are kept")
+
     _keep(ledger, context, _dated(window, context))
-    ledger.audit(context, "window", None, _shown(window))
+    ledger.audit(context, AuditAction.WINDOW, None, _listed(window))
     return OK
 
 
-@_admin("FLEET CANCEL id", WRITE, words=3, help="Ends an announced window now, and cancels its repetitions")
-def cancel(ledger: Ledger, context: Context, words: Words) -> Reply:
+@_admin("FLEET CANCEL id", WRITE, help="Ends an announced window now, and cancels its repetitions")
+def cancel(ledger: Ledger, context: Context, window_id: WindowId) -> Reply:
     """A retry is OK again."""
-    now_ms, window = context.at_ms, ledger.terms.windows.get(arguments.claim_id(words[2], "window"))
+    now_ms = context.at_ms
+    window = ledger.terms.windows.get(window_id)
     if window is None:
         raise RefusedError("ERR there is no window with that id: FLEET WINDOWS lists them")
+
     if not window.is_over(now_ms):
         spans = tuple((begin, min(end, now_ms)) for begin, end in window.spans if begin < now_ms)
         _keep(ledger, context, _dated(msgspec.structs.replace(window, spans=spans, zone=""), context))
-        ledger.audit(context, "window", _shown(window), None)
+        ledger.audit(context, AuditAction.WINDOW, _listed(window), None)
     return OK
 
 
-@command(
+@handler(
     "~REPEAT id week from",
     WRITE,
-    on=Ledger,
-    words=4,
     rules=Rules.OWNERS,
     group="internal",
     help="Adds an occurrence of a weekly window",
 )
-def repeat(ledger: Ledger, context: Context, words: Words) -> Reply:
+def repeat(
+    ledger: Ledger, context: Context, window_id: LookupKey, week: Week, begin: OccurrenceBegin
+) -> Reply:
     """The window may have been canceled or replaced since the leader proposed this."""
-    window = ledger.terms.windows.get(words[1].decode("latin-1"))
-    week, begin = (
-        arguments.integer(words[2], "week", 1, 10**6),
-        arguments.integer(words[3], "from", 0, 10**15),
-    )
+    window = ledger.terms.windows.get(window_id)
     if window is None or not window.zone or week < window.next_week:
         return OK
+
     if abs(begin - window.begins_at - week * 7 * DAY_MS) <= DAY_MS:
         spans = (*_recent(window, context), (begin, begin + window.seconds * 1000))
         _keep(ledger, context, msgspec.structs.replace(window, spans=spans, next_week=week + 1))
     return OK
 
 
-@command(
+@handler(
     "FLEET WINDOWS",
     READ,
-    on=Ledger,
-    words=2,
     reach=Reach.EVERYTHING,
     slow=True,
     group="fleet",
     rules=Rules.OWNERS,
     help="Returns the current and future windows of FLEET ANNOUNCE",
 )
-def list_windows(ledger: Ledger, context: Context, _words: Words) -> Reply:
-    return [
-        _shown(each) | {"next": next((begin for begin, end in each.spans if end > context.at_ms), None)}
-        for each in ledger.terms.windows.values()
-        if not each.is_over(context.at_ms)
-    ]
+def list_windows(ledger: Ledger, context: Context) -> list[ListedWindow]:
+    rows = []
+    for window in ledger.terms.windows.values():
+        if not window.is_over(context.at_ms):
+            next_begin = next((begin for begin, end in window.spans if end > context.at_ms), None)
+            rows.append(msgspec.structs.replace(_listed(window), next=next_begin))
+    return rows
 
 
 def _with_terms(ledger: Ledger, raw: bytes) -> str:
@@ -162,19 +200,19 @@ def _with_terms(ledger: Ledger, raw: bytes) -> str:
 
 
 def _recent(window: Window, context: Context) -> list[tuple[int, int]]:
-    return [each for each in window.spans if each[1] > context.at_ms - KEPT_MS]
+    return [(begin, end) for begin, end in window.spans if end > context.at_ms - KEPT_MS]
 
 
-def _shown(window: Window) -> dict[str, Any]:
-    shown = {
-        "id": window.id,
-        "group": window.group or None,
-        "from": window.begins_at,
-        "seconds": window.seconds,
-        "weekly": window.zone or None,
-        "reason": window.reason,
-    }
-    return shown | {"follower": window.follower} if window.follower else shown
+def _listed(window: Window) -> ListedWindow:
+    return ListedWindow(
+        id=window.id,
+        group=window.group or None,
+        begins_at=window.begins_at,
+        seconds=window.seconds,
+        weekly=window.zone or None,
+        reason=window.reason,
+        follower=window.follower or UNSET,
+    )
 
 
 def _dated(window: Window, context: Context) -> Window:

@@ -2,147 +2,214 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from itertools import pairwise
-from typing import Any, Final
+from typing import Annotated, Final, TypeVar
 
-import msgspec
-
-from super_node.commands import COMMANDS, MOST, READ, Reach, RefusedError, Reply, Words, command, wrong_use
-from super_node.ledger import versioned
-from super_node.ledger.arguments import follower_id, integer
-from super_node.ledger.enrollment.followers import ACTIVE, BANNED, KEPT_OUTCOMES, LEFT, Follower, FollowerRow
+from super_node.commands import COMMANDS, MOST, READ, Reach, RefusedError, Words, wrong_use
+from super_node.ledger.arguments import (
+    FollowerId,
+    integer,
+    integer_named,
+)
+from super_node.ledger.enrollment.followers import (
+    ACTIVE,
+    KEPT_OUTCOMES,
+    Follower,
+    FollowerState,
+    PastOutcome,
+)
+from super_node.ledger.enrollment.parameters import KnownFollower
 from super_node.ledger.enrollment.tenure import ALWAYS, Tenure, readable, restricted_owner
 from super_node.ledger.enrollment.terms import FormerOwner
+from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import away
+from super_node.ledger.measurement.evidence_replies import node_findings
 from super_node.ledger.measurement.interruptions import health_since
 from super_node.ledger.measurement.intervals import ClosedInterval, OpenInterval
-from super_node.ledger.measurement.uptime import HEALTH_NAMES
-from super_node.ledger.measurement.why import Trail
+from super_node.ledger.measurement.uptime import HEALTH_BY_NUMBER
 from super_node.ledger.state import Context, Ledger
-from super_node.runtime.rules import Rules
+from super_node.ledger.views.follower_replies import (
+    FollowerInfo,
+    FollowerNames,
+    FollowerStatus,
+    FormerOwnerTotals,
+    LastMiss,
+)
+from super_node.ledger.views.interval_replies import IntervalInfo
 
-_follower = partial(command, kind=READ, on=Ledger, group="followers")
-_reward = partial(command, kind=READ, on=Ledger, group="rewards")
+_follower = partial(handler, kind=READ, group="followers")
+_reward = partial(handler, kind=READ, group="rewards")
+_Status = TypeVar("_Status", bound=FollowerStatus)
 
-_STATES: Final = {state.encode(): state for state in (ACTIVE, BANNED, LEFT)}
-_LIST_COUNT, _MAX_LIST_COUNT = 100, 10_000
-_TOP_COUNT, MAX_TOP_COUNT = 10, 1000
+_STATES: Final = {state.encode(): state for state in FollowerState}
+_LIST_COUNT = 100
+_MAX_LIST_COUNT = 10_000
+_TOP_COUNT = 10
+MAX_TOP_COUNT = 1000
 _HISTORY_COUNT = 10
-_INFO_OUTCOMES, _INFO_OWNERS = 5, 10
+_INFO_OUTCOMES = 5
+_INFO_OWNERS = 10
 _NOBODY = FormerOwner("", 0, 0, 0, 0, 0, 0)
 MAX_EXAMINED = 10_000  # followers looked at in one FOLLOWER LIST, however few of them match
 
 
 @_follower(
     "FOLLOWER INFO name",
-    words=3,
     reach=Reach.FOLLOWER,
     help="Returns a follower's state, balance, settings and recent turns",
 )
-def follower_info(ledger: Ledger, context: Context, words: Words) -> Reply:
-    """The fields of the `rewards` document, with balance for amount, and what concerns it now: how many more
-    misses in a row bring a ban, the turn that waits for its answer and the next one, its last outcomes (as in
-    REWARD HISTORY), the rules in force; its terms, and why its last turn and its last miss were so."""
-    follower, policy = ledger.known(follower_id(words[2])), ledger.policy_in_force()
-    names = versioned.type_at(FollowerRow, context.rules).__struct_fields__
-    fields: dict[str, Reply] = {name: getattr(follower, name) for name in names if name != "id"}
+def follower_info(ledger: Ledger, context: Context, follower: KnownFollower) -> FollowerInfo:
     tenure = readable(ledger, context, follower.id)
-    push = ledger.pushes.shown(follower.id, context.at_ms, ledger.terms)
+    info = follower_status(FollowerInfo, ledger, context, follower, tenure)
+    info.outcomes = _outcomes(follower, _INFO_OUTCOMES, tenure)
+    info.outages = info.outages[:_INFO_OUTCOMES]
+
+    totals = ledger.timesheet_of(follower).totals
+    info.up_s = round(totals.up_ms / 1000)
+    info.down_s = round(totals.down_ms / 1000)
+    info.maintenance_s = round(totals.maintenance_ms / 1000)
+    info.unmeasured_s = round(totals.unmeasured_ms / 1000)
+    info.uptime_percent = _percent_text(totals.uptime_percent(context.rules))
+    info.unmeasured_percent = _percent_text(totals.unmeasured_percent())
+    return info
+
+
+def _percent_text(percent: float | None) -> str | None:
+    return None if percent is None else f"{percent:.2f}"
+
+
+def _outcomes(follower: Follower, count: int, tenure: Tenure) -> list[PastOutcome]:
+    return [outcome for outcome in follower.latest_outcomes(count) if tenure.contains(outcome.closed_at)]
+
+
+def follower_status(
+    reply_type: type[_Status], ledger: Ledger, context: Context, follower: Follower, tenure: Tenure
+) -> _Status:
+    """Return a reply with the values that are the same in FOLLOWER INFO and in ~FOLLOWER."""
+    policy = ledger.policy_in_force()
+    is_active = follower.state == ACTIVE
+    status = reply_type(
+        id=follower.id,
+        kind=follower.kind,
+        address=follower.address,
+        state=follower.state,
+        balance=follower.balance,
+        earned=follower.earned,
+        penalties=follower.penalties,
+        claimed=follower.claimed,
+        adjusted=follower.adjusted,
+        misses_in_row=follower.misses_in_row,
+        spam=follower.spam,
+        banned_until=follower.banned_until,
+        ban_reason=follower.ban_reason,
+        pardon_reason=follower.pardon_reason,
+        joined_at=follower.joined_at,
+        updated_at=follower.updated_at,
+        applied_index=follower.applied_index,
+        misses_to_ban=max(0, policy.ban_threshold - follower.misses_in_row),
+        turn=ledger.intervals.last if is_active and ledger.intervals.waits_for(follower) else None,
+        next_turn=follower.next_turn if is_active else None,
+        policy=policy,
+        push=ledger.pushes.status(follower.id, context.at_ms, ledger.terms),
+    )
     if tenure != ALWAYS:
-        fields["pardon_reason"] = None  # it has no time, so it can be from a former owner's time
-    return {
-        "node": follower.id,
-        **fields,
-        "misses_to_ban": max(0, policy.ban_threshold - follower.misses_in_row),
-        "turn": _turn_of(ledger, follower),
-        "next_turn": follower.next_turn if follower.state == ACTIVE else None,
-        "outcomes": _outcomes(follower, _INFO_OUTCOMES, tenure),
-        "policy": msgspec.json.decode(policy.encode()),
-        **(_terms_and_why(ledger, context, follower, tenure) if context.rules >= Rules.HEALTH_CHECKS else {}),
-        **(_time(ledger, context, follower, tenure) if context.rules >= Rules.UPTIME else {}),
-        **(_profile(ledger, context, follower) if context.rules >= Rules.OWNERS else {}),
-        **({"push": push} if context.rules >= Rules.PUSHES else {}),
-    }
+        status.pardon_reason = None  # it has no time, so it can be from a former owner's time
+
+    _add_terms(status, ledger, context)
+    _add_explanations(status, ledger, context, follower, tenure)
+    _add_health(status, ledger, follower, tenure)
+    return status
 
 
-def _outcomes(follower: Follower, count: int, tenure: Tenure) -> list[Reply]:
-    return [list(each) for each in follower.latest_outcomes(count) if tenure.contains(each.closed_at)]
+def _add_terms(status: FollowerStatus, ledger: Ledger, context: Context) -> None:
+    terms = ledger.terms.of(status.id)
+    status.name = terms.name or status.id
+    status.group = terms.group
+    status.owner = terms.owner
+    status.weight = terms.weight
+    if terms.check is not None:
+        status.check = terms.check.as_reply(context.rules)
+
+    coming = ledger.terms.away_of(status.id, terms, context.at_ms, MOST)
+    status.windows = [window.as_reply() for window in coming if window not in terms.away]
+    status.away = [window.as_reply() for window in terms.away if window.until > context.at_ms]
+    status.away_left_s = away.seconds_left(ledger, context, terms.away, context.at_ms)
+
+    latest_owners = (_NOBODY, *terms.former_owners)[-_INFO_OWNERS - 1 :]
+    for before, former in pairwise(latest_owners):
+        if restricted_owner(context) in ("", former.owner):
+            status.former_owners.append(_former_owner_totals(before, former))
 
 
-def _profile(ledger: Ledger, context: Context, follower: Follower) -> dict[str, Any]:
-    """windows: the maintenance that admins have announced for the follower."""
-    terms = ledger.terms.of(follower.id)
-    coming = ledger.terms.away_of(follower.id, terms, context.at_ms, MOST)
-    return {
-        **terms.profile(follower.id),
-        "removed": int(ledger.timesheet_of(follower).removed),
-        "windows": [each.shown() for each in coming if each not in terms.away],
-        "former_owners": [
-            _share(before, former)
-            for before, former in pairwise((_NOBODY, *terms.former_owners)[-_INFO_OWNERS - 1 :])
-            if restricted_owner(context) in ("", former.owner)
-        ],
-    }
+def _former_owner_totals(before: FormerOwner, former: FormerOwner) -> FormerOwnerTotals:
+    return FormerOwnerTotals(
+        owner=former.owner,
+        until=former.until,
+        up_s=round((former.up_ms - before.up_ms) / 1000),
+        down_s=round((former.down_ms - before.down_ms) / 1000),
+        maintenance_s=round((former.maintenance_ms - before.maintenance_ms) / 1000),
+        unmeasured_s=round((former.unmeasured_ms - before.unmeasured_ms) / 1000),
+        points=former.points - before.points,
+    )
 
 
-def _share(before: FormerOwner, former: FormerOwner) -> dict[str, int | str]:
-    """Return what a former owner's time has added to the follower's totals."""
-    seconds = {
-        f"{kind}_s": round((getattr(former, f"{kind}_ms") - getattr(before, f"{kind}_ms")) / 1000)
-        for kind in ("up", "down", "maintenance", "unmeasured")
-    }
-    return {"owner": former.owner, "until": former.until, **seconds, "points": former.points - before.points}
+def _add_explanations(
+    status: FollowerStatus, ledger: Ledger, context: Context, follower: Follower, tenure: Tenure
+) -> None:
+    """Add the nodes' findings in the follower's latest turn and in its latest miss."""
+    trail = ledger.trails.get(follower.id)
+    if trail is None:
+        return
+
+    latest = trail.whys().get(follower.judged_interval)
+    if latest is not None and tenure.contains(latest.opened_at):
+        seen = latest.seen(context.rules, ledger.sites)
+        status.why = latest.sentence(seen)
+        status.seen = node_findings(seen)
+
+    miss = trail.miss()
+    if miss is not None and tenure.contains(miss.opened_at):
+        why = miss.sentence(rules=context.rules, sites=ledger.sites)
+        status.last_miss = LastMiss(interval=miss.interval, at=miss.opened_at, why=why)
 
 
-def _time(ledger: Ledger, context: Context, follower: Follower, tenure: Tenure) -> dict[str, Any]:
-    """RESP2 has no floats, so times are whole seconds and percentages are text."""
+def _add_health(status: FollowerStatus, ledger: Ledger, follower: Follower, tenure: Tenure) -> None:
     timesheet = ledger.timesheet_of(follower)
-    percentages = timesheet.totals.percentages(context.rules)
-    return {
-        "health": HEALTH_NAMES[timesheet.health],
-        "health_since": health_since(follower, timesheet),
-        "retired": int(timesheet.retired),
-        **{name: round(seconds) for name, seconds in timesheet.totals.seconds().items()},
-        **{name: None if value is None else f"{value:.2f}" for name, value in percentages.items()},
-        "counted_until": timesheet.until,
-        "outages": outages_within(ledger, follower, tenure)[:_INFO_OUTCOMES],
-    }
+    status.health = HEALTH_BY_NUMBER[timesheet.health]
+    status.health_since = health_since(follower, timesheet)
+    status.retired = timesheet.retired
+    status.removed = timesheet.removed
+    status.counted_until = timesheet.until
+
+    trail = ledger.trails.get(follower.id)
+    for outage in (timesheet.outage, *reversed(timesheet.past_outages())):
+        if outage is not None and tenure.overlaps(outage.begins_at, outage.until):
+            status.outages.append(outage.as_reply(trail))
 
 
-def outages_within(ledger: Ledger, follower: Follower, tenure: Tenure) -> list[dict[str, Any]]:
-    """Return the outages that reach into a tenure as replies have them, newest first."""
-    outages: list[dict[str, Any]] = ledger.timesheet_of(follower).shown_outages(
-        ledger.trails.get(follower.id)
-    )
-    return [each for each in outages if tenure.overlaps(each["from"], each["until"])]
+def _parse_list_cursor(raw: bytes) -> int:
+    try:
+        return integer(raw, "cursor", low=0)
+    except RefusedError:
+        raise RefusedError("ERR invalid cursor") from None
 
 
-def _terms_and_why(ledger: Ledger, context: Context, follower: Follower, tenure: Tenure) -> dict[str, Any]:
-    terms, trail = ledger.terms.of(follower.id), ledger.trails.get(follower.id) or Trail()
-    whys = trail.whys().get(follower.judged_interval), trail.miss()
-    last, miss = (each if each and tenure.contains(each.opened_at) else None for each in whys)
-    return {
-        "check": terms.check and terms.check.shown(context.rules),
-        "weight": terms.weight,
-        "away": [each.shown() for each in terms.away if each.until > context.at_ms],
-        "away_left_s": away.seconds_left(ledger, context, terms.away, context.at_ms),
-        "why": last and last.sentence(rules=context.rules, sites=ledger.sites),
-        "seen": last.seen(context.rules, ledger.sites) if last else [],
-        "last_miss": miss
-        and {
-            "interval": miss.interval,
-            "at": miss.opened_at,
-            "why": miss.sentence(rules=context.rules, sites=ledger.sites),
-        },
-    }
+def _parse_count(raw: bytes) -> int:
+    return integer(raw, "count", low=1)
 
 
-def _turn_of(ledger: Ledger, follower: Follower) -> int | None:
-    """The interval that the follower may answer now: open, with a turn for it that it has not answered."""
-    return (
-        ledger.intervals.last if follower.state == ACTIVE and ledger.intervals.waits_for(follower) else None
-    )
+def _parse_state(raw: bytes) -> FollowerState:
+    if raw.lower() not in _STATES:
+        raise _wrong_options(b"FOLLOWER LIST")
+    return _STATES[raw.lower()]
+
+
+ListCursor = Annotated[int, _parse_list_cursor]
+RowCount = Annotated[int, _parse_count]
+StateFilter = Annotated[FollowerState, _parse_state]
+IntervalNumber = Annotated[int, integer_named("interval")]
 
 
 def _many_wanted(words: Words) -> bool:
@@ -156,60 +223,71 @@ def _many_wanted(words: Words) -> bool:
     slow=_many_wanted,
     help="Lists the names of the followers, one page at a time",
 )
-def list_followers(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    """The cursor is a place in join order: nobody is skipped or told twice, whoever joins meanwhile."""
-    cursor, count, wanted_state = 0, _LIST_COUNT, None
-    if len(words) > 2:
-        try:
-            cursor = integer(words[2], "cursor", low=0)
-        except RefusedError:
-            raise RefusedError("ERR invalid cursor") from None
-    for name, value in _options(words, 3):
-        if name == b"COUNT":
-            count = min(integer(value, "count", low=1), _MAX_LIST_COUNT)
-        elif name == b"STATE" and value.lower() in _STATES:
-            wanted_state = _STATES[value.lower()]
+def list_followers(
+    ledger: Ledger, _context: Context, cursor: ListCursor = 0, *raw_options: bytes
+) -> FollowerNames:
+    count = _LIST_COUNT
+    state = None
+    for option, value in _option_pairs(b"FOLLOWER LIST", raw_options):
+        if option == b"COUNT":
+            count = _parse_count(value)
+        elif option == b"STATE":
+            state = _parse_state(value)
         else:
-            raise _wrong_options(words)
+            raise _wrong_options(b"FOLLOWER LIST")
+
+    next_cursor, followers = scan_followers(ledger, cursor, count, state)
+    return FollowerNames(raw_cursor=b"%d" % next_cursor, names=[follower.id for follower in followers])
+
+
+def scan_followers(
+    ledger: Ledger, cursor: int, count: int, state: FollowerState | None
+) -> tuple[int, list[Follower]]:
+    """Return the next cursor, or 0 at the end, and a page of followers.
+
+    The cursor is a place in join order, so no follower is skipped or repeated if others join meanwhile."""
     followers = ledger.followers.in_order
-    found: list[Reply] = []
+    count = min(count, _MAX_LIST_COUNT)
     end = min(len(followers), cursor + MAX_EXAMINED)
-    while cursor < end and len(found) < count:
+
+    page: list[Follower] = []
+    while cursor < end and len(page) < count:
         follower = followers[cursor]
-        if wanted_state is None or follower.state == wanted_state:
-            found.append(follower.id)
+        if state is None or follower.state == state:
+            page.append(follower)
         cursor += 1
+
     next_cursor = cursor if cursor < len(followers) else 0
-    return [str(next_cursor).encode(), found]
+    return next_cursor, page
 
 
-def _options(words: Words, first: int) -> list[tuple[bytes, bytes]]:
-    """NAME value pairs from words[first] on. Raises RefusedError on an odd number of words."""
-    options = words[first:]
-    if len(options) % 2:
-        raise _wrong_options(words)
-    return [(name.upper(), value) for name, value in zip(options[::2], options[1::2], strict=True)]
+def _option_pairs(command_name: bytes, raw_options: Sequence[bytes]) -> list[tuple[bytes, bytes]]:
+    """Return NAME value pairs. Unlike in newer commands, a name may be repeated. Raises RefusedError."""
+    if len(raw_options) % 2:
+        raise _wrong_options(command_name)
+    return [(name.upper(), value) for name, value in zip(raw_options[::2], raw_options[1::2], strict=True)]
 
 
-def _wrong_options(words: Words) -> RefusedError:
-    return RefusedError(wrong_use(COMMANDS[b" ".join(words[:2]).upper()]))
+def _wrong_options(command_name: bytes) -> RefusedError:
+    return RefusedError(wrong_use(COMMANDS[command_name]))
 
 
-@_reward("REWARD BALANCE name", words=3, reach=Reach.FOLLOWER, help="Returns a follower's balance")
-def balance(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    return ledger.known(follower_id(words[2])).balance
+@_reward("REWARD BALANCE name", reach=Reach.FOLLOWER, help="Returns a follower's balance")
+def balance(_ledger: Ledger, _context: Context, follower: KnownFollower) -> int:
+    return follower.balance
 
 
 @_reward(
     "REWARD TOP [n]",
-    words=(2, 3),
     slow=True,
     help="Returns the followers with the highest balances",
 )
-def top(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    """Equal balances in the order in which the followers joined."""
-    count = min(integer(words[2], "count", low=1), MAX_TOP_COUNT) if len(words) > 2 else _TOP_COUNT
-    return [field for each in ledger.followers.richest(count) for field in (each.id, each.balance)]
+def top(ledger: Ledger, _context: Context, count: RowCount = _TOP_COUNT) -> list[str | int]:
+    """Return names and balances alternately. Followers with equal balances are in join order."""
+    reply: list[str | int] = []
+    for follower in ledger.followers.richest(min(count, MAX_TOP_COUNT)):
+        reply += (follower.id, follower.balance)
+    return reply
 
 
 @_reward(
@@ -218,29 +296,27 @@ def top(ledger: Ledger, _context: Context, words: Words) -> Reply:
     reach=Reach.FOLLOWER,
     help="Returns a follower's most recent turns, newest first",
 )
-def history(ledger: Ledger, context: Context, words: Words) -> Reply:
-    name, count = follower_id(words[2]), _HISTORY_COUNT
-    for option, value in _options(words, 3):
+def history(ledger: Ledger, context: Context, name: FollowerId, *raw_options: bytes) -> list[PastOutcome]:
+    count = _HISTORY_COUNT
+    for option, value in _option_pairs(b"REWARD HISTORY", raw_options):
         if option != b"COUNT":
-            raise _wrong_options(words)
-        count = integer(value, "count", low=1)
+            raise _wrong_options(b"REWARD HISTORY")
+        count = _parse_count(value)
+
     return _outcomes(ledger.known(name), min(count, KEPT_OUTCOMES), readable(ledger, context, name))
 
 
-@_reward("INTERVAL CURRENT", words=2, reach=Reach.NOTHING, help="Returns the open or the latest interval")
-def current_interval(ledger: Ledger, _context: Context, _words: Words) -> Reply:
-    """Null before the first."""
+@_reward("INTERVAL CURRENT", reach=Reach.NOTHING, help="Returns the open or the latest interval")
+def current_interval(ledger: Ledger, _context: Context) -> IntervalInfo | None:
+    """Return null before the first interval."""
     intervals = ledger.intervals
     if intervals.last == 0:
         return None
     return _describe(ledger, intervals.open or intervals.closed[intervals.last])
 
 
-@_reward(
-    "INTERVAL SHOW interval", words=3, reach=Reach.NOTHING, help="Returns one of the last 1000 intervals"
-)
-def show_interval(ledger: Ledger, _context: Context, words: Words) -> Reply:
-    number = integer(words[2], "interval")
+@_reward("INTERVAL SHOW interval", reach=Reach.NOTHING, help="Returns one of the last 1000 intervals")
+def show_interval(ledger: Ledger, _context: Context, number: IntervalNumber) -> IntervalInfo:
     intervals = ledger.intervals
     if intervals.open is not None and intervals.open.number == number:
         return _describe(ledger, intervals.open)
@@ -252,21 +328,19 @@ def show_interval(ledger: Ledger, _context: Context, words: Words) -> Reply:
     return _describe(ledger, closed)
 
 
-def _describe(ledger: Ledger, interval: OpenInterval | ClosedInterval) -> Reply:
-    found: dict[str, Reply] = {
-        "interval": interval.number,
-        "opened_at": interval.opened_at,
-        "due_at": interval.due_at,
-        "closed_at": None,
-        "leader": interval.leader,
-        "term": interval.term,
-        "expected": 0,
-        "answered": interval.answered,
-        "missed": None,
-        "excused": None,
-        "excuse": None,
-    }
-    if isinstance(interval, OpenInterval):
-        return found | {"expected": ledger.intervals.expected}
-    names = ("closed_at", "expected", "missed", "excused", "excuse")
-    return found | {name: getattr(interval, name) for name in names}
+def _describe(ledger: Ledger, interval: OpenInterval | ClosedInterval) -> IntervalInfo:
+    info = IntervalInfo(
+        interval=interval.number,
+        opened_at=interval.opened_at,
+        due_at=interval.due_at,
+        leader=interval.leader,
+        term=interval.term,
+        expected=interval.expected if isinstance(interval, ClosedInterval) else ledger.intervals.expected,
+        answered=interval.answered,
+    )
+    if isinstance(interval, ClosedInterval):
+        info.closed_at = interval.closed_at
+        info.missed = interval.missed
+        info.excused = interval.excused
+        info.excuse = interval.excuse
+    return info

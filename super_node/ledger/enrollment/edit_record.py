@@ -1,0 +1,16 @@
+"""The record of a value that was set in a browser form. edits.py stores it, and the lists return it."""
+
+from __future__ import annotations
+
+import msgspec
+
+from super_node.ledger.field_types import Time
+
+
+class Edit(msgspec.Struct, frozen=True, gc=False):
+    """Who set a field in a browser, and when. former: the names or owner ids that older files may have."""
+
+    field: str
+    user: str
+    at: Time
+    former: tuple[str, ...] = ()

@@ -100,8 +100,10 @@ class Projection:
 
     def write(self) -> float:
         """Write all rows to MongoDB, and return this process's CPU time for that."""
+        feed = import_module("super_node.fleet.projector_feed")
+        next_batch = getattr(feed, "next_batch", None) or type(self._ledger).pull  # a method up to 0.11.0
         began = time.process_time()
-        while batch := self._ledger.pull(import_module("super_node.fleet.projector_feed").ROWS_PER_BATCH):
+        while batch := next_batch(self._ledger, feed.ROWS_PER_BATCH):
             self._batches.put(batch)
             self._fleet.apply(["~PROJECTED", self._written.get(timeout=120)])
         return time.process_time() - began

@@ -146,8 +146,8 @@ def spans_of(document: Document, field: str = "spans") -> Spans:
 
 def reason_fields(outage: Outage) -> Document:
     """Return the fields that say why an outage happened."""
-    shown = outage.shown()
-    return {"code": shown["code"], "reason": shown["reason"], "reason_id": outage.reason}
+    span = outage.as_reply()
+    return {"code": span.code, "reason": span.reason, "reason_id": outage.reason}
 
 
 def summary_document(closed: ClosedInterval) -> Document:
@@ -194,7 +194,8 @@ def row_document(row: Row | Terms) -> tuple[str, Document]:
     if isinstance(row, Terms):
         check = row.check and _check_document(row.check)
         away = [
-            each.shown() | {"from": to_date(each.begins_at), "until": to_date(each.until)}
+            msgspec.to_builtins(each.as_reply())
+            | {"from": to_date(each.begins_at), "until": to_date(each.until)}
             for each in row.away
         ]
         return "terms", _document(row.node, Terms, row) | {"check": check, "away": away}

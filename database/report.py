@@ -24,9 +24,9 @@ from super_node.database.client import Connection, DatabaseConfigError, Document
 from super_node.database.documents import plain, spans_of, to_date, totals_of
 from super_node.database.faults import brief, fault_of
 from super_node.database.queries import Query, run_together
-from super_node.ledger.enrollment.tenure import ALWAYS, Tenure
+from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure
 from super_node.ledger.measurement.uptime import Totals, overlap_ms, percent, without
-from super_node.ledger.points.claims import payment_state
+from super_node.ledger.points.claims import claim_state
 from super_node.runtime.program import PROGRAM
 from super_node.settings import DatabaseSettings, redact_uri
 
@@ -58,7 +58,7 @@ class ReportError(Exception):
     """There is no report: MongoDB is away, or has what contradicts itself. The text says which."""
 
 
-class AwayError(ReportError):
+class DatabaseUnreachableError(ReportError):
     """MongoDB does not answer. The text has its address, which is not for everybody."""
 
     public = "MongoDB does not respond"
@@ -68,7 +68,7 @@ class DisabledError(ReportError):
     """The cluster runs without MongoDB."""
 
 
-class RefusalError(AwayError):
+class RefusalError(DatabaseUnreachableError):
     """MongoDB does not let this client read."""
 
     public = f"MongoDB rejects this node: `{PROGRAM} rewards` shows the operator why"
@@ -179,7 +179,7 @@ class Records:
         self._cluster_name, self._cluster_id = cluster_name, cluster_id
         self._connection = Connection(settings.uri, lambda: new_client(settings.uri))
         self._lock = threading.Lock()
-        self._away_until, self._problem = 0.0, AwayError()
+        self._away_until, self._problem = 0.0, DatabaseUnreachableError()
 
     def close(self) -> None:
         """End the connections."""
@@ -309,7 +309,7 @@ class Records:
             paid_at = marks.get(each["_id"]["claim"], payout.get("paid_at"))
             undone_at = payout.get("undone_at")
             is_tracked = each.pop("owner", None) is not None or each["payout"]
-            state = payment_state(each["amount"], plain(paid_at), plain(undone_at)) if is_tracked else None
+            state = claim_state(each["amount"], plain(paid_at), plain(undone_at)) if is_tracked else None
             each |= {"paid_at": paid_at, "undone_at": undone_at, "state": state}
 
     def turns(self, name: str, before: int, count: int, tenure: Tenure = ALWAYS) -> list[Document]:
@@ -399,7 +399,7 @@ class Records:
             if fault.state == "refused":
                 self._problem = RefusalError(f"{who} {fault.what} – {fault.cure}")
             else:
-                self._problem = AwayError(f"{who} does not respond: {brief(problem)}")
+                self._problem = DatabaseUnreachableError(f"{who} does not respond: {brief(problem)}")
             self._away_until = time.monotonic() + AWAY_S
             raise copy(self._problem) from problem
         self._check_owner(checkpoints)

@@ -9,7 +9,7 @@ import pytest
 
 from super_node.commands import RefusedError
 from super_node.ledger.field_types import DAY_MS
-from super_node.pay.books import read_payments
+from super_node.operations.payouts.old_books import read_payments
 from tests.support.local_network import LocalNetwork, local_network
 
 

@@ -36,17 +36,18 @@ from super_node.database.writer import LedgerWriter
 from super_node.fleet.calendar import period_at
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.money import journal
-from super_node.ledger.money.bank_commands import BankLine
-from super_node.ledger.money.book_commands import Recipient
+from super_node.ledger.money.bank_lines import BankLine
+from super_node.ledger.money.book_replies import Recipient
 from super_node.ledger.money.payments import BackPay, Page, Share
-from super_node.ledger.money.period_commands import Planned
+from super_node.ledger.money.period_commands import PlannedPeriod
 from super_node.ledger.money.plans import PlanFile
 from super_node.ledger.outbox import DayRow
 from super_node.machine import sessions
+from super_node.operations.payouts.lookups import list_periods
 from super_node.pay import record
 from super_node.pay.compute import Payee, Result, compute
 from super_node.pay.plan import Plan
-from super_node.pay.reading import list_periods
+from super_node.pay.record import PeriodInfo
 from super_node.raft import RaftNode
 from super_node.runtime.program import ROOT
 from super_node.runtime.rules import Rules
@@ -274,10 +275,10 @@ def nodes(tmp_path_factory: pytest.TempPathFactory, server: Any) -> Iterator[Nod
         payouts={"currency": "EUR", "pool": 100},
         web={"public": True},
     )
-    first: list[Planned] = []
+    first: list[PlannedPeriod] = []
 
-    def with_short_first_period(at_ms: int, *calendar: Any) -> Planned:
-        first[:] = first or [Planned("2026-01", at_ms + 500, "UTC", 500)]
+    def with_short_first_period(at_ms: int, *calendar: Any) -> PlannedPeriod:
+        first[:] = first or [PlannedPeriod("2026-01", at_ms + 500, "UTC", 500)]
         return first[0] if at_ms < first[0].until else period_at(at_ms, *calendar)
 
     try:
@@ -323,7 +324,7 @@ def recorded_payout(node: RaftNode) -> list[str]:
     back_pay = BackPay(period="2026-01", follower="w", owner="a", paid="0", due="1", amount="1")
     result = compute(PLAN, 1, [share], {"a": Payee("a", "Ann", ACCOUNT, 1)}, [back_pay])
     period = list_periods(WorkerAsker(node.submit))[-1]
-    sha256 = record.sha256_of(record.encode("p", period.info, PLAN, result))
+    sha256 = record.sha256_of(record.encode("p", PeriodInfo.of(period), PLAN, result))
     return [
         f"OWNER SET a ACCOUNT {ACCOUNT} TOWN Bonn COUNTRY DE",
         SET_PLAN,

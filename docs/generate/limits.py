@@ -22,7 +22,6 @@ from super_node.clients import (
     tracking,
     transactions,
 )
-from super_node.database import later
 from super_node.database import xlsx as workbook
 from super_node.fleet import calendar
 from super_node.ledger import arguments, outbox, times
@@ -37,26 +36,27 @@ from super_node.ledger.enrollment import (
     services,
     terms,
 )
+from super_node.ledger.enrollment.account_syntax import MAX_EMAIL_BYTES
 from super_node.ledger.enrollment.logins import PROPOSAL_MS
 from super_node.ledger.measurement import (
     away,
     check_options,
     check_parser,
     check_types,
-    excuse_commands,
     intervals,
     pushes,
     uptime,
     why,
     windows,
 )
-from super_node.ledger.money import book_commands, corrections, periods, plan_commands, plans
+from super_node.ledger.money import book_commands, corrections, excuse_commands, periods, plan_commands, plans
 from super_node.ledger.notification import announcement_commands, announcements, notice_commands, notices
 from super_node.machine import logins, scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier
 from super_node.operations import effects
 from super_node.pay import bank_archives, bank_replies, paypal, safe, sepa
 from super_node.raft.worker import admin, forwarding, relay
+from super_node.restore.from_mongodb import reading
 from super_node.security import pem, rights
 from super_node.security import users as users_file
 from super_node.settings import files
@@ -135,12 +135,12 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Weight", services.MAX_WEIGHT, _REJECTED),
         (
             "Points of one turn",
-            terms.MOST_POINTS,
+            terms.MAX_POINTS,
             "The turn's reward or penalty is capped. Pay by time still uses the whole weight",
         ),
         ("Points of one adjustment", f"±{arguments.MAX_ADJUSTMENT:,}", _REJECTED),
         ("Transfers of one follower", roster.MAX_TRANSFERS, "Rejected. Enroll the service under a new id"),
-        ("A follower's own windows, in the current budget period and later", away.MOST_ANNOUNCED, _REJECTED),
+        ("A follower's own windows, in the current budget period and later", away.MAX_ANNOUNCED, _REJECTED),
         (
             f"""Windows for a group or for all, including those that ended in the last
             {_time(windows.KEPT_MS / 1000)}""",
@@ -182,7 +182,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         ("Name of a follower, owner, account holder or group", _size(arguments.MAX_NAME_BYTES), _REJECTED),
         ("Reason", _size(arguments.MAX_REASON_BYTES), _REJECTED),
-        ("An owner's email address", _size(owner_commands.MAX_EMAIL_BYTES), _REJECTED),
+        ("An owner's email address", _size(MAX_EMAIL_BYTES), _REJECTED),
         ("`address` of `FOLLOWER JOIN`", _size(arguments.MAX_ADDRESS_BYTES), _REJECTED),
         ("`data` of `FOLLOWER REPORT`", _size(arguments.MAX_DATA_BYTES), _REJECTED),
     ],
@@ -228,7 +228,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         (
             "Turns of each follower that `restore` recovers from MongoDB",
-            _shared(followers.KEPT_OUTCOMES, later.MOST_OUTCOMES, 1),
+            _shared(followers.KEPT_OUTCOMES, reading.MOST_OUTCOMES, 1),
             "Earlier turns are not recovered",
         ),
         (
@@ -255,7 +255,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         (
             "Notices",
-            notices.MOST_NOTICES,
+            notices.MAX_NOTICES,
             "The ledger drops the oldest. If `notify` had not read them, it alerts the operator",
         ),
     ],
@@ -325,13 +325,13 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Transfers in a bank's zip archive", f"{bank_archives.MOST_REPORTS:,}", _REJECTED),
     ],
     "Notifications": [
-        ("Followers with a `FOLLOWER NOTIFY` address", notice_commands.MOST_ADDRESSES, _REJECTED),
-        ("Length of that address", f"{notice_commands.LONGEST_ADDRESS:,} characters", _REJECTED),
+        ("Followers with a `FOLLOWER NOTIFY` address", notice_commands.MAX_ADDRESSES, _REJECTED),
+        ("Length of that address", f"{notice_commands.MAX_ADDRESS_LENGTH:,} characters", _REJECTED),
         ("Events or followers in one message", messages.LISTED, "The message counts the others"),
         ("Messages in flight to chats and webhooks", notifier.MOST_IN_FLIGHT, "Further messages wait"),
         ("Connections to one mail server", mail_servers.CONNECTIONS, "Further messages wait"),
-        ("Marks of `NOTICE MARK`", notice_commands.MOST_MARKS, _REJECTED),
-        ("Size of a mark", _size(notice_commands.LONGEST_MARK), _REJECTED),
+        ("Marks of `NOTICE MARK`", notice_commands.MAX_MARKS, _REJECTED),
+        ("Size of a mark", _size(notice_commands.MAX_MARK_BYTES), _REJECTED),
     ],
     "Commands": [
         (
@@ -472,14 +472,14 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Length of a session", _time(logins.SESSION_S), "Log in again"),
         (
             "Unused links of a user",
-            f"{logins.MOST_LINKS} mailed, and as many created",
+            f"{logins.MAX_LINKS} mailed, and as many created",
             "The oldest stops working",
         ),
-        ("Sessions of a user", logins.MOST_SESSIONS, "The oldest ends"),
-        (f"Mailed links for a user in {_time(logins.LINK_S)}", logins.MOST_MAILS, "No mail is sent"),
+        ("Sessions of a user", logins.MAX_SESSIONS, "The oldest ends"),
+        (f"Mailed links for a user in {_time(logins.LINK_S)}", logins.MAX_MAILS, "No mail is sent"),
         (
             "Invitations that wait for a second user",
-            f"{logins.MOST_PROPOSALS}, for {_time(PROPOSAL_MS // 1000)} each",
+            f"{logins.MAX_PROPOSALS}, for {_time(PROPOSAL_MS // 1000)} each",
             "The form is refused; the invitation expires",
         ),
         (
@@ -494,7 +494,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "Status 429",
         ),
         ("Forms of a user in a minute on one node", gate.FORMS_A_MINUTE, "Status 429"),
-        ("Completed forms that are remembered for a user", logins.MOST_FORMS, "The oldest is forgotten"),
+        ("Completed forms that are remembered for a user", logins.MAX_FORMS, "The oldest is forgotten"),
     ],
     "HTTP": [
         (

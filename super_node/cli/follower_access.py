@@ -24,7 +24,7 @@ from msgspec.structs import replace
 
 from super_node.cli.certs import follower_user
 from super_node.cli.options import add_config, add_json, command_line
-from super_node.cli.output import failed, print_json, printable
+from super_node.cli.output import failed, print_json
 from super_node.commands import RefusedError
 from super_node.follower.access_file import Access, file_name, to_text
 from super_node.ledger.arguments import outside_id
@@ -32,7 +32,7 @@ from super_node.operations.settings import in_force
 from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError
 from super_node.remote.link import REPLY_TIMEOUT_S, Link, client_address, client_settings, error_text, fields
 from super_node.runtime.asking import TRY_AGAIN, is_unknown_command
-from super_node.runtime.formatting import counted, shown_address
+from super_node.runtime.formatting import counted, printable, shown_address
 from super_node.runtime.program import PROGRAM
 from super_node.security.pem import for_openssl, read_certificates
 from super_node.security.users import hash_of

@@ -8,8 +8,8 @@ import sys
 
 from super_node.cli.options import Between, add_config, add_json, command_line
 from super_node.cli.output import failed, print_json
-from super_node.ledger.enrollment.logins import OPERATOR
-from super_node.machine.logins import LINK_S, LONGEST_LINK_S
+from super_node.ledger.enrollment.logins import LoginRole
+from super_node.machine.logins import LINK_S, MAX_LINK_S
 from super_node.operations import people
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.settings import in_force
@@ -34,11 +34,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     who = parser.add_mutually_exclusive_group(required=True)
     who.add_argument("user", nargs="?", metavar="USER", help="the user's name")
     who.add_argument("--owner", help="the name or id of an owner, whose user is created if necessary")
-    parser.add_argument("--role", choices=[*people.STAFF_RULES], help="create USER with this role")
+    parser.add_argument(
+        "--role", choices=[str(role) for role in people.STAFF_RULES], help="create USER with this role"
+    )
     parser.add_argument("--email", metavar="ADDRESS", help="let USER request further links by mail")
     parser.add_argument(
         "--valid",
-        type=Between(1, LONGEST_LINK_S, "s"),
+        type=Between(1, MAX_LINK_S, "s"),
         default=LINK_S,
         metavar="DURATION",
         help="how long the link is valid, up to 24h (default: 10m)",
@@ -81,7 +83,7 @@ def _user(cluster: Asker, settings: Settings, options: argparse.Namespace) -> st
     if not role and not people.has_user(cluster, user):
         if settings.security.users_file or settings.security.login.user:
             raise ClusterError(f"there is no user {user}: add --role to create one, or use --owner")
-        role = OPERATOR
+        role = LoginRole.OPERATOR
         print(
             f"Creating the operator {user}, who may change everything. For an owner, use --owner.",
             file=sys.stderr,

@@ -13,12 +13,12 @@ from typing import Any
 
 from super_node.cli.options import Between, add_config
 from super_node.cli.output import failed
+from super_node.ledger.notification.notice_replies import NotifiedFollower
 from super_node.notify.addresses import OPERATOR, Addresses, check_mail_server
 from super_node.notify.daemon import RETRY_S, AddressFile, FollowedSettings, serve
 from super_node.notify.delivery import AddressError, Message, send
 from super_node.notify.mail import Connections
 from super_node.notify.marks import LEASE_S, LeaseLost, Marks, converted, pages
-from super_node.notify.messages import FollowerState
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
 from super_node.operations.sender import CANNOT_SEND, EMBEDDED
 from super_node.operations.settings import read_shared
@@ -160,5 +160,6 @@ def _address_in_cluster(settings: Settings, follower: str) -> str | None:
             return converted(cluster.ask("NOTICE", *words), kind)
 
         return next(
-            (each.address for each in pages(read, FollowerState, "FOLLOWERS") if each.name == follower), None
+            (each.address for each in pages(read, NotifiedFollower, "FOLLOWERS") if each.name == follower),
+            None,
         )

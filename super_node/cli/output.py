@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import signal
 import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -14,19 +13,18 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from super_node.cli.streams import json_for
+from super_node.runtime.formatting import printable
 from super_node.runtime.program import PROGRAM
+from super_node.runtime.progress import Advance, Stage
 
 # The functions import rich themselves: it loads slowly, and JSON and most tables can do without.
 if TYPE_CHECKING:
     from rich.console import Console, Group
 
-Stage = Callable[[str, int | None], None]  # what is being done now; how much there is, None: nobody knows
-Advance = Callable[[int], None]  # so much more is done
 StyledLines = Sequence[tuple[str, str]]  # texts, each with one of rich's styles
 
 _PIPE_WIDTH = 160
 _WIDEST_COLUMN = 40  # a longer cell shifts the rest of its own line only
-_CONTROLS = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff]")
 
 
 def print_json(value: Any) -> None:
@@ -71,11 +69,6 @@ def print_styled(lines: StyledLines) -> None:
         console().print(styled(lines))
     else:
         sys.stdout.writelines(f"{printable(line)}\n" for text, _ in lines for line in text.split("\n"))
-
-
-def printable(text: str) -> str:
-    """Return a user's text with escapes for the characters that control a terminal or reorder a line."""
-    return _CONTROLS.sub(lambda found: ascii(found[0])[1:-1], text)
 
 
 def table_lines(
@@ -164,18 +157,6 @@ def step_bar() -> Iterator[Callable[[str, int, int], None]]:
 def tell_step(what: str) -> None:
     """A line on standard error for a step that is done."""
     print(f"✓ {what}", file=sys.stderr, flush=True)
-
-
-class DoneSoFar:
-    """Moves a bar for work that reports how much is done so far, not how much more."""
-
-    def __init__(self, advance: Advance) -> None:
-        self._advance = advance
-        self.done = 0
-
-    def __call__(self, done: int, _total: int) -> None:
-        self._advance(done - self.done)
-        self.done = done
 
 
 @contextlib.contextmanager

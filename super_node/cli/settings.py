@@ -8,16 +8,17 @@ import sys
 from typing import Any
 
 from super_node.cli.options import add_config, add_json
-from super_node.cli.output import ask_yes_or_no, failed, is_interactive, print_json, print_table, printable
+from super_node.cli.output import ask_yes_or_no, failed, is_interactive, print_json, print_table
 from super_node.cli.payouts.common import RETRY_S, warn
 from super_node.database.documents import to_date
 from super_node.ledger.money.plans import CONFIG_USER
 from super_node.ledger.settings import FROM_SET, is_hidden
+from super_node.ledger.settings_replies import SettingRow
 from super_node.operations import settings as shared
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker, ClusterError
-from super_node.runtime.formatting import utc_minute
+from super_node.runtime.formatting import printable, utc_minute
 from super_node.settings import ConfigError, Settings
 from super_node.settings.shared import SHARED_KEYS, require_shared, to_json, typed_value
 
@@ -90,7 +91,7 @@ def _text(value: Any) -> str:
     return value if isinstance(value, str) else to_json(value)
 
 
-def _origin(row: shared.Row) -> str:
+def _origin(row: SettingRow) -> str:
     if row.at is None:
         return row.source
     user = "" if row.user == CONFIG_USER else f" by {row.user}"

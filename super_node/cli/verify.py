@@ -6,11 +6,12 @@ import argparse
 from contextlib import suppress
 from pathlib import Path
 
-from super_node.cli.backup import verify as stored_data
+from super_node.cli.backup import verify_data
 from super_node.cli.options import add_json
-from super_node.cli.output import failed, printable
+from super_node.cli.output import failed
 from super_node.cli.payouts import verify as payout_record
 from super_node.raft.storage.snapshot_format import MAGIC
+from super_node.runtime.formatting import printable
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -41,7 +42,7 @@ def run(options: argparse.Namespace) -> int:
     head = _head(path)
     if options.sha256 is not None or (_may_be_record(path) if head is None else payout_record.is_json(head)):
         return payout_record.run(path, options.sha256, as_json=options.json)
-    exit_code = stored_data.run(path, as_json=options.json)
+    exit_code = verify_data.run(path, as_json=options.json)
     if head and not MAGIC.startswith(head[: len(MAGIC)]):
         return failed("verify", printable(f"{path}: is neither a backup nor a payout's record, a JSON file"))
     return exit_code

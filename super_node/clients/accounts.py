@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.ledger.enrollment.owner_commands import ETHEREUM, IBAN, OTHER
+from super_node.ledger.enrollment.account_syntax import ETHEREUM, IBAN, OTHER
 
 _CHECK = "compare it with the owner's own record"
 

@@ -26,7 +26,7 @@ from super_node.commands import (
     lookup,
 )
 from super_node.ledger.money.payments import ROWS_A_PAGE
-from super_node.ledger.money.periods import MOST_LISTED
+from super_node.ledger.money.periods import MAX_LISTED
 from super_node.ledger.notification.notice_commands import FOLLOWERS_A_PAGE, MARKS_A_PAGE, NOTICES_A_PAGE
 from super_node.ledger.points.own_claims import CLAIMS_A_PAGE
 from super_node.ledger.points.payouts import PIECE
@@ -214,7 +214,7 @@ COSTS: dict[bytes, Callable[[_Data, Words], float]] = {
     b"REWARD PAYOUT": lambda data, _: 10 * data.followers(PIECE),
     b"REWARD UNDO": lambda data, _: 10 * data.followers(PIECE),
     b"REWARD PAYOUTS": lambda data, words: (
-        30 * data.rows(len(data.ledger.payouts), 1 if words[2:] else MOST_LISTED)
+        30 * data.rows(len(data.ledger.payouts), 1 if words[2:] else MAX_LISTED)
     ),
     b"REWARD UNPAID": lambda data, _: (
         3 * data.rows(len(data.ledger.own_claims.waiting_after(None, CLAIMS_A_PAGE)), CLAIMS_A_PAGE)

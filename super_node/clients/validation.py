@@ -14,7 +14,9 @@ from super_node.clients import accounts
 from super_node.clients.connection import Connection
 from super_node.commands import COMMANDS, Command, Error, Reach, RefusedError, Words, lookup
 from super_node.ledger import arguments
-from super_node.ledger.enrollment import owner_commands, roster
+from super_node.ledger.enrollment import roster
+from super_node.ledger.enrollment.account_syntax import OTHER, parse_account
+from super_node.ledger.enrollment.owner_fields import PAYEE_FIELDS, OwnerField, parse_details
 from super_node.ledger.measurement import windows
 from super_node.ledger.measurement.check_parser import MOST_WORDS_8, SCHEMES_9, parse_check, parse_check_8
 from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
@@ -83,7 +85,7 @@ def _follower_set(connection: Connection, words: Words) -> Error | None:
     has_paths = not {b"JSON", b"FRESH", b"AGE"}.isdisjoint(map(bytes.upper, words))
     if not has_paths and connection.server.backend.known_rules() >= Rules.TLS_TEXT:
         return None
-    settings = roster.split_settings(words)
+    settings = roster.parse_settings(words[3:])
     has_url = settings.check and b"/" in settings.check[0]
     return _unusable(connection, settings.parse_check()[0]) if has_url else None
 
@@ -106,19 +108,19 @@ def _unusable(connection: Connection, check: Check) -> Error | None:
 
 
 def _owner_set(connection: Connection, words: Words) -> Error | None:
-    fields = owner_commands.parse_fields(words)
-    has_details = not fields.keys().isdisjoint(owner_commands.PAYEE_FIELDS)
+    fields = parse_details(words[3:])
+    has_details = not fields.keys().isdisjoint(PAYEE_FIELDS)
     if has_details and connection.server.backend.known_rules() < Rules.PAYEE_DETAILS:
         return _NO_PAYEE_DETAILS
-    return _account(connection, fields.get("account", ""))
+    return _account(connection, fields.get(OwnerField.ACCOUNT, ""))
 
 
 def _request_account(connection: Connection, words: Words) -> Error | None:
-    return _account(connection, owner_commands.parse_account(words[4]))
+    return _account(connection, parse_account(words[4]))
 
 
 def _account(connection: Connection, account: str) -> Error | None:
-    is_other = account.startswith(owner_commands.OTHER)
+    is_other = account.startswith(OTHER)
     if is_other and connection.server.backend.known_rules() < Rules.OTHER_ACCOUNTS:
         return Error("ERR an account with other: requires release 0.11.0 on every node: upgrade the nodes")
     return _checksum(account)
@@ -133,7 +135,7 @@ def _checksum(account: str) -> Error | None:
 
 
 def _fleet_announce(_connection: Connection, words: Words) -> Error | None:
-    zone = windows.parse_options(words).get("weekly", b"UTC").decode()
+    zone = windows.parse_window_options(words[6:]).get("weekly", b"UTC").decode()
     try:
         zone_named(zone)
     except ValueError as error:

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from super_node.demo.fleet import DISPUTED
-from super_node.ledger.enrollment.logins import OPERATOR, OWNER, TREASURER
-from super_node.machine.logins import LONGEST_LINK_S
+from super_node.ledger.enrollment.logins import LoginRole
+from super_node.machine.logins import MAX_LINK_S
 from super_node.operations import people
 from super_node.runtime.asking import Asker, ClusterError
 
 _TASKS = {
-    OPERATOR: "decide the dispute, edit the fleet, invite people",
-    TREASURER: "review the closed period, download its SEPA file",
-    OWNER: f"see the services, the pay and the dispute of {DISPUTED.owner.name}",
+    LoginRole.OPERATOR: "decide the dispute, edit the fleet, invite people",
+    LoginRole.TREASURER: "review the closed period, download its SEPA file",
+    LoginRole.OWNER: f"see the services, the pay and the dispute of {DISPUTED.owner.name}",
 }
 
 
@@ -21,10 +21,10 @@ def login_lines(cluster: Asker, site: str, command: str) -> list[str]:
     command: `login-link` as the user would type it. A link has its own line, which makes it easy to copy."""
     lines = [
         "A browser holds one login at a time: open a second role in a private window.",
-        f"For a new link (also with {TREASURER}, or --owner {DISPUTED.owner.id}):",
-        f"    {command} {OPERATOR}",
+        f"For a new link (also with {LoginRole.TREASURER}, or --owner {DISPUTED.owner.id}):",
+        f"    {command} {LoginRole.OPERATOR}",
         "",
-        f"Log in. Each link works once, within {LONGEST_LINK_S // 3600} hours.",
+        f"Log in. Each link works once, within {MAX_LINK_S // 3600} hours.",
         "",
     ]
     for role, task in _TASKS.items():
@@ -34,9 +34,9 @@ def login_lines(cluster: Asker, site: str, command: str) -> list[str]:
 
 def _link(cluster: Asker, site: str, role: str) -> str:
     try:
-        user = people.add_owner(cluster, DISPUTED.owner.id) if role == OWNER else role
-        if role != OWNER:
+        user = people.add_owner(cluster, DISPUTED.owner.id) if role == LoginRole.OWNER else role
+        if role != LoginRole.OWNER:
             people.add_staff(cluster, user, role)
-        return people.make_link(cluster, site, user, LONGEST_LINK_S)
+        return people.make_link(cluster, site, user, MAX_LINK_S)
     except ClusterError as error:  # in kept data, the user may be revoked
         return f"no link: {error}"

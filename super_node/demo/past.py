@@ -16,7 +16,6 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from super_node.cli.backup.restore import RestoreError, new_configuration, restore
 from super_node.commands import READ, Error, Words, lookup
 from super_node.demo.fleet import AWAY, DISPUTED, DOWN, PROBED, Service, fleet_file, is_unreachable
 from super_node.demo.plan import DemoError, services_address
@@ -24,13 +23,13 @@ from super_node.fleet.calendar import due_plan, period_at
 from super_node.fleet.intervals import policy
 from super_node.fleet.shared_settings import due_update, settings_file
 from super_node.ledger.arguments import member_name
-from super_node.ledger.enrollment.logins import OPERATOR, OWNER_PREFIX
+from super_node.ledger.enrollment.logins import OWNER_PREFIX, LoginRole
 from super_node.ledger.enrollment.terms import AwayRules
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.findings import Fault, Findings, Saw, pack
 from super_node.ledger.money.period_commands import due_closing
-from super_node.ledger.points.rewards import FOUND, next_system_command
 from super_node.ledger.state import ADMIN, OWNER
+from super_node.ledger.turns.interval_commands import FOUND, next_system_command
 from super_node.machine.machine import Machine
 from super_node.operations.announcements import post_announcement
 from super_node.operations.fleet.apply import apply_sheet
@@ -39,6 +38,9 @@ from super_node.operations.requests import dispute
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.restore.directories import new_configuration
+from super_node.restore.errors import RestoreError
+from super_node.restore.new_cluster import restore
 from super_node.runtime.asking import ClusterError, cluster_error
 from super_node.runtime.rules import NEWEST
 from super_node.runtime.zones import zone_named
@@ -61,7 +63,7 @@ class LocalCluster:
 
     def __init__(self, name: str, at_ms: int) -> None:
         self.machine, self.at_ms = Machine(name), at_ms
-        self.actor = OPERATOR, ADMIN
+        self.actor: tuple[str, str] = LoginRole.OPERATOR, ADMIN
 
     def ask(self, *command: str | bytes) -> Any:
         """Return the reply to a command, which may be an internal one. Raises ClusterError."""
@@ -130,7 +132,7 @@ def simulate(settings: Settings, relays: Sequence[Service], now_ms: int) -> Loca
         leader.enroll(relays[_MOST_RELAYS:])
     cluster.actor = OWNER_PREFIX + DISPUTED.owner.id, OWNER + DISPUTED.owner.id
     dispute(cluster, "town-hall-mast", DISPUTED.id, disputed.begins_at, disputed.until, _NOTE)
-    cluster.actor = OPERATOR, ADMIN
+    cluster.actor = LoginRole.OPERATOR, ADMIN
     return cluster
 
 

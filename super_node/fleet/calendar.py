@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from super_node.commands import Words
-from super_node.ledger.money.period_commands import Planned
+from super_node.ledger.money.period_commands import PlannedPeriod
 from super_node.ledger.money.periods import Periods
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
@@ -25,7 +25,7 @@ def due_plan(
 
     afresh: replace the running period instead of continuing it."""
     number, unit, zone = periods.number_at(now_ms), settings.period, zone_named(settings.timezone)
-    known = [Planned.of(each) for each in periods.in_order[number:]]
+    known = [PlannedPeriod.of(each) for each in periods.in_order[number:]]
     planned = [_continued(known[0], now_ms, unit, zone)] if known and not afresh else []
     taken = {each.name for each in periods.in_order[: number + len(planned)]}
     while len(planned) < max(PLANNED, len(known)):
@@ -35,7 +35,7 @@ def due_plan(
     return None if planned == known else [b"~PERIODS", b"%d" % number, msgspec.json.encode(planned)]
 
 
-def _continued(running: Planned, now_ms: int, unit: str, zone: ZoneInfo) -> Planned:
+def _continued(running: PlannedPeriod, now_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
     """Return the running period under settings that may have changed.
 
     It ends at its own end or at the calendar's next boundary, whichever comes first. If the calendar has the
@@ -52,14 +52,14 @@ def _unused(name: str, taken: Collection[str]) -> str:
     return name if name not in taken else next(each for n in count(2) if (each := f"{name}.{n}") not in taken)
 
 
-def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> Planned:
+def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
     """Return the calendar month, ISO week or day that contains a moment."""
     day = datetime.fromtimestamp(at_ms // 1000, UTC).astimezone(zone).date()
     while True:
         name, first, following = _days(day, unit)
         until = _midnight(following, zone)
         if at_ms < until:  # not so while clocks that were set back show the previous day again
-            return Planned(name, until, zone.key, until - _midnight(first, zone))
+            return PlannedPeriod(name, until, zone.key, until - _midnight(first, zone))
         day = following
 
 

@@ -5,8 +5,8 @@ ledger only once that entry is applied. From then on one such entry is in flight
 commands run between the batches of a large interval. An interval that a former leader opened stays open until
 it is due, and then for a bounded time until the nodes' findings decide its turns.
 
-ledger/points/rewards.py decides from the applied state what to propose. The monotonic clock decides when,
-so an interval keeps its length even if log time jumps.
+ledger/turns/interval_commands.py decides from the applied state what to propose. The monotonic clock
+decides when, so an interval keeps its length even if log time jumps.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from super_node.ledger.enrollment.terms import AwayRules
 from super_node.ledger.measurement.intervals import MOST_TURNS, OpenInterval
 from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.points.policy import Policy
-from super_node.ledger.points.rewards import FOUND, next_system_command
+from super_node.ledger.turns.interval_commands import FOUND, next_system_command
 from super_node.raft.core.configuration import Server
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.rules import Rules

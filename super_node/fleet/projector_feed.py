@@ -6,8 +6,9 @@ import math
 import threading
 from collections.abc import Callable
 
-from super_node.ledger.notification.notices import Lease
+from super_node.ledger.notification.leases import Lease
 from super_node.ledger.outbox import Pause, ProjectionBatch
+from super_node.ledger.projection import next_batch, rewrite_batch
 from super_node.ledger.state import Ledger
 
 ROWS_PER_BATCH = 2400  # what the worker copies per iteration: the rows of about 1,000 turns
@@ -92,7 +93,10 @@ class ProjectorFeed:
             if report is not None:
                 self._acknowledged = report
             if self._wanted and self._batch is None and self._projected >= self._acknowledged:
-                self._batch = ledger.pull(ROWS_PER_BATCH, self._begin)
+                if self._begin is None:
+                    self._batch = next_batch(ledger, ROWS_PER_BATCH)
+                else:
+                    self._batch = rewrite_batch(ledger, ROWS_PER_BATCH, self._begin)
                 if self._batch is not None:
                     self._changed.notify_all()
             return report

@@ -18,7 +18,7 @@ from super_node.checks.rounds import MOST_TRIALS, Tester, Trial, Tried
 from super_node.clients.request import NEVER, Request
 from super_node.commands import ANY, NODE, Error, RefusedError, Reply, Words, command
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.roster import split_settings
+from super_node.ledger.enrollment.roster import parse_settings
 from super_node.ledger.enrollment.services import checked_id
 from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import parse_check
@@ -148,7 +148,7 @@ class Trials:
 
     def _draft_of(self, words: Words) -> tuple[str, Check]:
         """Return what _check_of does, for FLEET TESTALL. Raises RefusedError."""
-        name, settings = checked_id(words[2]), split_settings(words)
+        name, settings = checked_id(words[2]), parse_settings(words[3:])
         if settings.options.keys() - {"keepsecrets"}:
             raise RefusedError("ERR invalid option: use KEEPSECRETS or CHECK")
         if not settings.check:

@@ -25,13 +25,15 @@ rules version, and is then left out under older rules: see versioned.py.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from enum import Enum
-from functools import cached_property
+from functools import cache, cached_property
 from inspect import Parameter, signature
 from typing import Annotated, Any, NamedTuple, TypeVar, get_args, get_origin
 
 import msgspec
+from msgspec import UNSET
+from msgspec.structs import astuple
 
 from super_node.commands import ANY, Kind, Reply, Words, command, name_in
 from super_node.ledger import arguments, versioned
@@ -191,13 +193,13 @@ def as_reply(value: Any) -> Any:
     if type(value) in _PLAIN_TYPES:
         return value
     if isinstance(value, msgspec.Struct):
-        field_values = msgspec.structs.astuple(value)
-        if value.__struct_config__.array_like:
-            return as_reply(field_values)
-        fields = zip(value.__struct_encode_fields__, field_values, strict=True)
-        return {name: as_reply(field) for name, field in fields if field is not msgspec.UNSET}
-    if isinstance(value, list | tuple):
-        return [element if type(element) in _PLAIN_TYPES else as_reply(element) for element in value]
+        elements = _as_array(astuple(value))
+        if _is_array_like(type(value)):
+            return elements
+        fields = zip(value.__struct_encode_fields__, elements, strict=True)
+        return {name: field for name, field in fields if field is not UNSET}
+    if isinstance(value, (list, tuple)):
+        return _as_array(value)
     if isinstance(value, dict):
         return {as_reply(key): as_reply(element) for key, element in value.items()}
     if isinstance(value, Enum):
@@ -205,3 +207,12 @@ def as_reply(value: Any) -> Any:
     if isinstance(value, bool):
         return int(value)
     return value
+
+
+def _as_array(values: Sequence[Any]) -> list[Any]:
+    return [value if type(value) in _PLAIN_TYPES else as_reply(value) for value in values]
+
+
+@cache
+def _is_array_like(struct: type[msgspec.Struct]) -> bool:
+    return struct.__struct_config__.array_like

@@ -10,7 +10,8 @@ from super_node.ledger import arguments
 from super_node.ledger.arguments import SecretHash
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import handler
-from super_node.ledger.node_invitations import LONGEST_S, MOST_INVITATIONS, NodeInvitation
+from super_node.ledger.node_invitations import MAX_INVITATIONS, MAX_VALID_S, NodeInvitation
+from super_node.ledger.notification.addressed import notify_staff
 from super_node.ledger.notification.notice_kinds import StaffNews
 from super_node.ledger.sites import parse_site, set_site
 from super_node.ledger.state import Context, Ledger
@@ -25,7 +26,7 @@ _command = partial(handler, rules=Rules.NODE_INVITATIONS)
 
 
 def _parse_validity(raw: bytes) -> int:
-    return arguments.duration(raw, "seconds", 1, LONGEST_S)
+    return arguments.duration(raw, "seconds", 1, MAX_VALID_S)
 
 
 ValidSeconds = Annotated[int, _parse_validity]
@@ -48,10 +49,10 @@ def invite(
     if key in invitations:
         return OK
 
-    if len(invitations) >= MOST_INVITATIONS:
+    if len(invitations) >= MAX_INVITATIONS:
         oldest = min(invitations, key=lambda other: (invitations[other].expires_at, other))
         if invitations[oldest].expires_at > context.at_ms:
-            raise RefusedError(f"ERR there are {MOST_INVITATIONS} tokens: wait until one has expired")
+            raise RefusedError(f"ERR there are {MAX_INVITATIONS} tokens: wait until one has expired")
         del invitations[oldest]
 
     expires_at = context.at_ms + 1000 * valid_s
@@ -91,7 +92,7 @@ def join(
     if not invitation.claim:
         invitation.claim = claim.decode()
         invitation.node_id = max([highest_id, *ledger.sites]) + 1
-        ledger.notify_staff(context.by(site), StaffNews.JOINED, str(invitation.node_id))
+        notify_staff(ledger, context.by(site), StaffNews.JOINED, str(invitation.node_id))
     set_site(ledger, context.by("(join)"), invitation.node_id, site)
     return invitation.node_id
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-LONGEST_S = 86_400
-MOST_INVITATIONS = 64
+MAX_VALID_S = 86_400
+MAX_INVITATIONS = 64
 
 
 class NodeInvitation(msgspec.Struct):

@@ -13,7 +13,7 @@ import msgspec
 
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.field_types import Time
-from super_node.ledger.money.plans import FROM_CONFIG, Plan, PlanFile
+from super_node.ledger.money.plans import Plan, PlanFile, PlanSource
 from super_node.runtime.rules import Rules
 
 APPROVAL = "payouts.approval"
@@ -32,7 +32,6 @@ PAYER_KEYS = tuple(
 SECRET_KEYS = ("notify.mail_server", "notify.alerts", "notify.heartbeat_url")
 FROM_SET = "settings set"  # a source, like those of a plan
 FROM_EXPORT = "export"  # likewise
-AUDITED = "settings"  # TRANSITIONAL
 HIDDEN = "***"
 REMOVED = ""  # in a file: the key had a value, and now has its default
 
@@ -97,7 +96,7 @@ class SharedSettings:
             if not is_hidden(key, value):
                 text = msgspec.json.encode(value).decode()
                 self.values[key] = Setting(text, source, entry.user, entry.at)
-                if source == FROM_CONFIG:
+                if source == PlanSource.CONFIG:
                     self.agreed[key] = text
 
 

@@ -13,7 +13,8 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import plan_commands
 from super_node.ledger.money.periods import unit_of
-from super_node.ledger.money.plans import CONFIG_USER, FROM_COMMAND, FROM_CONFIG, MAX_PLAN_BYTES, PlanFile
+from super_node.ledger.money.plans import CONFIG_USER, MAX_PLAN_BYTES, PlanFile, PlanSource
+from super_node.ledger.setting_changes import change_settings
 from super_node.ledger.settings import (
     APPROVAL,
     FROM_SET,
@@ -74,10 +75,10 @@ def apply_files(ledger: Ledger, context: Context, update: UpdateJson) -> Reply:
     settings.agreed = update.agreed
     settings.configured = update.configured
     settings.revision += 1
-    ledger.change_settings(context, update.values, FROM_CONFIG)
+    change_settings(ledger, context, update.values, PlanSource.CONFIG)
 
     if update.plan is not None:
-        source = FROM_CONFIG if update.plan.plan == update.configured.plan else FROM_COMMAND
+        source = PlanSource.CONFIG if update.plan.plan == update.configured.plan else PlanSource.COMMAND
         period = plan_commands.first_period(ledger, context.at_ms, update.plan.unit)
         plan_commands.add_change(
             ledger, context, period, _with_approval(ledger, context, update.plan), source
@@ -94,7 +95,7 @@ def _migrate(ledger: Ledger, context: Context) -> None:
     """Under older rules, a plan begins at a moment, and decides on approval."""
     running = ledger.plans.at(context.at_ms)
     if running and running.approval and APPROVAL not in ledger.settings.values:
-        ledger.change_settings(context.by(running.user), {APPROVAL: "true"}, running.source)
+        change_settings(ledger, context.by(running.user), {APPROVAL: "true"}, running.source)
     # After a restore from before the upgrade, settings from MongoDB show that these rules applied earlier.
     # A value only has its latest change, and the audit trail drops its oldest entries, so both are read.
     changed_at = [setting.at for setting in ledger.settings.values.values()]
@@ -127,9 +128,9 @@ def set_value(
         period = plan_commands.first_period(ledger, context.at_ms, file.unit)
         if file.plan:
             file = _with_approval(ledger, context, file)
-            plan_commands.replace_plan(ledger, context, period, file, [raw_changes])
+            plan_commands.replace_plan(ledger, context, period, file, raw_changes)
 
-    ledger.change_settings(context, {key: value}, FROM_SET)
+    change_settings(ledger, context, {key: value}, FROM_SET)
     return OK
 
 

@@ -20,7 +20,6 @@ from super_node.ledger.site_replies import SiteNames
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-AUDITED = "site"  # TRANSITIONAL
 MAX_SITE_CHARACTERS = 40
 _LINE_BREAK_OR_DIRECTION = re.compile(r"[\u2028-\u202e\u2066-\u2069]")
 

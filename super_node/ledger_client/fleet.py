@@ -5,8 +5,17 @@ from __future__ import annotations
 import builtins
 from collections.abc import Iterator, Sequence
 
+import msgspec
+
 from super_node.ledger.enrollment.fleet_replies import AuditTrailPage, FleetListPage, ListedFollower
 from super_node.ledger.measurement.uptime_replies import ListedWindow
+from super_node.ledger.money.correction_replies import (
+    CorrectionsPage,
+    ExcuseProgress,
+    FollowerCorrection,
+    PreviewedShares,
+)
+from super_node.ledger.money.corrections import Values
 from super_node.ledger.notification.announcements import Posts
 from super_node.ledger_client.section import CommandWords, Section, all_pages
 
@@ -19,6 +28,56 @@ def lease_command(run: str, length_ms: int) -> CommandWords:
 def apply_command(run: str, change: Sequence[str]) -> CommandWords:
     """Return FLEET APPLY around FOLLOWER SET, FOLLOWER RETIRE, OWNER SET or FLEET CORRECT."""
     return ("FLEET", "APPLY", run, *change)
+
+
+def excuse_command(
+    excuse_id: str,
+    begin: str,
+    until: str,
+    reason: str,
+    *,
+    follower: str | None = None,
+    group: str | None = None,
+) -> CommandWords:
+    """Return FLEET EXCUSE for a follower, a group, or else all followers."""
+    command = ["FLEET", "EXCUSE", excuse_id, begin, until, reason]
+    if follower is not None:
+        command += ["FOLLOWER", follower]
+    if group is not None:
+        command += ["GROUP", group]
+    return tuple(command)
+
+
+def correct_command(
+    correction_id: str,
+    follower: str,
+    period: str,
+    reason: str,
+    values: Values,
+    *,
+    begins_at: int = 0,
+    onward: bool = False,
+) -> CommandWords:
+    """Return FLEET CORRECT. begins_at: 0 for the period's start. onward: it also holds from then on."""
+    command = ["FLEET", "CORRECT", correction_id, follower, period, reason]
+    if begins_at:
+        command += ["FROM", str(begins_at)]
+    if values.weight is not None:
+        command += ["WEIGHT", str(values.weight)]
+    if values.group is not None:
+        command += ["GROUP", values.group]
+    if values.owner is not None:
+        command += ["OWNER", values.owner]
+    if values.enrolled:
+        command.append("ENROLLED")
+    if onward:
+        command.append("ONWARD")
+    return tuple(command)
+
+
+def withdraw_command(correction_id: str, follower: str, reason: str) -> CommandWords:
+    """Return FLEET WITHDRAW."""
+    return ("FLEET", "WITHDRAW", correction_id, follower, reason)
 
 
 class FleetCommands(Section):
@@ -88,6 +147,56 @@ class FleetCommands(Section):
     def windows(self) -> builtins.list[ListedWindow]:
         """Return the current and future windows."""
         return self._ask(list[ListedWindow], "FLEET", "WINDOWS")
+
+    def excuse(
+        self,
+        excuse_id: str,
+        begin: str,
+        until: str,
+        reason: str,
+        *,
+        follower: str | None = None,
+        group: str | None = None,
+    ) -> ExcuseProgress:
+        """Do the next piece of an excuse. Repeat the call until `done` equals `total`."""
+        return self._ask(
+            ExcuseProgress, *excuse_command(excuse_id, begin, until, reason, follower=follower, group=group)
+        )
+
+    def correct(
+        self,
+        correction_id: str,
+        follower: str,
+        period: str,
+        reason: str,
+        values: Values,
+        *,
+        begins_at: int = 0,
+        onward: bool = False,
+    ) -> None:
+        """Correct a follower in an unpaid period, once for each id."""
+        self._send(
+            *correct_command(
+                correction_id, follower, period, reason, values, begins_at=begins_at, onward=onward
+            )
+        )
+
+    def withdraw(self, correction_id: str, follower: str, reason: str) -> None:
+        """Withdraw a follower's correction or excuse."""
+        self._send(*withdraw_command(correction_id, follower, reason))
+
+    def corrections(self, cursor: int = 0) -> CorrectionsPage:
+        """Return a page of the corrections and excuses that no payout includes yet."""
+        return self._json(CorrectionsPage, "FLEET", "CORRECTIONS", cursor)
+
+    def all_corrections(self) -> Iterator[FollowerCorrection]:
+        """Yield the rows of all pages of `corrections`."""
+        for page in all_pages("FLEET CORRECTIONS", self.corrections):
+            yield from page.corrections
+
+    def preview(self, period: str, commands: Sequence[Sequence[str]]) -> PreviewedShares:
+        """Return a period's shares before and after these corrections, excuses or withdrawals."""
+        return self._json(PreviewedShares, "FLEET", "PREVIEW", period, msgspec.json.encode(commands).decode())
 
     def post(self, announcement_id: str, title: str, text: str) -> None:
         """Post an announcement, or correct the announcement with this id."""

@@ -10,7 +10,7 @@ import msgspec
 
 from super_node.ledger.money.payments import Page, Share, Sums
 from super_node.ledger.money.period_replies import ListedPeriod, PeriodsPage, SharesPage
-from super_node.ledger.money.periods import MOST_LISTED
+from super_node.ledger.money.periods import MAX_LISTED
 from super_node.ledger.money.plans import Plan
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client.section import Section, all_pages
@@ -34,7 +34,7 @@ class PeriodCommands(Section):
         page = self.list()
         periods = page.copy()
         with suppress(OldRulesError):  # a node of 0.9.0 has only the first page
-            while len(page) == MOST_LISTED:
+            while len(page) == MAX_LISTED:
                 page = self.before(page[-1].name)
                 periods += page
         return periods

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
-from super_node.ledger.money.periods import MOST_LISTED
+from super_node.ledger.money.periods import MAX_LISTED
 from super_node.ledger.points.payout_replies import ClaimBatch, PayoutDescription, WaitingClaim
 from super_node.ledger_client.section import CommandWords, Section
 from super_node.runtime.asking import ClusterError, OldRulesError, fields
@@ -89,9 +89,10 @@ class RewardCommands(Section):
         """Mark a payout as paid."""
         self._send("REWARD", "PAID", name)
 
-    def payouts(self) -> list[PayoutDescription]:
-        """Return the first page of the payouts, newest first."""
-        return [decode_payout(reply) for reply in self._cluster.ask("REWARD", "PAYOUTS")]
+    def payouts(self, name: str | None = None) -> list[PayoutDescription]:
+        """Return the first page of the payouts, newest first, or only the payout with this name."""
+        options = [] if name is None else [name]
+        return [decode_payout(reply) for reply in self._cluster.ask("REWARD", "PAYOUTS", *options)]
 
     def before(self, name: str) -> list[PayoutDescription]:
         """Return the page of payouts that began before this payout, newest first."""
@@ -102,15 +103,15 @@ class RewardCommands(Section):
         page = self.payouts()
         payouts = list(page)
         with suppress(OldRulesError):  # a node of 0.9.0 has only the first page
-            while len(page) == MOST_LISTED:
+            while len(page) == MAX_LISTED:
                 page = self.before(page[-1].name)
                 payouts += page
         return payouts
 
     def find_payout(self, name: str) -> PayoutDescription | None:
         """Return the payout with this name, if it exists."""
-        replies = self._cluster.ask("REWARD", "PAYOUTS", name)
-        return decode_payout(replies[0]) if replies else None
+        payouts = self.payouts(name)
+        return payouts[0] if payouts else None
 
     def _ask_strictly(self, kind: type[_Reply], subcommand: str, *arguments: str | int) -> _Reply:
         """Send a command whose reply has no maps. Unlike _ask, this does no work in Python for each row."""

@@ -14,7 +14,8 @@ from super_node.ledger.enrollment.owner_replies import Unsettled as Unsettled
 from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import booking
-from super_node.ledger.money.journal import OPEN_STATES, as_decimal
+from super_node.ledger.money.journal import as_decimal
+from super_node.ledger.money.payment_states import OPEN_STATES
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.state import Context, Ledger
 from super_node.machine.logins import Directory, revoke

@@ -15,6 +15,7 @@ from typing import Annotated, NamedTuple
 from super_node.commands import OK, READ, WRITE, Error, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.arguments import LookupKey, SecretHash
+from super_node.ledger.enrollment.account_syntax import parse_email
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.login_replies import PROPOSED as PROPOSED
 from super_node.ledger.enrollment.login_replies import LoginPage, LoginRow, LoginState
@@ -27,12 +28,12 @@ from super_node.ledger.enrollment.logins import (
     Ticket,
     TicketKind,
 )
-from super_node.ledger.enrollment.owner_commands import parse_email
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.request_commands import void_proposals
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.notification import notices
+from super_node.ledger.notification.addressed import notify_staff
 from super_node.ledger.notification.notice_kinds import LoginNotice, NoticeKind, StaffNews
 from super_node.ledger.settings import APPROVAL
 from super_node.ledger.state import Context, Ledger
@@ -41,15 +42,15 @@ from super_node.runtime.rules import Rules
 from super_node.security.rights import NAME, rights_of
 
 LINK_S = 600
-LONGEST_LINK_S = 86_400
+MAX_LINK_S = 86_400
 SESSION_S = 12 * 3600
 INVITATION_S = 7 * 86_400
-MOST_LINKS = 5  # of each user; a new link displaces the oldest
-MOST_SESSIONS = 10  # likewise
-MOST_FORMS = 100  # likewise
-MOST_MAILS = 3  # to each user within LINK_S, so a user who gets no further mail has a valid link
-MOST_USERS_OF_ADDRESS = 20
-MOST_PROPOSALS = 20
+MAX_LINKS = 5  # of each user; a new link displaces the oldest
+MAX_SESSIONS = 10  # likewise
+MAX_FORMS = 100  # likewise
+MAX_MAILS = 3  # to each user within LINK_S, so a user who gets no further mail has a valid link
+MAX_USERS_OF_ADDRESS = 20
+MAX_PROPOSALS = 20
 USERS_A_PAGE = 1000
 _ONE_SUBJECT = re.compile(r"(owner|follower):[^*?\[]+")  # a key pattern
 # The internal writes that nodes forward.
@@ -135,7 +136,7 @@ class Directory(NamedTuple):
         if self.context.rules < Rules.MAILED_LINKS:
             kind = ""
         same = [link for link in login.links if link.value == kind]
-        self.issue(same, MOST_LINKS, key, seconds, kind.encode())
+        self.issue(same, MAX_LINKS, key, seconds, kind.encode())
         login.links = [link for link in login.links if link.value != kind] + same
 
     def change_user(self, user: str, rules: Sequence[bytes]) -> None:
@@ -158,7 +159,7 @@ class Directory(NamedTuple):
         logins.drop_proposals(user)
         if _is_staff(after or before or ""):
             is_on = after is not None and not after.startswith("off")
-            self.ledger.notify_staff(self.context, StaffNews.USER if is_on else StaffNews.REVOKED, user)
+            notify_staff(self.ledger, self.context, StaffNews.USER if is_on else StaffNews.REVOKED, user)
         if before is None or after is None:  # the next user of this name may be another person
             logins.by_user.pop(user, None)
         if after is None and user.startswith(OWNER_PREFIX):
@@ -174,7 +175,7 @@ class Directory(NamedTuple):
         now = self.context.at_ms
         email = self.email(user)
         recent = [mailed_at for mailed_at in self.login(user).mailed_at if now < mailed_at + 1000 * LINK_S]
-        limit = 1 if kind == NoticeKind.INVITED else MOST_MAILS
+        limit = 1 if kind == NoticeKind.INVITED else MAX_MAILS
         if not email or len(recent) >= limit:
             return False
 
@@ -218,7 +219,7 @@ def _parse_role(context: Context, raw: bytes) -> LoginRole:
 
 
 def _parse_link_seconds(_directory: Directory, context: Context, raw: bytes) -> int:
-    maximum = INVITATION_S if context.rules >= Rules.LONG_INVITATIONS else LONGEST_LINK_S
+    maximum = INVITATION_S if context.rules >= Rules.LONG_INVITATIONS else MAX_LINK_S
     return arguments.integer(raw, "seconds", 1, maximum)
 
 
@@ -280,8 +281,8 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
     earlier = waiting.pop(user, None)
     if earlier and (earlier.role, earlier.email) == (role, email):
         return
-    if len(waiting) >= MOST_PROPOSALS:
-        raise RefusedError(f"ERR {MOST_PROPOSALS} logins already wait for a second user: reject some first")
+    if len(waiting) >= MAX_PROPOSALS:
+        raise RefusedError(f"ERR {MAX_PROPOSALS} logins already wait for a second user: reject some first")
     ledger.audit(context, AuditAction.USER_PROPOSE, None, {"name": user, "email": email})
     waiting[user] = Proposal(
         serial=ledger.audit_trail.newest,
@@ -294,7 +295,7 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
         rules=tuple(rule.decode() for rule in rules),
     )
     ledger.logins.proposals = waiting
-    ledger.notify_staff(context, StaffNews.PROPOSED, f"{user} {email}")
+    notify_staff(ledger, context, StaffNews.PROPOSED, f"{user} {email}")
 
 
 def check_login(directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes]) -> None:
@@ -326,7 +327,7 @@ def set_login(directory: Directory, user: str, role: str, email: str, rules: Seq
         directory.ledger.audit(directory.context, AuditAction.USER_EMAIL, old, new)
         directory.ledger.logins.proposals.pop(user, None)
         # Before the change, so that the former address is notified.
-        directory.ledger.notify_staff(directory.context, StaffNews.EMAIL, f"{user} {email}")
+        notify_staff(directory.ledger, directory.context, StaffNews.EMAIL, f"{user} {email}")
         if login.email:
             login.log_out()
 
@@ -353,7 +354,7 @@ def register_link(
         directory.issue_link(login, key, seconds)
         directory.ledger.audit(context, AuditAction.USER_LINK, None, {"name": user})
         if is_of_colleague:
-            directory.ledger.notify_staff(context, StaffNews.LINK, user)
+            notify_staff(directory.ledger, context, StaffNews.LINK, user)
     return OK
 
 
@@ -364,7 +365,7 @@ def revoke(directory: Directory, context: Context, user: UserName) -> Reply:
     if user in directory.users.lines:
         directory.change_user(user, [b"off", b"resetpass"])
     elif not directory.is_revoked(user) and user in ledger.logins.by_user:
-        ledger.notify_staff(context, StaffNews.REVOKED, user)
+        notify_staff(ledger, context, StaffNews.REVOKED, user)
         ledger.logins.drop_proposals(user)
         del ledger.logins.by_user[user]
         ledger.audit(context, AuditAction.USER_LOGOUT, None, {"name": user})
@@ -500,7 +501,7 @@ def users_of(directory: Directory, _context: Context, raw_email: bytes) -> list[
     email = raw_email.decode().lower()
     users = [user for user, login in ledger.logins.by_user.items() if login.email.lower() == email]
     users += [OWNER_PREFIX + owner.id for owner in ledger.owners.values() if owner.email.lower() == email]
-    return list(islice(filter(directory.email, users), MOST_USERS_OF_ADDRESS))
+    return list(islice(filter(directory.email, users), MAX_USERS_OF_ADDRESS))
 
 
 @_internal("~MAILLINKS [user ...]", WRITE, help="Mails links; returns whether notify runs")
@@ -534,7 +535,7 @@ def log_in(
 
     login = directory.admitted(user)
     login.logged_in_at = context.at_ms
-    directory.issue(login.sessions, MOST_SESSIONS, session, SESSION_S, mark)
+    directory.issue(login.sessions, MAX_SESSIONS, session, SESSION_S, mark)
     return True
 
 
@@ -551,7 +552,7 @@ def complete_form(
     directory: Directory, _context: Context, user: UserName, raw_key: bytes, outcome: bytes
 ) -> Reply:
     forms = directory.admitted(user).forms
-    directory.issue(forms, MOST_FORMS, arguments.secret_hash(raw_key), SESSION_S, outcome)
+    directory.issue(forms, MAX_FORMS, arguments.secret_hash(raw_key), SESSION_S, outcome)
     return OK
 
 

@@ -34,10 +34,10 @@ from super_node.commands import (
     lookup,
     size_of,
 )
-from super_node.ledger import lineage_commands, node_invitation_commands, settings_commands, sites  # noqa: F401
+from super_node.ledger import lineage_commands, node_invitation_commands, projection, settings_commands, sites  # noqa: F401
 from super_node.ledger.enrollment import audit_commands, owner_commands, request_commands, roster, services  # noqa: F401
 from super_node.ledger.lineage import REFUSED_COMMANDS
-from super_node.ledger.measurement import away, excuse_commands  # noqa: F401
+from super_node.ledger.measurement import away  # noqa: F401
 from super_node.ledger.measurement.push_commands import catch_up_with_url
 from super_node.ledger.measurement.pushes import Ingress
 from super_node.ledger.money import (  # noqa: F401
@@ -45,6 +45,7 @@ from super_node.ledger.money import (  # noqa: F401
     book_queries,
     booking,
     correction_queries,
+    excuse_commands,
     period_payouts,
     plan_commands,
 )
@@ -54,9 +55,10 @@ from super_node.ledger.notification import (  # noqa: F401
     pay_warning_commands,
     work_facts,
 )
-from super_node.ledger.points import own_claims, payouts, rewards  # noqa: F401
+from super_node.ledger.points import own_claims, payouts  # noqa: F401
 from super_node.ledger.state import IN_BROWSER, UNNAMED, Actor, Context, Ledger
 from super_node.ledger.state import InvariantError as InvariantError  # Machine.digest raises it
+from super_node.ledger.turns import interval_commands, self_reports  # noqa: F401
 from super_node.ledger.views import pages  # noqa: F401
 from super_node.machine import keyspace, leaving, script_table, snapshot, staff  # noqa: F401  # for commands
 from super_node.machine.logins import Directory

@@ -33,10 +33,12 @@ from super_node.ledger.enrollment.followers import (
     MISSED,
     OUTSIDE,
     Follower,
+    FollowerState,
 )
 from super_node.ledger.measurement.intervals import MOST_TURNS, OpenInterval
 from super_node.ledger.points.claims import Claim, key
 from super_node.ledger.points.policy import Policy
+from super_node.ledger.replicated import rebuild_derived
 from super_node.ledger.state import InvariantError, Ledger
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import (
@@ -189,7 +191,7 @@ def load(cluster: str, chunks: Iterable[bytes]) -> Machine:
         kv.buckets = buckets
         kv.expiry.restored()
         sessions.restored()
-        ledger.restored()
+        rebuild_derived(ledger)
     except (msgspec.MsgspecError, struct.error, ValueError, OverflowError, InvariantError) as error:
         raise SnapshotFormatError(f"not a state of {NAME}: {error}") from error
     return machine
@@ -261,7 +263,7 @@ def _take_follower(ledger: Ledger, old: _Follower) -> None:
         id=old.id,
         kind=MEMBER if old.kind == MEMBER else OUTSIDE,
         address=old.address,
-        state=old.state,
+        state=FollowerState(old.state),
         earned=old.earned,
         penalties=old.penalties,
         claimed=old.claimed,

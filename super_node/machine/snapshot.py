@@ -28,8 +28,9 @@ from typing import Any, Protocol, TypeVar, get_origin
 
 import msgspec
 
-from super_node.ledger import state as ledger_state
-from super_node.ledger import versioned
+from super_node.ledger import replicated, versioned
+from super_node.ledger.invariants import check_ledger
+from super_node.ledger.replicated import rebuild_derived
 from super_node.ledger.state import InvariantError, Ledger
 from super_node.machine.sessions import Session, SessionTable
 from super_node.machine.strings import KeyValue
@@ -52,8 +53,8 @@ class State(Protocol):
 
 
 # Everything that is replicated, by its path from the machine, with its type; the ledger's part is in
-# ledger/state.py. A value that is annotated with a rules version is left out under older versions. A table
-# needs no annotation, because an empty table is always left out. For structs see ledger/versioned.py.
+# ledger/replicated.py. A value that is annotated with a rules version is left out under older versions. A
+# table needs no annotation, because an empty table is always left out. For structs see ledger/versioned.py.
 REPLICATED: dict[str, Any] = {
     "applied_index": int,
     "applied_term": int,
@@ -72,7 +73,7 @@ REPLICATED: dict[str, Any] = {
     "sessions.taken_bytes": int,
     "sessions.tombstones": list[int],
     "sessions.hours": list[list[int]],
-    **{f"ledger.{path}": kind for path, kind in ledger_state.REPLICATED.items()},
+    **{f"ledger.{path}": kind for path, kind in replicated.REPLICATED.items()},
     "users.lines": dict[str, str],
 }
 
@@ -90,7 +91,7 @@ _encode, _encode_into = msgspec.msgpack.Encoder().encode, msgspec.msgpack.Encode
 _any_head = msgspec.msgpack.Decoder(list[Any])
 _head = msgspec.msgpack.Decoder(tuple[str, int, str, int])
 _frame = msgspec.msgpack.Decoder(tuple[str, msgspec.Raw])
-_attributes = {f"ledger.{path}": f"ledger.{name}" for path, name in ledger_state.ATTRIBUTE_OF_PATH.items()}
+_attributes = {f"ledger.{path}": f"ledger.{name}" for path, name in replicated.ATTRIBUTE_OF_PATH.items()}
 GETTERS = {path: attrgetter(_attributes.get(path, path)) for path in REPLICATED}
 _tables = {path for path, kind in REPLICATED.items() if get_origin(kind) in (dict, list)}
 _since = {path: versioned.split(kind)[1] for path, kind in REPLICATED.items()}
@@ -119,7 +120,7 @@ def digest(machine: State) -> str:
     """SHA-256 (hex) of all replicated state: equal on all nodes that applied the same entries.
 
     Raises InvariantError if the ledger contradicts itself."""
-    machine.ledger.check()
+    check_ledger(machine.ledger)
     hasher = _sha256.copy()
     for _, content in _contents(machine):
         hasher.update(content)
@@ -208,7 +209,7 @@ def load(machine: M, chunks: Iterable[bytes], on_progress: Progress | None = Non
         _read(machine, _frames(chunks), on_progress)
         machine.kv.expiry.restored()
         machine.sessions.restored()
-        machine.ledger.restored()
+        rebuild_derived(machine.ledger)
     except (msgspec.MsgspecError, ValueError, RecursionError, InvariantError) as error:
         if isinstance(error, SnapshotFormatError):
             raise

@@ -18,7 +18,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import NamedTuple
 
-from super_node.ledger.enrollment.owner_commands import MAIL
+from super_node.ledger.enrollment.account_syntax import MAIL
 from super_node.notify.delivery import AddressError, service_for
 from super_node.runtime.formatting import numbered
 from super_node.tables.reader import WHOLE_LEDGER, Table, TableError, read_table

@@ -11,11 +11,11 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
+from super_node.ledger.notification.notice_replies import NoticeContext
 from super_node.notify.addresses import OPERATOR, Addresses, read_addresses
 from super_node.notify.alerts import Alert
 from super_node.notify.delivery import AddressError
 from super_node.notify.marks import Marks, converted
-from super_node.notify.network import Context
 from super_node.notify.notifier import Notifier
 from super_node.notify.service import Service
 from super_node.operations.diagnosis import expiring_certificates
@@ -64,7 +64,7 @@ class FollowedSettings:
             self._current = with_values(self.own, shared.taken_by(self.own))
             self.conflicts = [*shared.default_conflicts(self.own, OF_NOTIFIER)]
             if self._current.notify.embedded:
-                self._invited = converted(cluster.ask("NOTICE", "CONTEXT"), Context).operators
+                self._invited = converted(cluster.ask("NOTICE", "CONTEXT"), NoticeContext).operators
         except ClusterError as error:
             self.problem = str(error)
 

@@ -22,7 +22,7 @@ from apprise.plugins import url_to_dict
 from apprise.plugins.custom_json import NotifyJSON
 from apprise.plugins.email import NotifyEmail
 
-from super_node.ledger.enrollment.owner_commands import MAIL
+from super_node.ledger.enrollment.account_syntax import MAIL
 from super_node.notify import mail, webhook
 from super_node.runtime.formatting import counted
 from super_node.runtime.threads import DaemonThreads

@@ -12,13 +12,13 @@ from itertools import islice
 
 import msgspec
 
-from super_node.ledger.enrollment.owner_commands import MAIL
+from super_node.ledger.enrollment.account_syntax import MAIL
+from super_node.ledger.notification.notice_replies import NotifiedFollower
 from super_node.ledger.notification.notices import LINKS_MARK
 from super_node.notify.addresses import Addresses
 from super_node.notify.alerts import AlertTracker
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer
 from super_node.notify.marks import Marks, pages
-from super_node.notify.messages import FollowerState
 from super_node.operations.sender import CANNOT_SEND, EMBEDDED, SENDER_MARK, Failure, Sender
 from super_node.runtime.asking import ClusterError
 from super_node.status.problems import Code
@@ -94,7 +94,7 @@ class Health:
     def _recipients(self, addresses: Addresses, server: MailServer) -> list[str]:
         """Return email addresses for a test. They are real ones, because a relay may serve only those."""
         with suppress(ClusterError):
-            followers = islice(pages(self._marks.peek, FollowerState, "FOLLOWERS"), SAMPLED_FOLLOWERS)
+            followers = islice(pages(self._marks.peek, NotifiedFollower, "FOLLOWERS"), SAMPLED_FOLLOWERS)
             self._owners = [follower.address for follower in followers]
 
         recipients = [*addresses.operators, *self._owners, *(row.address for row in addresses.rows)]

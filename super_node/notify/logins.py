@@ -7,7 +7,7 @@ from contextlib import suppress
 from itertools import takewhile
 
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
-from super_node.ledger.notification.notices import INVITED, OF_LOGIN
+from super_node.ledger.notification.notice_kinds import OF_LOGIN, NoticeKind
 from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.notify.delivery import Message
 from super_node.notify.marks import Marks
@@ -40,7 +40,7 @@ def with_links(
 
     Raises ClusterError or LeaseLost."""
     links = []
-    invited = [each.about for each in events if each.kind == INVITED]
+    invited = [each.about for each in events if each.kind == NoticeKind.INVITED]
     for user, event in {each.about: each for each in events}.items():
         url, hashed = new_link(site, user)
         if seconds := _register(marks, event, hashed, is_invitation=user in invited):

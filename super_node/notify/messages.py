@@ -18,7 +18,16 @@ from super_node.ledger.measurement.push_urls import KEPT_DAYS
 from super_node.ledger.measurement.uptime import REPORTED_DOWN, split_reason
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import UNOWNED
-from super_node.ledger.notification import notices, watch
+from super_node.ledger.notification import notices
+from super_node.ledger.notification.notice_kinds import (
+    OF_FOLLOWER,
+    OF_HEALTH,
+    OF_PAYOUT,
+    BanInOutage,
+    NoticeKind,
+    StaffNews,
+)
+from super_node.ledger.notification.notice_replies import MeasuredBy, NotifiedFollower, TurnSums
 from super_node.notify import staff
 from super_node.notify.check_urls import without_path, without_urls
 from super_node.notify.delivery import Message
@@ -30,38 +39,42 @@ from super_node.runtime.program import PROGRAM
 
 DROPPED = "dropped"  # a kind of notice that notify makes itself; number: how many
 IN_FULL, LISTED = 10, 200  # different events of one message that get advice; events in all
-Sums = tuple[int, int, int, int]  # turns answered, missed and excused; points
+# turns answered, missed and excused; points
 # In these, `about` is an owner's name, and `address` the recipient.
-OF_OWNER = (notices.ACCOUNT, notices.EMAIL, notices.RETURNED, notices.REOPENED, notices.SENT)
+OF_OWNER = (NoticeKind.ACCOUNT, NoticeKind.EMAIL, NoticeKind.RETURNED, NoticeKind.REOPENED, NoticeKind.SENT)
 _SENT = "The money has been sent. If it does not arrive, contact the fleet's operator."
 # The most urgent first.
 _FOR_TITLE = (
-    notices.STAFF,
+    NoticeKind.STAFF,
     *OF_OWNER,
-    notices.PAY_AT_RISK,
-    watch.DOWN,
-    watch.STILL_DOWN,
-    watch.FLAPPING,
-    notices.BAN,
-    notices.MOVED,
+    NoticeKind.PAY_AT_RISK,
+    NoticeKind.DOWN,
+    NoticeKind.STILL_DOWN,
+    NoticeKind.FLAPPING,
+    NoticeKind.BAN,
+    NoticeKind.MOVED,
 )
-_LISTED_FIRST = (notices.STAFF, notices.ACCOUNT, notices.EMAIL)  # no number of other events can hide these
+_LISTED_FIRST = (
+    NoticeKind.STAFF,
+    NoticeKind.ACCOUNT,
+    NoticeKind.EMAIL,
+)  # no number of other events can hide these
 _ALARMING = (
     *_FOR_TITLE,
-    watch.CERTIFICATE,
-    notices.WARNING,
-    notices.EXCUSED,
-    notices.UNMEASURED,
-    notices.OUTBOX,
-    notices.EXPIRING,
-    notices.EXPIRED,
+    NoticeKind.CERTIFICATE,
+    NoticeKind.WARNING,
+    NoticeKind.EXCUSED,
+    NoticeKind.UNMEASURED,
+    NoticeKind.OUTBOX,
+    NoticeKind.EXPIRING,
+    NoticeKind.EXPIRED,
     DROPPED,
 )
-_OF_MANY = {
-    watch.DOWN: "are down",
-    watch.UP: "are up again",
-    watch.FLAPPING: "are flapping",
-    watch.STILL_DOWN: "are still down",
+_OF_MANY: dict[str, str] = {
+    NoticeKind.DOWN: "are down",
+    NoticeKind.UP: "are up again",
+    NoticeKind.FLAPPING: "are flapping",
+    NoticeKind.STILL_DOWN: "are still down",
 }
 _UNEXPECTED = "If you did not expect this, contact the operator before the period is paid."
 _HOW_TO_MOVE = (
@@ -72,14 +85,17 @@ _HOW_TO_MOVE = (
     f"unmeasured for up to {KEPT_DAYS} days, and afterwards counts as down.",
 )
 # What has happened to a service, and what follows from it.
-_OF_ENROLLMENT = {
-    notices.RETIRED: (
+_OF_ENROLLMENT: dict[str, tuple[str, str]] = {
+    NoticeKind.RETIRED: (
         "retired",
         "A retired service no longer earns pay. You keep what it has earned, unless that was corrected.",
     ),
-    notices.TRANSFERRED: ("transferred from you", "You keep what a service has earned before its transfer."),
-    notices.RECEIVED: ("transferred to you", "A service earns for you from its transfer on."),
-    notices.CORRECTED: (
+    NoticeKind.TRANSFERRED: (
+        "transferred from you",
+        "You keep what a service has earned before its transfer.",
+    ),
+    NoticeKind.RECEIVED: ("transferred to you", "A service earns for you from its transfer on."),
+    NoticeKind.CORRECTED: (
         "corrected",
         "A correction, or a withdrawn excuse, also changes the pay for past time. Your page has the new "
         "amounts, and your statement will have the reason.",
@@ -132,9 +148,9 @@ class Event(NamedTuple):
     @property
     def is_part_of_outage(self) -> bool:
         """Whether this warning or ban belongs to an outage that the owner has been notified of."""
-        if self.kind == notices.WARNING:
+        if self.kind == NoticeKind.WARNING:
             return self.text == notices.IN_OUTAGE
-        return self.kind in (notices.BAN, notices.BAN_OVER) and bool(self.of)
+        return self.kind in (NoticeKind.BAN, NoticeKind.BAN_OVER) and bool(self.of)
 
     @property
     def request(self) -> requests.Request:
@@ -147,9 +163,9 @@ class Event(NamedTuple):
         if self.payment is not None:
             payee = self.payment.payee
             return payee.removeprefix(UNOWNED) if payee.startswith(UNOWNED) else self.payment.follower
-        if self.kind == notices.REQUEST:
+        if self.kind == NoticeKind.REQUEST:
             return self.request.follower
-        return self.about if self.kind in (*notices.OF_FOLLOWER, *notices.OF_PAYOUT) else ""
+        return self.about if self.kind in (*OF_FOLLOWER, *OF_PAYOUT) else ""
 
     def is_wanted(self, bans: bool | None, network: Network) -> bool:
         """Whether to send this event. bans: the setting notify.bans."""
@@ -157,19 +173,7 @@ class Event(NamedTuple):
             return True
         if network.pays_for_time and self.checked:  # the probes continue, so the ban costs no money
             return False
-        return bans is None and self.kind != notices.WARNING and self.of != notices.REPEATED_BAN
-
-
-class FollowerState(NamedTuple):
-    """A row of NOTICE FOLLOWERS."""
-
-    name: str
-    address: str
-    daily: int
-    state: str
-    balance: int
-    claimed: int
-    sums: Sums
+        return bans is None and self.kind != NoticeKind.WARNING and self.of != BanInOutage.REPEATED
 
 
 def of_events(cluster: str, site: str, events: Sequence[Event], network: Network) -> Message:
@@ -181,7 +185,7 @@ def of_events(cluster: str, site: str, events: Sequence[Event], network: Network
     for event in listed:
         what, more = _told(event, network)
         lines.append(f"{network.minute(event.at)}: {what}.")
-        if event.kind in (*OF_OWNER, notices.REQUEST, notices.STAFF) or (
+        if event.kind in (*OF_OWNER, NoticeKind.REQUEST, NoticeKind.STAFF) or (
             len(latest) <= IN_FULL and event in latest
         ):
             lines += [*filter(None, (*more, _link(site, event))), ""]
@@ -190,16 +194,16 @@ def of_events(cluster: str, site: str, events: Sequence[Event], network: Network
     if len(events) > LISTED:
         lines.append(f"And {len(events) - LISTED:,} more. {site}/")
     kinds = {each.kind for each in events}
-    if notices.CORRECTED in kinds:  # the transfer may be backdated
-        kinds -= {notices.TRANSFERRED, notices.RECEIVED}
+    if NoticeKind.CORRECTED in kinds:  # the transfer may be backdated
+        kinds -= {NoticeKind.TRANSFERRED, NoticeKind.RECEIVED}
     if effects := [effect for kind, (_, effect) in _OF_ENROLLMENT.items() if kind in kinds]:
         lines += [*effects, _UNEXPECTED]
-    if notices.MOVED in kinds:
+    if NoticeKind.MOVED in kinds:
         lines += _HOW_TO_MOVE
     # A service that has recovered since is not named as down, and its ban does not hide the recovery.
-    health = {each.about: each for each in events if each.kind in (*_OF_MANY, watch.STABLE)}
+    health = {each.about: each for each in events if each.kind in (*_OF_MANY, NoticeKind.STABLE)}
     current = [each for each in events if each.kind not in _OF_MANY or health[each.about] is each]
-    recovered = {name for name, each in health.items() if each.kind in (watch.UP, watch.STABLE)}
+    recovered = {name for name, each in health.items() if each.kind in (NoticeKind.UP, NoticeKind.STABLE)}
     current = [each for each in current if not (each.is_part_of_outage and each.about in recovered)]
     what, covered = _headline(current, network)
     alarming = any(each.kind in _ALARMING for each in current)
@@ -210,9 +214,9 @@ def of_events(cluster: str, site: str, events: Sequence[Event], network: Network
 def named_followers(events: Sequence[Event]) -> Iterator[str]:
     """Yield the ids of the followers whose names a message for these events needs."""
     for each in events:
-        if each.kind == notices.UNMEASURED:
+        if each.kind == NoticeKind.UNMEASURED:
             yield from each.text.split()
-        elif each.kind not in notices.OF_HEALTH and each.follower:
+        elif each.kind not in OF_HEALTH and each.follower:
             yield each.follower
 
 
@@ -225,25 +229,25 @@ def _headline(events: Sequence[Event], network: Network) -> tuple[str, int]:
     services = len({each.about for each in events if each.kind == worst.kind})
     if services > 1 and worst.kind in _OF_ENROLLMENT:
         return f"{services:,} services were {_OF_ENROLLMENT[worst.kind][0]}", alike
-    if worst.kind == notices.MOVED:
+    if worst.kind == NoticeKind.MOVED:
         affected = f"{services:,} services" if services > 1 else as_text(network.name(worst.about))
         return f"please change the push URL of {affected}", alike
     return _told(worst, network)[0], 1
 
 
 def _link(site: str, event: Event) -> str:
-    if event.kind == notices.REQUEST:
+    if event.kind == NoticeKind.REQUEST:
         return f"{site}/requests/{event.request.id}"
-    if event.kind == notices.STAFF and event.text.startswith(notices.StaffNews.PROPOSED):
+    if event.kind == NoticeKind.STAFF and event.text.startswith(StaffNews.PROPOSED):
         return f"{site}/people/proposals"
-    if event.kind in (notices.RETIRED, notices.RECEIVED):
+    if event.kind in (NoticeKind.RETIRED, NoticeKind.RECEIVED):
         return f"{site}/f/{event.about}"
     if event.payment is None:
-        return f"{site}/f/{event.about}" if event.kind in (*notices.OF_FOLLOWER, *notices.OF_PAYOUT) else ""
+        return f"{site}/f/{event.about}" if event.kind in (*OF_FOLLOWER, *OF_PAYOUT) else ""
     payee = event.payment.payee
     if payee.startswith(UNOWNED):
         return f"{site}/f/{payee.removeprefix(UNOWNED)}"
-    if event.kind == notices.UNDONE:
+    if event.kind == NoticeKind.UNDONE:
         return f"{site}/o/{payee}"
     return f"Statement: {site}/o/{payee}/{quote(event.about, safe='')}"
 
@@ -262,7 +266,7 @@ def as_text(text: str) -> str:
 
 
 def _advice(event: Event) -> str:
-    if event.checked == notices.PUSHING:
+    if event.checked == MeasuredBy.PUSHES:
         return "Check that the machine and its cron job are running. Run the job's command to see any error."
     if event.checked:
         return "Check that the service is running, and that the nodes can reach it."
@@ -275,23 +279,23 @@ def _told(event: Event, network: Network) -> tuple[str, list[str]]:
     """Return what has happened, and further lines on why and what to do."""
     if event.payment is not None:
         return _told_about_payment(event, event.payment, network)
-    if event.kind == notices.REQUEST:
+    if event.kind == NoticeKind.REQUEST:
         return _told_about_request(event, network)
-    if event.kind == notices.STAFF:
+    if event.kind == NoticeKind.STAFF:
         news, *subjects = event.text.split()
         return staff.describe(news, as_text(event.about), ": ".join(map(as_text, subjects)))
     if event.kind in _OF_ENROLLMENT:
         since = f" from {network.minute(event.number)} on" if event.number else ""
         name, _, owner = event.text.partition("\n")
         what = f"{as_text(name or event.about)} was {_OF_ENROLLMENT[event.kind][0]}{since}"
-        if owner and event.kind != notices.RETIRED:  # owners may share a mailbox
+        if owner and event.kind != NoticeKind.RETIRED:  # owners may share a mailbox
             what += f" ({as_text(owner)})"
         return what, []
-    if event.kind == notices.MOVED:
+    if event.kind == NoticeKind.MOVED:
         old_url, _, new_url = event.text.partition(" ")
         name = as_text(network.name(event.about))
         return f"{name} has a new push URL: replace {as_text(old_url)} with {as_text(new_url)}", []
-    if event.kind in notices.OF_HEALTH:
+    if event.kind in OF_HEALTH:
         return _told_about_health(event, network)
     return _told_about_owner(event) if event.kind in OF_OWNER else _told_about_points(event, network)
 
@@ -307,24 +311,24 @@ def _told_about_points(event: Event, network: Network) -> tuple[str, list[str]]:
         if by_itself
         else "scoring resumes after its program sends JOIN"
     )
-    if event.checked == notices.PUSHING:
+    if event.checked == MeasuredBy.PUSHES:
         back = "it earns points again as soon as its pushes arrive"
-    now = {ACTIVE: "Scoring has resumed.", LEFT: "It has left the cluster, and is not scored."}.get(
+    now = {str(ACTIVE): "Scoring has resumed.", LEFT: "It has left the cluster, and is not scored."}.get(
         event.state
     )
     match event.kind:
-        case notices.PAY_AT_RISK:
+        case NoticeKind.PAY_AT_RISK:
             spare = short_duration(event.number // 1000)
             return f"the pay for {name} falls after {spare} more downtime", [
                 f"Its uptime would then be below the {text}% that the plan requires in the period that ends "
                 f"at {network.minute(event.of)}.",
                 "Announced maintenance does not count as downtime. You get this warning once in a period.",
             ]
-        case notices.WARNING:
+        case NoticeKind.WARNING:
             cost = "counts as downtime" if network.pays_for_time else "costs points"
             rule = f"Each missed turn {cost}, and {event.of} misses in a row lead to a ban."
             return f"{name} has missed {event.number} turns in a row", [why, rule, cure]
-        case notices.BAN:
+        case NoticeKind.BAN:
             cause = "It has missed too many turns in a row."
             if event.text == "spam":
                 cause, why = "It has reported out of turn too often.", ""
@@ -333,19 +337,19 @@ def _told_about_points(event: Event, network: Network) -> tuple[str, list[str]]:
             if network.pays_for_time and by_itself:
                 effect = "The ban affects only points. Pay depends on uptime, which is still measured."
             return f"{name} is banned until {network.minute(event.number)}", [cause, why, effect, cure]
-        case notices.BAN_OVER:
+        case NoticeKind.BAN_OVER:
             return f"the ban of {name} has ended", [now or f"Now {back}."]
-        case notices.PARDON:
+        case NoticeKind.PARDON:
             return f"the ban of {name} was lifted", [f"The operator's reason: {text}", now or ""]
-        case notices.PAYOUT:
+        case NoticeKind.PAYOUT:
             what = f"payout {text} will pay {points} for {name}"
             return what, [
                 "The points were deducted from its balance. You will be notified when the money is sent."
             ]
-        case notices.PAID:
+        case NoticeKind.PAID:
             what = f"payout {text} has paid {points} for {name}"
             return what, [_SENT]
-        case notices.UNDONE:
+        case NoticeKind.UNDONE:
             what = f"payout {text} was undone, which returns {points} to {name}"
             return what, ["A later payout will pay them."]
     return _told_to_operator(event, network)
@@ -374,22 +378,22 @@ def _told_about_health(event: Event, network: Network) -> tuple[str, list[str]]:
     suspended = waits if event.state == BANNED and not network.pays_for_time else ""
     cost = "can reduce your pay" if network.pays_for_time else "costs points"
     match event.kind:
-        case watch.DOWN | watch.STILL_DOWN:
+        case NoticeKind.DOWN | NoticeKind.STILL_DOWN:
             since = f"It has been down since {network.minute(event.number)}. Downtime {cost}."
-            state = "down" if event.kind == watch.DOWN else "still down"
+            state = "down" if event.kind == NoticeKind.DOWN else "still down"
             return f"{name} is {state}: {why}", [since, advice, "You will be notified when it is up again."]
-        case watch.UP:
+        case NoticeKind.UP:
             length = duration(str(round(event.of / 1000)))
             begin, end = network.minute(event.number), network.minute(event.number + event.of)
             span = f"It was down from {begin} to {end}."
             return f"{name} is up again after {length}", [span, suspended]
-        case watch.FLAPPING:
+        case NoticeKind.FLAPPING:
             return f"{name} is flapping: it keeps going down and up", [
                 f"The latest failure: {why}.",
                 advice,
                 "You will be notified when it stays up or stays down, and not of each change.",
             ]
-        case watch.STABLE:
+        case NoticeKind.STABLE:
             since = f"It has been up since {network.minute(event.number)}."
             return f"{name} is up, and has stopped flapping", [since, suspended]
     left = counted(event.number, "day") if event.number else "less than a day"
@@ -406,14 +410,15 @@ def _told_about_payment(event: Event, payment: Payment, network: Network) -> tup
         period = "It pays your balance."
     if payment.follower:
         earned = f"{payee} has earned {money}"
-        if event.kind == notices.PAYOUT:
+        if event.kind == NoticeKind.PAYOUT:
             return f"{earned} in {payout}", [period]
-        return f"{payout}, in which {earned}, was {'paid' if event.kind == notices.PAID else 'canceled'}", [
-            period
-        ]
-    if event.kind == notices.UNDONE:
+        return (
+            f"{payout}, in which {earned}, was {'paid' if event.kind == NoticeKind.PAID else 'canceled'}",
+            [period],
+        )
+    if event.kind == NoticeKind.UNDONE:
         return f"{payout} of {money} to {payee} was canceled", [period, "A later payout can replace it."]
-    if event.kind == notices.PAID:
+    if event.kind == NoticeKind.PAID:
         return f"{payout} has paid {money} to {payee}", [period, _SENT]
     lines = [period]
     if is_zero(payment.amount):
@@ -433,7 +438,7 @@ def _told_about_payment(event: Event, payment: Payment, network: Network) -> tup
 def _told_about_transfer(event: Event, name: str) -> tuple[str, list[str]]:
     amount, currency, payout = event.text.split(" ", 2)
     money, payout = f"{amount} {as_text(currency)}", as_text(payout)
-    if event.kind == notices.SENT:
+    if event.kind == NoticeKind.SENT:
         more = _SENT
         if event.number == notices.DEDUCTED:
             more = (
@@ -441,7 +446,7 @@ def _told_about_transfer(event: Event, name: str) -> tuple[str, list[str]]:
                 "your balance, and later payouts withhold a negative balance."
             )
         return f"payout {payout} has paid {money} to {name}", [more]
-    if event.kind == notices.REOPENED:
+    if event.kind == NoticeKind.REOPENED:
         more = f"It was marked as paid by mistake, and remains part of payout {payout}."
         return f"the payment of {money} to {name} is still pending", [more]
     effect = "You are owed the amount again, and a later payout pays it."
@@ -456,10 +461,10 @@ def _told_about_transfer(event: Event, name: str) -> tuple[str, list[str]]:
 
 def _told_about_owner(event: Event) -> tuple[str, list[str]]:
     name, change = as_text(event.about), " ".join(map(as_text, event.text.split()))
-    if event.kind in (notices.SENT, notices.RETURNED, notices.REOPENED):
+    if event.kind in (NoticeKind.SENT, NoticeKind.RETURNED, NoticeKind.REOPENED):
         return _told_about_transfer(event, name)
     advice = "If you did not ask for this change, contact the fleet's operator now, before the next payout."
-    if event.kind == notices.ACCOUNT:
+    if event.kind == NoticeKind.ACCOUNT:
         return f"the payment account of {name} was changed", [f"It was changed {change}.", advice]
     effect = "Notifications for this owner no longer go to this address."
     return f"the email address of {name} was changed", [f"It was changed {change}. {effect}", advice]
@@ -469,11 +474,11 @@ def _told_about_request(event: Event, network: Network) -> tuple[str, list[str]]
     """Only the owner's event has an address."""
     request, owner = event.request, as_text(event.about)
     service, detail = as_text(network.name(request.follower)), f"Proposed: {as_text(request.value)}"
-    if request.kind == requests.DISPUTE:
+    if request.kind == requests.RequestKind.DISPUTE:
         made, subject = f"disputes an outage of {service}", f"the dispute about {service}"
         detail = f"Disputed: {network.minute(request.begins_at)} to {network.minute(request.until)}."
         effect = "This time no longer counts as downtime."
-    elif request.kind == requests.ACCOUNT:
+    elif request.kind == requests.RequestKind.ACCOUNT:
         made, subject = "proposes a new payment account", f"the new account of {owner}"
         detail += f", held by {as_text(request.holder) or owner}."
         effect = "Payments that are not yet in a payment file go to this account."
@@ -481,12 +486,12 @@ def _told_about_request(event: Event, network: Network) -> tuple[str, list[str]]
         made, subject = f"proposes a new URL for {service}", f"the new URL of {service}"
         detail = f"Proposed: {as_text(without_path(request.value))}"
         effect = "The nodes now probe this URL."
-    if request.state != requests.OPEN:
+    if request.state != requests.RequestState.OPEN:
         reason = request.reason and f"The operator's reason: {as_text(request.reason)}"
-        if request.state != requests.ACCEPTED:
+        if request.state != requests.RequestState.ACCEPTED:
             effect = (
                 "This time counts as downtime."
-                if request.kind == requests.DISPUTE
+                if request.kind == requests.RequestKind.DISPUTE
                 else "Nothing has changed."
             )
         return f"{subject} was {request.state}", [detail, reason, effect]
@@ -498,7 +503,7 @@ def _told_about_request(event: Event, network: Network) -> tuple[str, list[str]]
 
 def _told_to_operator(event: Event, network: Network) -> tuple[str, list[str]]:
     match event.kind:
-        case notices.EXCUSED:
+        case NoticeKind.EXCUSED:
             effect = "They get no penalty for now, and earn nothing."
             if network.pays_for_time:
                 effect = "Confirmed failures still count as downtime."
@@ -506,12 +511,12 @@ def _told_to_operator(event: Event, network: Network) -> tuple[str, list[str]]:
                 f"Interval {event.number}: {event.text}. {effect}",
                 "Check whether the services and the nodes can reach each other.",
             ]
-        case notices.COUNTED:
+        case NoticeKind.COUNTED:
             what = "misses are no longer excused" if network.pays_for_time else "downtime costs points again"
             return f"{what}, starting with interval {event.number}", [
                 "The services are up again, or have been down for too long to be excused."
             ]
-        case notices.UNMEASURED:
+        case NoticeKind.UNMEASURED:
             names = [as_text(network.name(each)) for each in event.text.split()]
             others = f" and {event.number - len(names):,} more" * (event.number > len(names))
             effect = "They earn no points until they are measured."
@@ -524,28 +529,28 @@ def _told_to_operator(event: Event, network: Network) -> tuple[str, list[str]]:
                 f"Affected: {', '.join(names)}{others}. {effect}",
                 f"{explain_unmeasured(event.about)[1]}.",
             ]
-        case notices.MEASURED:
+        case NoticeKind.MEASURED:
             return f"services are measured again (before, {explain_unmeasured(event.about)[0]})", [
                 f"`{PROGRAM} status` shows whether other causes remain."
             ]
-        case notices.OUTBOX:
+        case NoticeKind.OUTBOX:
             return "MongoDB will lack some outcomes, days or bans", [
                 "It was unavailable or behind for too long. Balances, claims and payouts are complete.",
                 "Check that MongoDB is running and is not overloaded.",
             ]
-        case notices.EXPIRING:
+        case NoticeKind.EXPIRING:
             return f"period {event.about} has no payout, and expires soon", [
                 f"After {counted(event.number, 'more period')}, it can no longer be paid.",
                 f"`{PROGRAM} payouts` lists all unpaid periods.",
             ]
-        case notices.EXPIRED:
+        case NoticeKind.EXPIRED:
             return f"period {event.about} has expired without a payout", [
                 f"The ledger keeps the last {event.number} closed periods, so it can no longer be paid.",
                 "Its points stay in the balances, and MongoDB has its figures in the collection shares.",
             ]
         case _ if event.kind == DROPPED:
             return f"notify missed {counted(event.number, 'notice')}", [
-                f"The cluster keeps only the last {notices.MOST_NOTICES:,}. Keep notify running at all times."
+                f"The cluster keeps only the last {notices.MAX_NOTICES:,}. Keep notify running at all times."
             ]
     return f"a notice of the unknown kind {event.kind!r}", ["Upgrade notify: it is older than the nodes."]
 
@@ -567,8 +572,8 @@ def of_alerts(cluster: str, news: AlertNews) -> Message:
 def of_day(
     cluster: str,
     site: str,
-    followers: Sequence[FollowerState],
-    before: Mapping[str, Sums],
+    followers: Sequence[NotifiedFollower],
+    before: Mapping[str, TurnSums],
     since_ms: int | None,
     network: Network,
 ) -> Message:

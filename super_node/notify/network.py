@@ -6,21 +6,11 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
-from typing import NamedTuple
 
-from super_node.ledger.notification.notice_commands import NAMES_AT_ONCE
+from super_node.ledger.notification.notice_replies import NAMES_AT_ONCE, NoticeContext
 from super_node.notify.marks import Marks
 from super_node.runtime.asking import NoPermissionError, OldRulesError
 from super_node.runtime.zones import zone_named
-
-
-class Context(NamedTuple):
-    """The reply to NOTICE CONTEXT."""
-
-    zone: str
-    pays_for_time: int
-    operators: list[str]
-    names: list[str]
 
 
 @dataclass
@@ -39,7 +29,7 @@ class Network:
         with suppress(OldRulesError, NoPermissionError):  # messages then have ids and UTC
             for begin in range(0, len(ids) or 1, NAMES_AT_ONCE):
                 some = ids[begin : begin + NAMES_AT_ONCE]
-                zone, pays_for_time, self.operators, names = marks.read(Context, "CONTEXT", *some)
+                zone, pays_for_time, self.operators, names = marks.read(NoticeContext, "CONTEXT", *some)
                 self.pays_for_time = bool(pays_for_time)
                 self.names.update(zip(some, names, strict=True))
                 with suppress(ValueError):  # this machine's time zone data is older than the leader's

@@ -20,21 +20,16 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.notification.notices import (
-    DOWN_AFTER_MARK,
-    ERASED,
-    LOGIN,
-    MOST_NOTICES,
-    MOVES_MARK,
+from super_node.ledger.notification.notice_kinds import (
     OF_ENROLLMENT,
     OF_FOLLOWER,
     OF_LOGIN,
     OF_PAYOUT,
-    PLACE_MARK,
-    REQUEST,
-    STAFF,
+    NoticeKind,
 )
-from super_node.ledger.notification.watch import DOWN_AFTER, STILL_DOWN
+from super_node.ledger.notification.notice_replies import FailingFollower, NotifiedFollower, TurnSums
+from super_node.ledger.notification.notices import DOWN_AFTER_MARK, MAX_NOTICES, MOVES_MARK, PLACE_MARK
+from super_node.ledger.notification.watch import DOWN_AFTER
 from super_node.notify import logins, messages, payments, shared_outages
 from super_node.notify.addresses import Addresses, Row
 from super_node.notify.alerts import MAIL_FAILING, Alert, AlertTracker
@@ -43,7 +38,7 @@ from super_node.notify.health import Health
 from super_node.notify.mail import Account
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
 from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
-from super_node.notify.messages import Event, FollowerState, Sums
+from super_node.notify.messages import Event
 from super_node.notify.network import Network
 from super_node.notify.pay_warnings import PayWarnings
 from super_node.notify.sent_alerts import SentAlerts
@@ -62,7 +57,7 @@ FINISH_S = 6.0  # for the messages in flight at SIGTERM; Docker kills a containe
 READ_S = 1.0
 GATHER_S = 2.0  # events that follow each other within this time make one message
 # A sheet causes these one by one. They wait until none has come for BULK_S, but at most LONGEST_BULK_S.
-IN_BULK, BULK_S, LONGEST_BULK_S = (*OF_ENROLLMENT, STILL_DOWN), 7.0, 300.0
+IN_BULK, BULK_S, LONGEST_BULK_S = (*OF_ENROLLMENT, NoticeKind.STILL_DOWN), 7.0, 300.0
 LONGEST_RETRY_AFTER_S = 3600.0
 REREAD_S = 60.0  # while an address fails: it may have been taken back
 CUT_OFF_S = 10.0  # a standby sends alerts once the cluster has failed for longer than an election takes
@@ -75,10 +70,10 @@ class _Summary(msgspec.Struct, array_like=True):
     """The value of a mark `daily`."""
 
     at: int
-    sums: dict[str, Sums]
+    sums: dict[str, TurnSums]
 
     @classmethod
-    def of(cls, at: int, followers: list[FollowerState]) -> _Summary:
+    def of(cls, at: int, followers: list[NotifiedFollower]) -> _Summary:
         return cls(at, {each.name: each.sums for each in followers[: messages.LISTED]})
 
 
@@ -89,13 +84,13 @@ class _Queue:
     whose: str
     ready_at: float
     events: list[Event] = field(default_factory=list)
-    day: list[FollowerState] = field(default_factory=list)
+    day: list[NotifiedFollower] = field(default_factory=list)
     has_waited: bool = False  # for the other services of a shared outage, if there are any
 
     @property
     def has_login(self) -> bool:
         """Whether somebody is waiting at the login page for this address's mail."""
-        return any(each.kind == LOGIN for each in self.events)
+        return any(each.kind == NoticeKind.LOGIN for each in self.events)
 
 
 class _Failure(NamedTuple):
@@ -185,9 +180,7 @@ class Notifier:
     def failing(self) -> Iterator[Alert]:
         """Yield alerts for the addresses to which delivery fails."""
         if self._clock() < self._lost_at + DAY_MS / 1000:
-            why = (
-                f"{MOST_NOTICES:,} newer notices arrived while delivery was failing. The log has the details"
-            )
+            why = f"{MAX_NOTICES:,} newer notices arrived while delivery was failing. The log has the details"
             yield Alert("Messages to owners were lost within the last day", why, code=Code.MESSAGES_FAILING)
         waiting = [each for each in self._failures if each in self._queues or each in self._work.due]
         server = self._shared_server()
@@ -307,7 +300,7 @@ class Notifier:
         if not due:
             return False
         try:
-            rows = self._marks.pages(shared_outages.Failing, "FAILING")
+            rows = self._marks.pages(FailingFollower, "FAILING")
             failing = shared_outages.by_address(rows, self.addresses)
         except NoPermissionError:
             self._say("a shared outage may take two messages: add +notice|failing to this user's rules")
@@ -387,17 +380,19 @@ class Notifier:
         return int(self._marks.values.get(f"waits {key_of(address)}", place))
 
     def _addressed(self, notice: Event) -> Iterator[tuple[str, Event]]:
-        if notice.kind == ERASED or not notice.is_wanted(self.settings.bans, self.network):
+        if notice.kind == NoticeKind.ERASED or not notice.is_wanted(self.settings.bans, self.network):
             return
         if notice.kind in OF_FOLLOWER:
             for address in self.addresses.of(notice.about, notice.address):
-                if notice.kind != STILL_DOWN or _is_mail(address):  # a webhook gets each change once
+                if notice.kind != NoticeKind.STILL_DOWN or _is_mail(
+                    address
+                ):  # a webhook gets each change once
                     yield address, notice
         elif notice.kind in OF_PAYOUT:
             yield from self._payees(notice)
-        elif notice.kind == REQUEST:
+        elif notice.kind == NoticeKind.REQUEST:
             yield from self._both_sides(notice)
-        elif notice.kind in (*messages.OF_OWNER, *OF_LOGIN, *OF_ENROLLMENT, STAFF):
+        elif notice.kind in (*messages.OF_OWNER, *OF_LOGIN, *OF_ENROLLMENT, NoticeKind.STAFF):
             yield notice.address, notice
         else:
             yield from ((address, notice) for address in self.addresses.operators)
@@ -422,9 +417,9 @@ class Notifier:
 
         An address that is new at a start, or in a changed file, gets its first summary after midnight."""
         today, is_midnight = now_ms // DAY_MS, self._day_at > 0
-        wanted: dict[str, list[FollowerState]] = {}
+        wanted: dict[str, list[NotifiedFollower]] = {}
         unused = set(self.addresses.rows)
-        for each in self._marks.pages(FollowerState, "FOLLOWERS"):
+        for each in self._marks.pages(NotifiedFollower, "FOLLOWERS"):
             unused.difference_update(self.addresses.rows_of(each.name))
             for address, daily in self.addresses.of(each.name, each.address, bool(each.daily)).items():
                 if daily:
@@ -620,11 +615,11 @@ def _is_mail(address: str) -> bool:
 
 def _whose(event: Event) -> str:
     """Names the recipient of an event, for the log and for alerts."""
-    if event.kind in messages.OF_OWNER or (event.kind == REQUEST and event.address):
+    if event.kind in messages.OF_OWNER or (event.kind == NoticeKind.REQUEST and event.address):
         return f"the owner {messages.as_text(event.about)}"
     if event.kind in OF_LOGIN:
         return f"the user {event.about}"
-    if event.kind == STAFF:
+    if event.kind == NoticeKind.STAFF:
         return "a staff user"
     if event.payment is not None:
         return f"the owner {event.payment.payee}"

@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from super_node.ledger.notification.pay_warning_commands import DowntimePage
+from super_node.ledger.notification.pay_warning_replies import DowntimePage
 from super_node.notify.marks import Marks
 from super_node.pay.allowance import allowance_of
 from super_node.runtime.asking import NoPermissionError, OldRulesError

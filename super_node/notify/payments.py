@@ -7,10 +7,11 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from super_node.ledger.money.journal import is_zero
-from super_node.ledger.notification.notices import PAYOUT
+from super_node.ledger.notification.notice_kinds import NoticeKind
+from super_node.ledger.notification.notice_replies import NotifiedFollower
 from super_node.notify.addresses import Addresses
 from super_node.notify.marks import Marks
-from super_node.notify.messages import Event, FollowerState, Payment
+from super_node.notify.messages import Event, Payment
 
 
 class _Line(NamedTuple):
@@ -33,7 +34,7 @@ class _Page(NamedTuple):
 
 def in_points(marks: Marks, addresses: Addresses, notice: Event) -> Iterator[tuple[str, Event]]:
     """Yield an address and an event for each follower whose points the payout has claimed."""
-    for each in marks.pages(FollowerState, "FOLLOWERS", notice.about):
+    for each in marks.pages(NotifiedFollower, "FOLLOWERS", notice.about):
         for address in addresses.of(each.name, each.address) if each.claimed else ():
             yield address, notice._replace(about=each.name, number=each.claimed, text=notice.about)
 
@@ -53,7 +54,7 @@ def in_money(marks: Marks, addresses: Addresses, notice: Event) -> list[tuple[st
     return [
         (address, notice._replace(payment=shown))
         for each in payments
-        if notice.kind == PAYOUT or not is_zero(each.amount)
+        if notice.kind == NoticeKind.PAYOUT or not is_zero(each.amount)
         for address, shown in _by_address(each, lines[each.payee], addresses)
     ]
 

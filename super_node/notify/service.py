@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
-from super_node.ledger.enrollment.owner_commands import MAIL
+from super_node.ledger.enrollment.account_syntax import MAIL
 from super_node.notify.addresses import Addresses
 from super_node.notify.alerts import Alert, AlertTracker, alerts_of
 from super_node.notify.delivery import AddressError, send, service_for

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.ledger.notification.notices import StaffNews
+from super_node.ledger.notification.notice_kinds import StaffNews
 
 _CHECK = "If you did not expect this, ask the other staff before you approve a payout or sign at the bank."
 _AS_THEM = "Whoever has that access can act as this user."

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.notification.work_facts import WorkFacts
+from super_node.ledger.notification.work_replies import WorkFacts
 from super_node.notify.delivery import Message
 from super_node.notify.marks import Marks, key_of
 from super_node.notify.messages import as_text, title_of

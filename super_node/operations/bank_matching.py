@@ -13,13 +13,16 @@ from typing import NamedTuple
 
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_commands import MAX_EXPORTS
-from super_node.ledger.money.journal import CANCELLED, DEBIT, REJECT, RETURNED, Booking, exact, hash_in
+from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
+from super_node.ledger.money.journal import Booking, exact, hash_in
+from super_node.ledger.money.journal_kinds import JournalAction
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.operations.books import zone_of_books
+from super_node.operations.payouts import old_books
+from super_node.operations.payouts.lookups import list_payouts, read_owners
 from super_node.operations.payouts.review import total
-from super_node.pay import books, sepa
+from super_node.pay import sepa
 from super_node.pay.bank_replies import Report
-from super_node.pay.books import PaymentState
-from super_node.pay.reading import list_payouts, read_owners
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.wording import worded
 
@@ -34,7 +37,7 @@ class Match(NamedTuple):
 
     payout: str = ""
     subject: str = ""
-    payments: Sequence[PaymentState] = ()
+    payments: Sequence[ListedPayment] = ()
     why: str = ""
     owner: str = ""
 
@@ -44,16 +47,16 @@ class Matcher:
 
     def __init__(self, cluster: Asker, reports: Sequence[Report]) -> None:
         self._cluster = cluster
-        self._payments: dict[str, PaymentState] = {}  # by the hash in the id
+        self._payments: dict[str, ListedPayment] = {}  # by the hash in the id
         self._deductions: dict[str, Counter[tuple[str, str, int]]] = {}  # by payout
         self._recipients: dict[str, dict[str, str]] = {}  # by the start and the hash of an id
         self._load(each for report in reports for each in (report.payment_id, report.mentioned) if each)
 
-    def payment(self, payment_id: str) -> PaymentState:
+    def payment(self, payment_id: str) -> ListedPayment:
         """Return a payment that a report has matched."""
         return self._payments[hash_in(payment_id)]
 
-    def update(self, payment: PaymentState) -> None:
+    def update(self, payment: ListedPayment) -> None:
         """Let later reports see a changed payment."""
         self._payments[hash_in(payment.id)] = payment
 
@@ -84,18 +87,20 @@ class Matcher:
             return 0
         return 1000 * int(datetime.fromisoformat(day).replace(hour=12, tzinfo=self._zone).timestamp())
 
-    def is_deducted(self, payment: PaymentState) -> bool:
+    def is_deducted(self, payment: ListedPayment) -> bool:
         """Whether exactly the payment's amount was deducted from its owner since the payout."""
         if payment.payout not in self._deductions:
-            state = books.read_payout_state(self._cluster, payment.payout)
+            state = old_books.read_payout_state(self._cluster, payment.payout)
             found = self._deductions[payment.payout] = Counter()
-            for each in books.read_journal(self._cluster, state.opened.serial if state else 0):
-                for entry in each.entries if each.action == journal.ADJUST else ():
+            for each in old_books.read_journal(self._cluster, state.opened.serial if state else 0):
+                for entry in each.entries if each.action == JournalAction.ADJUST else ():
                     found[entry.owner, each.currency, exact(entry.amount)] += 1 if entry.lowers_owed else -1
         return self._deductions[payment.payout][payment.owner, payment.currency, exact(payment.amount)] > 0
 
     def _load(self, ids: Iterable[str]) -> None:
-        for each in books.find_payments(self._cluster, sorted({*map(hash_in, ids)} - self._payments.keys())):
+        for each in old_books.find_payments(
+            self._cluster, sorted({*map(hash_in, ids)} - self._payments.keys())
+        ):
             self.update(each)
 
     @cached_property
@@ -146,7 +151,7 @@ class Matcher:
 
     def _match_file(self, report: Report, match: Match, issue: int) -> Match:
         name = match.payout
-        state = books.read_payout_state(self._cluster, name)
+        state = old_books.read_payout_state(self._cluster, name)
         exports = [it for it in (state.exports if state else ()) if it.file and it.file.format == "sepa"]
         versions = [self._exported(each) for each in exports if each.issue == issue]
         if report.outcome == "debited":
@@ -171,15 +176,15 @@ class Matcher:
                 "read its pain.002, and then this file again"
             )
         elif report.outcome == "rejected" and any(
-            it.action == DEBIT for each in fitting[0] for it in each.events
+            it.action == JournalAction.DEBIT for each in fitting[0] for it in each.events
         ):
             why = f"the bank has already debited the file of payout {name}, so this concerns another upload"
         else:
             return match._replace(payments=fitting[0])
         return match._replace(why=why)
 
-    def _exported(self, export: books.Transaction) -> list[PaymentState]:
-        ids = [each.payment for each in books.read_exported(self._cluster, export)]
+    def _exported(self, export: ListedTransaction) -> list[ListedPayment]:
+        ids = [each.payment for each in old_books.read_exported(self._cluster, export)]
         self._load(ids)
         return [*map(self.payment, ids)]
 
@@ -192,23 +197,25 @@ class Matcher:
         return f"; {' or '.join(ids)} has the same amount: if it is that one, {return_it()}" if ids else ""
 
     @cached_property
-    def _by_amount(self) -> dict[Decimal, list[PaymentState]]:
-        found: dict[Decimal, list[PaymentState]] = defaultdict(list)
-        for each in books.read_payments(self._cluster):
-            if each.state not in (RETURNED, CANCELLED):
+    def _by_amount(self) -> dict[Decimal, list[ListedPayment]]:
+        found: dict[Decimal, list[ListedPayment]] = defaultdict(list)
+        for each in old_books.read_payments(self._cluster):
+            if each.state not in (PaymentState.RETURNED, PaymentState.CANCELLED):
                 found[Decimal(each.amount)].append(each)
         return found
 
 
-def _parts(file: Sequence[PaymentState], day: str) -> tuple[list[PaymentState], list[PaymentState]]:
+def _parts(file: Sequence[ListedPayment], day: str) -> tuple[list[ListedPayment], list[ListedPayment]]:
     """Return what a batch may have instead of the whole file: the payments that were not rejected one by one,
     or those that another message has itemized for that day."""
     accepted, itemized = [], []
     for payment in file:
-        rejections = (each.booking for each in payment.events if each.action == REJECT)
+        rejections = (each.booking for each in payment.events if each.action == JournalAction.REJECT)
         if all(each and each.subject != payment.id for each in rejections):
             accepted.append(payment)
-        if any(it.action == DEBIT and it.booking and it.booking.day == day for it in payment.events):
+        if any(
+            it.action == JournalAction.DEBIT and it.booking and it.booking.day == day for it in payment.events
+        ):
             itemized.append(payment)
     return accepted, itemized
 
@@ -224,7 +231,7 @@ def _unclear(report: Report) -> str:
     return ""
 
 
-def _misfit(report: Report, payment: PaymentState) -> str:
+def _misfit(report: Report, payment: ListedPayment) -> str:
     """Return why a report does not count for the payment that it names; "" if it does."""
     if not _agrees(report, payment.amount, payment.currency):
         why = f"payment {payment.id} is of {payment.amount} {payment.currency}"
@@ -234,7 +241,7 @@ def _misfit(report: Report, payment: PaymentState) -> str:
         return why
     if report.outcome == "debited" and report.account not in ("", payment.account):
         return f"payment {payment.id} went to another account than its own: find out who has changed the file"
-    if report.outcome == "rejected" and payment.exports > 1 and payment.state != RETURNED:
+    if report.outcome == "rejected" and payment.exports > 1 and payment.state != PaymentState.RETURNED:
         return f"payment {payment.id} is in {payment.exports} files: if none was accepted, {return_it()}"
     return ""
 

@@ -10,11 +10,12 @@ from typing import NamedTuple
 
 from super_node.database.report import to_csv
 from super_node.database.xlsx import Cell
-from super_node.ledger.money.journal import OWED, PENDING, Entry, as_decimal, exact
+from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
+from super_node.ledger.money.journal import Entry, as_decimal, exact
+from super_node.ledger.money.journal_kinds import BookAccount
 from super_node.operations.books import zone_of_books
+from super_node.operations.payouts.lookups import read_owners
 from super_node.operations.payouts.money_list import as_csv_text
-from super_node.pay.books import PaymentState, Transaction
-from super_node.pay.reading import read_owners
 from super_node.runtime.asking import Asker
 
 OPENING = "opening"  # the kind of a row that brings a balance forward, and its debit account
@@ -70,7 +71,7 @@ def read_year(cluster: Asker, number: int | None) -> Year:
     return Year(number, zone_of_books(cluster), {each.id: each.name for each in read_owners(cluster)})
 
 
-def entries_table(entries: Sequence[tuple[Transaction, Entry]], year: Year) -> Table:
+def entries_table(entries: Sequence[tuple[ListedTransaction, Entry]], year: Year) -> Table:
     """Return the year's opening balances, and then its entries by date. entries: of all years."""
     rows = list(_opening_rows(entries, year))
     for it, entry in sorted(entries, key=lambda each: year.day(each[0].date)):
@@ -81,7 +82,9 @@ def entries_table(entries: Sequence[tuple[Transaction, Entry]], year: Year) -> T
     return Table(year.title("journal"), _OF_ENTRIES, rows)
 
 
-def _opening_rows(entries: Iterable[tuple[Transaction, Entry]], year: Year) -> Iterator[tuple[Cell, ...]]:
+def _opening_rows(
+    entries: Iterable[tuple[ListedTransaction, Entry]], year: Year
+) -> Iterator[tuple[Cell, ...]]:
     """Bring forward what is owed and pending. The other accounts begin each year at zero."""
     if year.number is None:
         return
@@ -94,12 +97,12 @@ def _opening_rows(entries: Iterable[tuple[Transaction, Entry]], year: Year) -> I
             balances[entry.owner, transaction.currency, entry.credit] += exact(entry.amount)
             decimals[transaction.currency] = transaction.decimals
     for (owner, currency, account), units in sorted(balances.items()):
-        if units and account in (OWED, PENDING):
+        if units and account in (BookAccount.OWED, BookAccount.PENDING):
             shared = year.cells(first_day, owner, as_decimal(units, decimals[currency]), currency)
             yield *shared, OPENING, account, OPENING, "", "", "", "", None
 
 
-def payments_table(payments: Iterable[PaymentState], year: Year) -> Table:
+def payments_table(payments: Iterable[ListedPayment], year: Year) -> Table:
     """Return the payments that got their current state in the year. A further debit has its own row."""
     rows = []
     for it in payments:

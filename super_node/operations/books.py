@@ -7,15 +7,18 @@ from datetime import datetime, tzinfo
 
 import msgspec
 
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money import journal
+from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
 from super_node.ledger.money.books import Balance
 from super_node.ledger.money.journal import Entry, as_decimal
+from super_node.ledger.money.journal_kinds import JournalAction
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.transfer_count import TransferCount
-from super_node.pay import books
-from super_node.pay.books import PaymentState, Transaction
+from super_node.operations.payouts import old_books
+from super_node.operations.payouts.lookups import list_periods, read_owners
 from super_node.pay.plan import currency_of, typed_amount
-from super_node.pay.reading import Owner, list_periods, read_owners
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.wording import worded
@@ -39,7 +42,7 @@ class Totals(msgspec.Struct, frozen=True):
     closing: str
 
 
-def owner_id(owners: Collection[Owner], typed: str) -> str:
+def owner_id(owners: Collection[ListedOwner], typed: str) -> str:
     """Return the id of the owner with this id or unique name. A service without an owner stands for
     itself."""
     if typed.startswith(UNOWNED) or any(each.id == typed for each in owners):
@@ -60,11 +63,15 @@ def owner_id(owners: Collection[Owner], typed: str) -> str:
 def choose_currency(cluster: Asker, settings: PayoutSettings, typed: str | None) -> tuple[str, int]:
     """Return a currency in use and its decimals; by default that of the running period's plan, or else of the
     latest payout. Also raises ConfigError."""
-    known = books.read_currencies(cluster)
+    known = old_books.read_currencies(cluster)
     if not known and settings.currency:
         known = dict([currency_of(settings.currency, settings.decimals)])
     default, running = next(reversed(known), None), list_periods(cluster)[:1]
-    if running and (planned := books.read_period_plan(cluster, running[0].name)) and (plan := planned.plan):
+    if (
+        running
+        and (planned := old_books.read_period_plan(cluster, running[0].name))
+        and (plan := planned.plan)
+    ):
         default = plan.currency
         known.setdefault(plan.currency, plan.decimals)
     wanted = (
@@ -84,10 +91,10 @@ def read_totals(
     cluster: Asker, owner: str | None = None, year: int | None = None, progress: Progress = quiet
 ) -> list[Totals]:
     """Return the totals of all owners or of one, ever or in a calendar year of the periods' time zone."""
-    owners, decimals = read_owners(cluster), books.read_currencies(cluster)
+    owners, decimals = read_owners(cluster), old_books.read_currencies(cluster)
     names, only = {each.id: each.name for each in owners}, owner and owner_id(owners, owner)
     if year is None:
-        read = books.read_balances(cluster, *(("OWNER", only) if only else ()))
+        read = old_books.read_balances(cluster, *(("OWNER", only) if only else ()))
         amounts = ((it, map(journal.exact, (it.credited, it.owed, it.pending, it.paid))) for it in read)
         found = [(0, Balance(it.owner, it.currency, *units)) for it, units in amounts]
     else:
@@ -116,7 +123,7 @@ def _of_year(cluster: Asker, year: int, progress: Progress) -> Iterator[tuple[in
     zone = zone_of_books(cluster)
     begin, end = (1000 * int(datetime(each, 1, 1, tzinfo=zone).timestamp()) for each in (year, year + 1))
     balances: dict[tuple[str, str], tuple[Balance, Balance]] = {}
-    for transaction in books.read_journal(cluster, progress=progress):
+    for transaction in old_books.read_journal(cluster, progress=progress):
         for entry in transaction.entries if transaction.date < end else ():
             key = entry.owner, transaction.currency
             if key not in balances:
@@ -127,12 +134,12 @@ def _of_year(cluster: Asker, year: int, progress: Progress) -> Iterator[tuple[in
 
 def read_entries(
     cluster: Asker, owner: str | None = None, progress: Progress = quiet
-) -> list[tuple[Transaction, Entry]]:
+) -> list[tuple[ListedTransaction, Entry]]:
     """Return the entries that move money, oldest first, of all owners or of one."""
     only = owner and owner_id(read_owners(cluster), owner)
     return [
         (transaction, entry)
-        for transaction in books.read_journal(cluster, progress=progress)
+        for transaction in old_books.read_journal(cluster, progress=progress)
         for entry in transaction.entries
         if entry.debit != entry.credit and only in (None, entry.owner)
     ]
@@ -140,11 +147,11 @@ def read_entries(
 
 def list_payments(
     cluster: Asker, payout: str | None = None, owner: str | None = None, *, only_open: bool = False
-) -> list[PaymentState]:
+) -> list[ListedPayment]:
     """Return the payments, oldest first."""
     options = ["PAYOUT", payout] if payout else []
     options += ["OWNER", owner_id(read_owners(cluster), owner)] if owner else []
-    return books.read_payments(cluster, *options, *["OPEN"] * only_open)
+    return old_books.read_payments(cluster, *options, *["OPEN"] * only_open)
 
 
 class Posted(msgspec.Struct, frozen=True):
@@ -204,38 +211,40 @@ def _amount(
 
 def _owed(cluster: Asker, owner: str, currency: str) -> str:
     return next(
-        (it.owed for it in books.read_balances(cluster, "OWNER", owner) if it.currency == currency), "0"
+        (it.owed for it in old_books.read_balances(cluster, "OWNER", owner) if it.currency == currency), "0"
     )
 
 
-def settle(cluster: Asker, payment: str, *, is_paid: bool, reason: str | None) -> tuple[PaymentState, str]:
+def settle(cluster: Asker, payment: str, *, is_paid: bool, reason: str | None) -> tuple[ListedPayment, str]:
     """Mark a payment as paid or as returned. Return it, and what its owner is owed now."""
     cluster.ask(
         "MONEY", "CONFIRM" if is_paid else "RETURN", payment.strip(), *([] if reason is None else [reason])
     )
-    found = books.find_payments(cluster, [payment.strip()])[0]
+    found = old_books.find_payments(cluster, [payment.strip()])[0]
     return found, _owed(cluster, found.owner, found.currency)
 
 
-def can_reopen(payment: PaymentState) -> bool:
+def can_reopen(payment: ListedPayment) -> bool:
     """Whether MONEY REOPEN would put back a payment from `find_payments`."""
-    return payment.state == journal.PAID and TransferCount(payment.history or ()).is_only_marked
+    return payment.state == PaymentState.PAID and TransferCount(payment.history or ()).is_only_marked
 
 
 def reopen(
     cluster: Asker, payment: str, reason: str, *, whole_payout: bool = False, progress: Progress = quiet
-) -> list[PaymentState]:
+) -> list[ListedPayment]:
     """Put back a payment that was marked as paid by mistake, and return the payments that were put back.
 
     whole_payout: also all payments that are paid only because its payout was marked as paid."""
     ids = [payment.strip()]
     cluster.ask("MONEY", "REOPEN", ids[0], reason)
     if whole_payout:
-        payments = list_payments(cluster, books.find_payments(cluster, ids)[0].payout)
-        marked = books.find_payments(cluster, [each.id for each in payments if each.action == journal.SETTLE])
+        payments = list_payments(cluster, old_books.find_payments(cluster, ids)[0].payout)
+        marked = old_books.find_payments(
+            cluster, [each.id for each in payments if each.action == JournalAction.SETTLE]
+        )
         advance = begin_step(progress, "reopening", len(marked))
         for each in filter(can_reopen, marked):
             cluster.ask("MONEY", "REOPEN", each.id, reason)
             ids.append(each.id)
             advance(1)
-    return books.find_payments(cluster, ids)
+    return old_books.find_payments(cluster, ids)

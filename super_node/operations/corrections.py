@@ -17,16 +17,17 @@ from super_node.ledger.money.correction_queries import MAX_PREVIEWED
 from super_node.ledger.money.corrections import Correction, Values
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import Share
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.operations.effects import Basis, Preview, Pricing, compared
 from super_node.operations.fleet.forecast import NewTerms, forecast
 from super_node.operations.fleet.maintenance import cancel_window, list_windows
 from super_node.operations.fleet.regrouping import lost_maintenance, mismatched_excuses
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
+from super_node.operations.payouts.lookups import list_periods, read_owners, read_shares
 from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.statement_facts import read_audit
 from super_node.pay.compute import PlanError
-from super_node.pay.facts import read_audit
 from super_node.pay.history import Entry
-from super_node.pay.reading import Period, list_periods, read_owners, read_shares
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, Paged, ask_json, ask_pages
 from super_node.runtime.formatting import duration
 from super_node.runtime.progress import Progress, quiet
@@ -143,7 +144,7 @@ def _first(texts: Sequence[str]) -> str:
     return "; ".join([*texts[:_MOST_SHOWN], *more])
 
 
-def unpaid_periods(cluster: Asker) -> list[Period]:
+def unpaid_periods(cluster: Asker) -> list[ListedPeriod]:
     """Return the periods that can be corrected, newest first."""
     return [each for each in list_periods(cluster) if each.payout is None and each.state != "expired"]
 
@@ -328,7 +329,9 @@ def _previews(
     return [each for each in previews if each.owners]
 
 
-def _changed(cluster: Asker, period: Period, commands: Sequence[Command], progress: Progress) -> _Changed:
+def _changed(
+    cluster: Asker, period: ListedPeriod, commands: Sequence[Command], progress: Progress
+) -> _Changed:
     changed = _Changed([], [])
     for start in range(0, len(commands), MAX_PREVIEWED):
         progress(f"computing the effect on {period.name}", start, len(commands))

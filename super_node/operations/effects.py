@@ -9,11 +9,12 @@ import msgspec
 
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.payments import UNOWNED, BackPay, Share
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.plans import Plan
+from super_node.operations.payouts.lookups import find_payout, frozen_plan
+from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PlanError, back_pay_of, compute, payee_of
 from super_node.pay.money import to_money, to_units
-from super_node.pay.reading import Period, find_payout, frozen_plan
-from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress
 from super_node.runtime.wording import owner_label
@@ -104,7 +105,7 @@ def compared(
 class Pricing:
     """Prices other shares than a period's own. The constructor raises ClusterError and PlanError."""
 
-    def __init__(self, cluster: Asker, period: Period, progress: Progress) -> None:
+    def __init__(self, cluster: Asker, period: ListedPeriod, progress: Progress) -> None:
         if period.state == "expired":
             raise PlanError("the period has expired")
         self.period, self.settlement = period, Settlement(cluster, period, progress)

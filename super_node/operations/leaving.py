@@ -8,10 +8,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from super_node.machine.leaving import Unsettled
+from super_node.ledger.enrollment.owner_replies import Unsettled
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.operations.fleet.single import retire_service
 from super_node.operations.payouts.back_pay import waiting_back_pay
-from super_node.pay.reading import Period, list_periods
+from super_node.operations.payouts.lookups import list_periods
 from super_node.runtime.asking import Asker, ask_json
 from super_node.runtime.progress import Progress, begin_step, quiet
 
@@ -20,7 +21,7 @@ class Departure(NamedTuple):
     """What is left to do. back_pay: by currency. The ledger cannot compute it, and so does not check it."""
 
     unsettled: Unsettled
-    periods: list[Period]
+    periods: list[ListedPeriod]
     back_pay: dict[str, str]
 
     @property

@@ -6,7 +6,7 @@ from datetime import datetime, tzinfo
 
 import msgspec
 
-from super_node.ledger.measurement.away import MOST_ANNOUNCED
+from super_node.ledger.measurement.away import MAX_ANNOUNCED
 from super_node.ledger.times import YEAR_S
 from super_node.runtime.asking import TRY_AGAIN, Asker, ClusterError, NoPermissionError, fields
 from super_node.runtime.formatting import duration
@@ -70,7 +70,7 @@ def _explain(windows: list[Window], wanted: Window) -> None:
                 "this overlaps other maintenance: end or cancel that first, or choose another time"
             )
     raise ClusterError(
-        f"this exceeds the remaining maintenance time, or the limit of {MOST_ANNOUNCED} announcements: "
+        f"this exceeds the remaining maintenance time, or the limit of {MAX_ANNOUNCED} announcements: "
         "choose a shorter duration, or contact the operator"
     )
 

@@ -10,16 +10,13 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from super_node.ledger.enrollment.login_replies import PROPOSED, LoginRow
 from super_node.ledger.enrollment.logins import (
-    AUDITOR,
-    OPERATOR,
-    OTHER,
-    OWNER,
     OWNER_PREFIX,
-    TREASURER,
+    LoginRole,
     Proposal,
 )
-from super_node.machine.logins import INVITATION_S, LINK_S, PROPOSED
+from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.runtime.asking import (
     Asker,
     BatchAsker,
@@ -35,39 +32,22 @@ from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.security.users import hash_of
 from super_node.settings import Member, Settings
 
-STAFF_RULES = {
-    OPERATOR: "on ~* &* +@all",
-    TREASURER: "on ~* +@connection +@rewards +reward|adjust +raft|info +follower|list +follower|info "
-    "+period|start +period|record +period|commit +period|page +owner|list +fleet|list +fleet|audit "
-    "+money|adjust",
-    AUDITOR: "on ~* +@connection +@rewards +raft|info +follower|list +follower|info +follower|audit "
-    "+period|page +owner|list +fleet|list +fleet|audit -@write",
+STAFF_RULES: dict[str, str] = {
+    LoginRole.OPERATOR: "on ~* &* +@all",
+    LoginRole.TREASURER: "on ~* +@connection +@rewards +reward|adjust +raft|info +follower|list "
+    "+follower|info +period|start +period|record +period|commit +period|page +owner|list +fleet|list "
+    "+fleet|audit +money|adjust",
+    LoginRole.AUDITOR: "on ~* +@connection +@rewards +raft|info +follower|list +follower|info "
+    "+follower|audit +period|page +owner|list +fleet|list +fleet|audit -@write",
 }
 # No channels: a pattern cannot name an owner's followers.
 _OWNER_RULES = "+@connection +@followers +@rewards +once +fleet|list +fleet|audit +owner|list"
 _AT_ONCE = 100  # invitations
 
 
-class Person(msgspec.Struct, frozen=True, gc=False):
-    """A row of LOGIN LIST. state: `active`, `revoked`, or `none` for an owner who has no user."""
-
-    user: str
-    name: str
-    role: str
-    email: str
-    state: str
-    invited: bool
-    logged_in_at: int | None
-
-    @property
-    def awaits_invitation(self) -> bool:
-        """Whether an invitation to all owners includes this one."""
-        return bool(self.email) and self.state != "revoked" and not (self.invited or self.logged_in_at)
-
-
 class _Page(Paged):
     mailing: bool
-    logins: list[Person]
+    logins: list[LoginRow]
     approval: bool = False
 
 
@@ -79,7 +59,7 @@ class People(NamedTuple):
     """mailing: whether a `notify` daemon is running, which sends the links. approval: whether payouts
     require two people, so that the pages restrict changes to the staff."""
 
-    persons: list[Person]
+    persons: list[LoginRow]
     mailing: bool
     approval: bool = False
 
@@ -109,7 +89,7 @@ def owner_rules(owner: str) -> list[str]:
 
 
 def _add_owner(user: str) -> list[str]:
-    return ["LOGIN", "ADD", user, OWNER, "", *owner_rules(user.removeprefix(OWNER_PREFIX))]
+    return ["LOGIN", "ADD", user, LoginRole.OWNER, "", *owner_rules(user.removeprefix(OWNER_PREFIX))]
 
 
 def add_owner(cluster: Asker, owner: str) -> str:
@@ -134,10 +114,14 @@ def add_staff(cluster: Asker, user: str, role: str | None, email: str | None = N
     rules = STAFF_RULES[role].split() if role else []
     if not role and not has_user(cluster, user):
         raise ClusterError(f"there is no user {user}: choose a role to create one")
-    if not role and known and known.role != OTHER:
+    if not role and known and known.role != LoginRole.OTHER:
         role = known.role
     elif not role:
-        role = OPERATOR if cluster.ask("ACL", "DRYRUN", user, "OWNER", "SET", "any") == "OK" else OTHER
+        role = (
+            LoginRole.OPERATOR
+            if cluster.ask("ACL", "DRYRUN", user, "OWNER", "SET", "any") == "OK"
+            else LoginRole.OTHER
+        )
     reply = cluster.ask("LOGIN", "ADD", user, role, email or (known.email if known else ""), *rules)
     return bool(reply != PROPOSED)
 

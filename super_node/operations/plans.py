@@ -7,15 +7,17 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import unit_of
-from super_node.ledger.money.plans import FROM_COMMAND, PlanFile
+from super_node.ledger.money.plan_replies import PeriodPlan
+from super_node.ledger.money.plans import PlanFile, PlanSource
 from super_node.operations.effects import Effect
+from super_node.operations.payouts.lookups import list_periods, read_groups
+from super_node.operations.payouts.old_books import read_period_plan
 from super_node.operations.payouts.periods import CURRENT, period_name
-from super_node.pay.books import PeriodPlan, read_period_plan
+from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PlanError
 from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
-from super_node.pay.reading import Period, list_periods, read_groups
-from super_node.pay.settlement import Settlement
 from super_node.pay.variables import NO_VARIABLES, PlanVariables
 from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.progress import Progress, quiet
@@ -227,7 +229,9 @@ def set_plan(
     return update
 
 
-def _approval(before: PeriodPlan, periods: Sequence[Period], given: bool | None) -> tuple[bool, list[str]]:
+def _approval(
+    before: PeriodPlan, periods: Sequence[ListedPeriod], given: bool | None
+) -> tuple[bool, list[str]]:
     """Return whether approval is on after `plan set`, and warnings. given: None if the file omits the key.
 
     A file without the key undoes only what an earlier `plan set` has turned on."""
@@ -238,7 +242,7 @@ def _approval(before: PeriodPlan, periods: Sequence[Period], given: bool | None)
     if not before.shows_approval:
         return False, []
     if not is_dated:
-        if given is None and before.approval_source != FROM_COMMAND:
+        if given is None and before.approval_source != PlanSource.COMMAND:
             return True, []
         if before.period in before.coming or before.next_period in [each.name for each in periods]:
             return True, ["approval stays on, because only the running period's plan can turn it off"]

@@ -17,21 +17,27 @@ import msgspec
 from msgspec.structs import replace
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
-from super_node.ledger.money import journal
-from super_node.ledger.money.bank_commands import MAX_HISTORY, BankLine, counts_without_booking
-from super_node.ledger.money.journal import DEBIT, ENTRIES_A_PAGE, PAID, REJECT, RETURN, RETURNED, Booking
-from super_node.ledger.money.transfer_count import Cause, Event, TransferCount
+from super_node.ledger.money.bank_commands import MAX_HISTORY, counts_without_booking
+from super_node.ledger.money.bank_lines import BankAction, BankLine
+from super_node.ledger.money.book_replies import ListedPayment
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking
+from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
+from super_node.ledger.money.payment_states import STATE_AFTER_ENTRY, PaymentState
+from super_node.ledger.money.transfer_count import DifferenceCause, PaymentEvent, TransferCount
 from super_node.operations.bank_matching import Match, Matcher, lost_advice, return_it
 from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_archives
 from super_node.pay.bank_replies import BankReply, Report
-from super_node.pay.books import PaymentState
 from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
 
 _LINES_A_PAGE = 100  # each becomes a transaction, and a command must not block the worker
-_ACTIONS: dict[str, Any] = {"debited": DEBIT, "rejected": REJECT, "returned": RETURN}
+_ACTIONS: dict[str, Any] = {
+    "debited": JournalAction.DEBIT,
+    "rejected": JournalAction.REJECT,
+    "returned": JournalAction.RETURN,
+}
 
 
 class Change(msgspec.Struct, frozen=True):
@@ -196,10 +202,10 @@ class _Preview:
         for payment in match.payments:
             numbered = replace(booking, number=self._number(report, file, payment.id))
             seen = file, report.statement, payment.id, action, numbered
-            if action == DEBIT and seen in self._seen:
+            if action == JournalAction.DEBIT and seen in self._seen:
                 further = replace(numbered, number=numbered.number + 1)
                 self._list_payment(report, further, payment, _why("repeated"), 1)
-            elif self._count(report, Event(action, date, numbered), payment, reason):
+            elif self._count(report, PaymentEvent(action, date, numbered), payment, reason):
                 by_number[numbered].append(payment.id)
             self._seen.add(seen)
         for numbered, ids in by_number.items():
@@ -215,45 +221,53 @@ class _Preview:
             entries.append(entry)
         return min(entries.index(entry) + 1, MAX_HISTORY)
 
-    def _count(self, report: Report, event: Event, payment: PaymentState, reason: str) -> bool:
+    def _count(self, report: Report, event: PaymentEvent, payment: ListedPayment, reason: str) -> bool:
         """Note what a report changes for one payment. Return whether the ledger must store it."""
         assert event.booking is not None
         count = TransferCount(payment.events)
-        is_new, kind = not count.has(event), journal.NOTED
+        is_new, kind = not count.has(event), EntryKind.NOTED
         if is_new:
             kind = count.add(event, payment.state).kind
             if why := self._obstacle(event, payment, kind):
-                self._list_payment(report, event.booking, payment, why, 1 if event.action == DEBIT else -1)
+                self._list_payment(
+                    report, event.booking, payment, why, 1 if event.action == JournalAction.DEBIT else -1
+                )
                 return False
-        state = kind if kind in (PAID, RETURNED) else payment.state
+        state = STATE_AFTER_ENTRY[kind] if kind in (EntryKind.PAID, EntryKind.RETURNED) else payment.state
         self._matcher.update(replace(payment, state=state, history=count.history))
-        if event.action != REJECT:
+        if event.action != JournalAction.REJECT:
             self._latest[payment.id] = report, event.booking, count
-        if event.action == REJECT and state == PAID and (is_new or not count.is_debited):
-            why = _why("debited" if count.is_debited else "by hand")
+        if (
+            event.action == JournalAction.REJECT
+            and state == PaymentState.PAID
+            and (is_new or not count.is_debited)
+        ):
+            why = _why("debited" if count.is_debited else DifferenceCause.BY_HAND)
             self._found.unmatched.append(Unmatched(report, f"payment {payment.id} {why}"))
-        elif kind == journal.NOTED or kind == payment.state == RETURNED:
+        elif kind == EntryKind.NOTED or (
+            kind == EntryKind.RETURNED and payment.state == PaymentState.RETURNED
+        ):
             self._found.known += 1
         else:
             figures = payment.id, payment.payout, payment.owner, payment.amount, payment.currency
             self._found.changes.append(Change(*figures, state, event.action, reason, kind))
             if _lowers_owed(payment, kind):
                 self._warnings[payment.id].append(_overpayment(payment))
-            elif event.action == RETURN:
+            elif event.action == JournalAction.RETURN:
                 del self._warnings[payment.id][-1:]
         return is_new
 
-    def _obstacle(self, event: Event, payment: PaymentState, kind: str) -> str:
+    def _obstacle(self, event: PaymentEvent, payment: ListedPayment, kind: str) -> str:
         """Return why a new report must not be recorded for a payment; "" if it may be."""
         if len(payment.events) >= MAX_HISTORY:
             return f"already has {MAX_HISTORY} changes: settle it by hand"
-        if kind == journal.NOTED or kind == payment.state == RETURNED:
+        if kind == EntryKind.NOTED or (kind == EntryKind.RETURNED and payment.state == PaymentState.RETURNED):
             return ""
         if not payment.takes_bookings and not counts_without_booking(
             event.action, payment.state, payment.events
         ):
             return f"is {payment.state}: read this file again when every node has release 0.11.0"
-        if payment.may_be_repaid and (event.action != DEBIT or _lowers_owed(payment, kind)):
+        if payment.may_be_repaid and (event.action != JournalAction.DEBIT or _lowers_owed(payment, kind)):
             return _why("restored")
         if _lowers_owed(payment, kind) and self._matcher.is_deducted(payment):
             return _why("deducted")
@@ -263,7 +277,9 @@ class _Preview:
         """List a report that does not fit. The books keep it if it is a booking that names a payout."""
         sign = {"debited": "", "returned": "-"}.get(report.outcome)
         difference = sign + report.amount if match.payout and report.amount and sign is not None else ""
-        if report.outcome != "debited" and any(each.action == journal.TAKE_BACK for each in match.payments):
+        if report.outcome != "debited" and any(
+            each.action == JournalAction.TAKE_BACK for each in match.payments
+        ):
             self._taken_back.add(match.subject)
         elif match.payout and report.date:
             self._keep(match.payout, booking, match.why)
@@ -280,7 +296,7 @@ class _Preview:
         self._keep("", booking, "the books lack its payout", report.currency)
 
     def _list_payment(
-        self, report: Report, booking: Booking, payment: PaymentState, why: str, transfers: int
+        self, report: Report, booking: Booking, payment: ListedPayment, why: str, transfers: int
     ) -> None:
         why, difference = f"payment {payment.id} {why}", f"{Decimal(payment.amount) * transfers:f}"
         self._found.unmatched.append(Unmatched(report, why, difference))
@@ -289,14 +305,16 @@ class _Preview:
     def _keep(self, payout: str, booking: Booking, why: str, currency: str = "") -> None:
         reason = why.encode()[:MAX_REASON_BYTES].decode(errors="ignore")
         date = self._matcher.noon(booking.day)
-        self._found.lines.append(BankLine("unmatched", payout, [], booking, reason, date, currency))
+        self._found.lines.append(BankLine(BankAction.UNMATCHED, payout, [], booking, reason, date, currency))
 
 
-def _lowers_owed(payment: PaymentState, kind: str) -> bool:
-    return kind == journal.OVERPAID or (kind == PAID and payment.state in (RETURNED, journal.CANCELLED))
+def _lowers_owed(payment: ListedPayment, kind: str) -> bool:
+    return kind == EntryKind.OVERPAID or (
+        kind == PaymentState.PAID and payment.state in (PaymentState.RETURNED, PaymentState.CANCELLED)
+    )
 
 
-def _overpayment(payment: PaymentState) -> str:
+def _overpayment(payment: ListedPayment) -> str:
     return (
         f"the bank has debited payment {payment.id}, which was already {payment.state}, so "
         f"{owner_label(payment.owner)} is owed {payment.amount} {payment.currency} less. If the money comes "
@@ -304,7 +322,7 @@ def _overpayment(payment: PaymentState) -> str:
     )
 
 
-def _why(cause: Cause | Literal["repeated", "debited", "deducted", "restored"]) -> str:
+def _why(cause: DifferenceCause | Literal["repeated", "debited", "deducted", "restored"]) -> str:
     """Return the text that follows "payment ID"."""
     deduct = worded("deduct it with `money adjust`", page="add a deduction")
     correct = worded("use `money confirm --reason` or `money return`", page="mark it as paid or returned")

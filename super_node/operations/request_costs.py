@@ -7,15 +7,18 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from super_node.ledger.enrollment.request_replies import ListedRequest
 from super_node.ledger.measurement.uptime import overlap_ms
-from super_node.ledger.money.journal import DUE, exact
+from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
+from super_node.ledger.money.journal import exact
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, Share
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.operations.effects import Preview, Pricing, compared
-from super_node.operations.requests import Request
-from super_node.pay.books import Balance, PaymentState, read_balances, read_payments, read_payout_state
+from super_node.operations.payouts.lookups import list_periods, read_owners
+from super_node.operations.payouts.old_books import read_balances, read_payments, read_payout_state
 from super_node.pay.compute import PlanError
 from super_node.pay.money import to_money, to_units
-from super_node.pay.reading import Period, list_periods, read_owners
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 
@@ -28,7 +31,7 @@ class Cost(NamedTuple):
     owners earn less, or that a later period's pool covers. from_budget: the part that the payer spends more.
     """
 
-    period: Period
+    period: ListedPeriod
     is_paid: bool = False
     currency: str = ""
     gain: str = "0"
@@ -40,9 +43,9 @@ class Cost(NamedTuple):
 class AccountEffect(NamedTuple):
     """`owed` and `due` would go to a new account. `sent` keeps the account that it has."""
 
-    owed: list[Balance]
-    due: list[PaymentState]
-    sent: list[PaymentState]
+    owed: list[ListedBalance]
+    due: list[ListedPayment]
+    sent: list[ListedPayment]
 
 
 def account_effect(cluster: Asker, owner: str) -> AccountEffect:
@@ -51,13 +54,13 @@ def account_effect(cluster: Asker, owner: str) -> AccountEffect:
         [it for it in read_balances(cluster, "OWNER", owner) if exact(it.owed) > 0], [], []
     )
     for each in read_payments(cluster, "OWNER", owner, "OPEN"):
-        payout = read_payout_state(cluster, each.payout) if each.state == DUE else None
+        payout = read_payout_state(cluster, each.payout) if each.state == PaymentState.DUE else None
         (effect.due if payout and not payout.is_imported else effect.sent).append(each)
     return effect
 
 
 def dispute_costs(
-    cluster: Asker, requests: Sequence[Request], progress: Progress = quiet
+    cluster: Asker, requests: Sequence[ListedRequest], progress: Progress = quiet
 ) -> dict[str, list[Cost]]:
     """Return the costs by request, as if each were the only one accepted. Raises ClusterError."""
     costs: dict[str, list[Cost]] = {each.id: [] for each in requests}
@@ -73,20 +76,20 @@ def dispute_costs(
     return costs
 
 
-def _downtime_ms(request: Request, period: Period) -> int:
+def _downtime_ms(request: ListedRequest, period: ListedPeriod) -> int:
     return overlap_ms(request.downtime, period.until) - overlap_ms(request.downtime, period.begins_at)
 
 
 class _Pricing(Pricing):
     """Reads a period once for all of its disputes. The constructor raises PlanError."""
 
-    def __init__(self, cluster: Asker, period: Period, progress: Progress) -> None:
+    def __init__(self, cluster: Asker, period: ListedPeriod, progress: Progress) -> None:
         super().__init__(cluster, period, progress)
         self._names = {each.id: each.name for each in read_owners(cluster)}
         self._shares = self.settlement.shares()
         self._before = self.amounts(self._shares)
 
-    def cost(self, request: Request) -> Cost:
+    def cost(self, request: ListedRequest) -> Cost:
         plan, before, shares, group = self.plan, self._before, [*self._shares], ""
         for at, share in enumerate(shares):
             if (share.follower, share.owner) == (request.follower, request.owner):

@@ -5,97 +5,40 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 
-import msgspec
-
 from super_node.checks.guard import Guard, address_of
 from super_node.commands import RefusedError
-from super_node.ledger.enrollment import requests
+from super_node.ledger.enrollment.request_replies import ListedRequest, RequestListPage
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import url_as_meant
-from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
-from super_node.runtime.asking import Asker, ClusterError, OldRulesError, Paged, ask_json
+from super_node.ledger.measurement.evidence_replies import ListedOutage
+from super_node.runtime.asking import Asker, ClusterError, OldRulesError, ask_json
 
 
-class Finding(msgspec.Struct, frozen=True):
-    """What one node saw. saw: a description. ms: how long the probe took."""
-
-    node: int
-    code: str
-    saw: str
-    ms: int | None = None
-
-    @property
-    def failed(self) -> bool:
-        """Whether the node found the service down."""
-        return Saw.__members__.get(self.code.upper()) in FAILED
-
-    @property
-    def passed(self) -> bool:
-        """Whether the node found the service up. A node that could not probe has done neither."""
-        return Saw.__members__.get(self.code.upper()) in PASSED
-
-
-class Probe(msgspec.Struct, frozen=True):
-    """The nodes' findings in one turn."""
-
-    opened_at: int
-    seen: list[Finding]
-
-
-class Outage(msgspec.Struct, frozen=True):
-    """A row of FOLLOWER OUTAGES."""
-
-    begins_at: int = msgspec.field(name="from")
-    until: int
-    ongoing: bool
-    reason: str
-    probes: list[Probe]
-
-
-class Request(requests.Request, frozen=True, kw_only=True):
-    """A row of REQUEST LIST. name: the service's. obstacle: why it cannot be accepted now. downtime: the
-    spans that accepting it would excuse."""
-
-    owner_name: str
-    name: str
-    obstacle: str
-    downtime: list[tuple[int, int]]
-    probes: list[Probe]
-    email_replaced: bool = False
-
-
-class Requests(Paged):
-    """A reply to REQUEST LIST. total: on all pages."""
-
-    total: int
-    requests: list[Request]
-
-
-def read_requests(cluster: Asker, *options: str, cursor: int = 0, most: int | None = None) -> Requests:
+def read_requests(cluster: Asker, *options: str, cursor: int = 0, most: int | None = None) -> RequestListPage:
     """Return a page of what the options of REQUEST LIST select, newest first."""
     try:
-        page = ask_json(cluster, Requests, "REQUEST", "LIST", str(cursor), *options)
+        page = ask_json(cluster, RequestListPage, "REQUEST", "LIST", str(cursor), *options)
     except OldRulesError:  # nobody can have made a request yet
-        return Requests(None, 0, [])
+        return RequestListPage(None, 0, [])
     if most is not None and len(page.requests) > most:
-        return Requests(page.requests[most - 1].serial, page.total, page.requests[:most])
+        return RequestListPage(page.requests[most - 1].serial, page.total, page.requests[:most])
     return page
 
 
-def find_request(cluster: Asker, request_id: str) -> Request | None:
+def find_request(cluster: Asker, request_id: str) -> ListedRequest | None:
     """Return a request, if it exists and the user may read it."""
     return next(iter(read_requests(cluster, "ID", request_id).requests), None)
 
 
-def open_requests(cluster: Asker, owner: str, kind: str, follower: str = "") -> list[Request]:
+def open_requests(cluster: Asker, owner: str, kind: str, follower: str = "") -> list[ListedRequest]:
     """Return an owner's undecided requests of one kind. follower: "" for those about the account."""
     own = read_requests(cluster, "OPEN", "OWNER", owner).requests
     return [each for each in own if (each.owner, each.kind, each.follower) == (owner, kind, follower)]
 
 
-def all_open_requests(cluster: Asker) -> list[Request]:
+def all_open_requests(cluster: Asker) -> list[ListedRequest]:
     """Return the undecided requests of all owners, newest first."""
-    found: list[Request] = []
+    found: list[ListedRequest] = []
     cursor: int | None = 0
     while cursor is not None:
         page = read_requests(cluster, "OPEN", cursor=cursor)
@@ -104,9 +47,9 @@ def all_open_requests(cluster: Asker) -> list[Request]:
     return found
 
 
-def read_outages(cluster: Asker, follower: str) -> list[Outage]:
+def read_outages(cluster: Asker, follower: str) -> list[ListedOutage]:
     """Return the outages that a service's owner can dispute, newest first."""
-    return ask_json(cluster, list[Outage], "FOLLOWER", "OUTAGES", follower)
+    return ask_json(cluster, list[ListedOutage], "FOLLOWER", "OUTAGES", follower)
 
 
 def dispute(cluster: Asker, request_id: str, follower: str, begins_at: int, until: int, note: str) -> None:

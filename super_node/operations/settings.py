@@ -18,7 +18,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.ledger.money.periods import unit_of
-from super_node.ledger.money.plans import FROM_CONFIG, PlanFile, read_plan
+from super_node.ledger.money.plan_replies import PeriodPlan
+from super_node.ledger.money.plans import PlanFile, PlanSource, read_plan
 from super_node.ledger.settings import (
     APPROVAL,
     FROM_EXPORT,
@@ -34,10 +35,10 @@ from super_node.ledger.settings import (
     is_hidden,
     without_secret,
 )
+from super_node.ledger.settings_replies import SettingRow
 from super_node.ledger.state import Ledger
 from super_node.operations.plans import find_plan
 from super_node.pay import sepa
-from super_node.pay.books import PeriodPlan
 from super_node.pay.plan import in_words
 from super_node.pay.plan_keys import AMOUNT_KEYS, changed_plan, plan_values
 from super_node.pay.sepa import compact
@@ -79,16 +80,6 @@ _NEW_IN_0_11 = (
 )
 
 
-class Row(msgspec.Struct, frozen=True):
-    """A shared setting, and where its value came from."""
-
-    key: str
-    value: Any
-    source: str
-    user: str | None = None
-    at: int | None = None
-
-
 class _Differing(msgspec.Struct, frozen=True):
     member: str
     keys: list[str]
@@ -102,7 +93,7 @@ class _FormerUrl(msgspec.Struct, frozen=True):
 class Shared(msgspec.Struct, frozen=True):
     """A reply to SETTINGS SHOW or SETTINGS SECRETS. upgraded: the cluster began before 0.11.0."""
 
-    settings: list[Row] = []
+    settings: list[SettingRow] = []
     differing: list[_Differing] = []
     calendar_pending: bool = False
     upgraded: bool = False
@@ -147,7 +138,7 @@ class Shared(msgspec.Struct, frozen=True):
         if not self.upgraded:
             return {}
         written = written_defaults(own, _OF_COMMANDS)
-        configured = {row.key: to_json(row.value) for row in self.settings if row.source == FROM_CONFIG}
+        configured = {row.key: to_json(row.value) for row in self.settings if row.source == PlanSource.CONFIG}
         return {key: value for key, value in configured.items() if key in written and value != DEFAULTS[key]}
 
     def _kept_defaults(self, own: Settings) -> set[str]:
@@ -269,17 +260,19 @@ def differing_file(member: str, keys: Sequence[str]) -> str:
     )
 
 
-def show(cluster: Asker, keys: Sequence[str] = SHARED_KEYS) -> tuple[list[Row], list[str]]:
+def show(cluster: Asker, keys: Sequence[str] = SHARED_KEYS) -> tuple[list[SettingRow], list[str]]:
     """Return these shared settings, and warnings."""
     shared = read_shared(cluster)
     planned = _edited_plan(cluster, shared) if {*PLAN_KEYS, APPROVAL}.intersection(keys) else None
-    rows = {key: Row(key, msgspec.json.decode(value), DEFAULT) for key, value in DEFAULTS.items()}
+    rows = {key: SettingRow(key, msgspec.json.decode(value), DEFAULT) for key, value in DEFAULTS.items()}
     rows |= {each.key: each for each in shared.settings}
     if planned and (change := planned.change) and change.plan:
         values = DEFAULTS | plan_values(change.plan) | {APPROVAL: to_json(planned.approval)}
         for key in (*PLAN_KEYS, APPROVAL):
             if values[key] != to_json(rows[key].value):
-                rows[key] = Row(key, msgspec.json.decode(values[key]), change.source, change.user, change.at)
+                rows[key] = SettingRow(
+                    key, msgspec.json.decode(values[key]), change.source, change.user, change.at
+                )
     warnings = [_differing_warning(shared, differing) for differing in shared.differing]
     if WEB_URL in keys:
         warnings += _former_urls(shared)

@@ -9,10 +9,10 @@ from urllib.parse import urlencode
 
 import msgspec
 
-from super_node.ledger.enrollment.logins import OPERATOR, OTHER, TREASURER
+from super_node.ledger.enrollment.logins import LoginRole
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.money.journal import DUE, EXPORTED
-from super_node.ledger.notification.work_facts import MOST_OWNERS, Colleague, Payout, WorkFacts
+from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger.notification.work_replies import MAX_LISTED_OWNERS, Colleague, PayoutInForce, WorkFacts
 from super_node.runtime.formatting import counted
 
 INTERRUPTED_AFTER_MS = 600_000  # until then, the payout is probably still being made
@@ -104,7 +104,7 @@ class Task(NamedTuple):
 
     def is_for(self, user: str, role: str) -> bool:
         """Whether it waits for this user. Operators share the treasurers' work, so either may be absent."""
-        has_role = role == OPERATOR or (role == TREASURER and self.step in _OF_TREASURERS)
+        has_role = role == LoginRole.OPERATOR or (role == LoginRole.TREASURER and self.step in _OF_TREASURERS)
         return has_role and user != self.excluded
 
 
@@ -130,18 +130,22 @@ def recipients(task: Task, facts: WorkFacts) -> list[str]:
     after a payout of their own, or if there is nobody else to ask."""
     staff = [each for each in facts.staff if each.email]
     found = [each.email for each in staff if task.is_for(each.user, _role_of(each))]
-    return found or [each.email for each in staff if each.role == OTHER and task.is_for(each.user, TREASURER)]
+    return found or [
+        each.email
+        for each in staff
+        if each.role == LoginRole.OTHER and task.is_for(each.user, LoginRole.TREASURER)
+    ]
 
 
 def _role_of(colleague: Colleague) -> str:
-    return TREASURER if colleague.role == OTHER and colleague.has_paid else colleague.role
+    return LoginRole.TREASURER if colleague.role == LoginRole.OTHER and colleague.has_paid else colleague.role
 
 
-def payout_step(states: Mapping[str, int], lacks_approval: bool) -> Step | None:
+def payout_step(states: Mapping[PaymentState, int], lacks_approval: bool) -> Step | None:
     """Return what a payout in force waits for. states: the number of its payments in each state."""
-    if states[DUE]:
+    if states[PaymentState.DUE]:
         return Step.APPROVE if lacks_approval else Step.EXPORT
-    return Step.CONFIRM if states[EXPORTED] else None
+    return Step.CONFIRM if states[PaymentState.EXPORTED] else None
 
 
 def _payout_path(name: str) -> str:
@@ -173,17 +177,21 @@ def _of_payouts(facts: WorkFacts) -> Iterator[Task]:
             left_at.append(step)
 
 
-def _payout_task(step: Step, payout: Payout) -> Task:
+def _payout_task(step: Step, payout: PayoutInForce) -> Task:
     identity = f"{payout.name} {payout.approvals}"
     path = _payout_path(payout.name)
     return Task(step, payout.name, path, payout.since, excluded=payout.excluded, identity=identity)
 
 
-def _approval(facts: WorkFacts, payout: Payout) -> Iterator[Task]:
+def _approval(facts: WorkFacts, payout: PayoutInForce) -> Iterator[Task]:
     task = _payout_task(Step.APPROVE, payout)
     yield task
     others = [each for each in facts.staff if each.user != payout.excluded]
-    if not any(each.email or each.has_paid for each in others if each.role in (OPERATOR, TREASURER, OTHER)):
+    if not any(
+        each.email or each.has_paid
+        for each in others
+        if each.role in (LoginRole.OPERATOR, LoginRole.TREASURER, LoginRole.OTHER)
+    ):
         yield task._replace(step=Step.FIND_APPROVER, path="/people", excluded="")
 
 
@@ -205,5 +213,5 @@ def _of_people(facts: WorkFacts) -> Iterator[Task]:
         subject = counted(count, "request")
         yield Task(Step.REQUESTS, subject, "/requests", facts.requested_at, Mail.AS_REMINDER, weight=count)
     if names := facts.uninvited:
-        subject = ", ".join(names) if len(names) < MOST_OWNERS else "the new owners"
+        subject = ", ".join(names) if len(names) < MAX_LISTED_OWNERS else "the new owners"
         yield Task(Step.INVITE, subject, "/people", identity=names[0])

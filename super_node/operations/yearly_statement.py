@@ -7,9 +7,11 @@ from datetime import datetime, tzinfo
 from typing import NamedTuple
 
 from super_node.ledger.money import journal
+from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.books import Balance
 from super_node.ledger.money.journal import Entry
-from super_node.pay.books import Transaction, read_entries
+from super_node.ledger.money.journal_kinds import BookAccount, EntryKind
+from super_node.operations.payouts.old_books import read_entries
 from super_node.runtime.asking import Asker
 
 
@@ -60,18 +62,18 @@ def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[Year]
     return [each for each in years.values() if each.opening or each.lines]
 
 
-def _text(transaction: Transaction, entry: Entry) -> str:
-    payout, reason, is_credit = transaction.payout, transaction.reason, entry.credit == journal.OWED
+def _text(transaction: ListedTransaction, entry: Entry) -> str:
+    payout, reason, is_credit = transaction.payout, transaction.reason, entry.credit == BookAccount.OWED
     return {
-        journal.EARNED: f"Earned, payout {payout}",
-        journal.BACK_PAY: f"Back pay, payout {payout}",
-        journal.CARRIED: f"Balance taken over with payout {payout}" if payout else f"Corrected: {reason}",
-        journal.ADJUSTMENT: f"{'Bonus' if is_credit else 'Deduction'}: {reason}",
-        journal.MOVED: f"Moved {'to' if is_credit else 'from'} you: {reason}",
-        journal.PAID: f"Paid to {entry.account}, payout {payout}",
-        journal.RETURNED: f"Returned from payout {payout}: {reason}",
-        journal.OVERPAID: f"Paid once more to {entry.account}, payout {payout}",
-        journal.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
-        journal.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",
-        journal.REDATED: f"Payment of payout {payout}, {reason}",
+        EntryKind.EARNED: f"Earned, payout {payout}",
+        EntryKind.BACK_PAY: f"Back pay, payout {payout}",
+        EntryKind.CARRIED: f"Balance taken over with payout {payout}" if payout else f"Corrected: {reason}",
+        EntryKind.ADJUSTMENT: f"{'Bonus' if is_credit else 'Deduction'}: {reason}",
+        EntryKind.MOVED: f"Moved {'to' if is_credit else 'from'} you: {reason}",
+        EntryKind.PAID: f"Paid to {entry.account}, payout {payout}",
+        EntryKind.RETURNED: f"Returned from payout {payout}: {reason}",
+        EntryKind.OVERPAID: f"Paid once more to {entry.account}, payout {payout}",
+        EntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
+        EntryKind.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",
+        EntryKind.REDATED: f"Payment of payout {payout}, {reason}",
     }.get(entry.kind, f"Payout {payout} was cancelled")

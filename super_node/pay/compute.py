@@ -14,11 +14,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from fractions import Fraction
 from math import lcm
 from operator import attrgetter
-from typing import Literal
 
 import msgspec
 
-from super_node.ledger.money.payments import UNOWNED, BackPay, Line, Money, Payment, Share, Sums
+from super_node.ledger.money.payments import UNOWNED, BackPay, HoldReason, Line, Money, Payment, Share, Sums
 from super_node.ledger.money.plans import Budget, Plan
 from super_node.pay.money import display, to_money, to_units, trimmed
 from super_node.runtime.wording import worded
@@ -323,10 +322,10 @@ def _price(plan: Plan, budget: Budget, length_ms: int, all_scores: int, back_pay
     return min(prices)
 
 
-def _why_held(due: int, account: str, minimum: int) -> Literal["", "no account", "below minimum"]:
+def _why_held(due: int, account: str, minimum: int) -> HoldReason:
     if due and not account:
-        return "no account"
-    return "below minimum" if 0 < due < minimum else ""
+        return HoldReason.NO_ACCOUNT
+    return HoldReason.BELOW_MINIMUM if 0 < due < minimum else HoldReason.NOT_HELD
 
 
 def _units(amount: str, plan: Plan, what: str) -> int:

@@ -13,8 +13,9 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from super_node.ledger.enrollment.owner_commands import abbreviated
-from super_node.ledger.money.corrections import CORRECTED, WITHDRAWN, Values
+from super_node.ledger.enrollment.account_syntax import abbreviated
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.money.corrections import Values
 from super_node.pay.compute import Result
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Change, Downtime, total_ms
@@ -75,7 +76,9 @@ class History:
             self._owners[follower].append(owner)
         self._line_counts = Counter(line.follower for line in result.lines)
         self._transfers: dict[str, list[Entry]] = defaultdict(list)
-        self._owners_then = {each.follower: each.owner for each in entries if each.action == CORRECTED}
+        self._owners_then = {
+            each.follower: each.owner for each in entries if each.action == AuditAction.CORRECT
+        }
         self._reassigned = _reassigned(each for each in entries if each.at <= self._complete_at)
         for each in entries:
             # A follower's first owner also gets the time from before it was named.
@@ -120,7 +123,7 @@ class History:
         for each in self._entries:
             if not self._period.begins_at <= each.at <= self._complete_at:
                 continue
-            if each.action in (CORRECTED, WITHDRAWN):
+            if each.action in (AuditAction.CORRECT, AuditAction.WITHDRAW):
                 for owner, change in self._corrected(each) if each.concerns(self._period) else ():
                     found[owner].append(change)
                 continue
@@ -149,7 +152,7 @@ class History:
             if not transfers or transfers[-1].at < span[1]:
                 owners.add(entry.owner or "")
         for owner in sorted(filter(None, owners)):
-            if entry.action == WITHDRAWN:
+            if entry.action == AuditAction.WITHDRAW:
                 text = f"{new['kind'].capitalize()} withdrawn"
             else:
                 whose = "you" if values.owner == owner else "someone else"
@@ -175,9 +178,9 @@ def _reassigned(entries: Iterable[Entry]) -> dict[str, dict[str, tuple[str, int,
     found: dict[str, dict[str, tuple[str, int, int]]] = defaultdict(dict)
     for each in entries:
         follower, new = each.follower or "", each.new
-        if each.action == CORRECTED and "owner" in new["values"]:
+        if each.action == AuditAction.CORRECT and "owner" in new["values"]:
             found[follower][new["id"]] = new["values"]["owner"], new["from"], new["until"]
-        elif each.action == WITHDRAWN and new["id"] in found[follower]:
+        elif each.action == AuditAction.WITHDRAW and new["id"] in found[follower]:
             found[follower][new["id"]] = *found[follower][new["id"]][:2], new["from"]
     return found
 

@@ -6,7 +6,7 @@ import csv
 import io
 from collections.abc import Sequence
 
-from super_node.ledger.enrollment.owner_commands import MAIL
+from super_node.ledger.enrollment.account_syntax import MAIL
 from super_node.pay.transfers import Order, Transfer, identifier
 from super_node.settings import PayoutSettings
 

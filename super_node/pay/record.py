@@ -25,6 +25,7 @@ from msgspec.structs import replace
 
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import UNOWNED, BackPay, Line, Money, Share, Sums, Text, Unsigned
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.pay.compute import Payee, PlanError, Result, compute, has_paid_maintenance
 from super_node.pay.plan import Plan
 
@@ -56,6 +57,11 @@ class PeriodInfo(_Part, frozen=True):
     until: Unsigned
     zone: Text
     length_ms: Annotated[int, Meta(ge=1, le=2**63 - 1)]
+
+    @classmethod
+    def of(cls, period: ListedPeriod) -> PeriodInfo:
+        """Return what a record has of a period."""
+        return cls(period.name, period.begins_at, period.until, period.zone, period.length_ms)
 
 
 class _Payee(_Part, frozen=True):

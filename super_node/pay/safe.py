@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from decimal import Decimal
 
-from super_node.ledger.enrollment.owner_commands import ETHEREUM
+from super_node.ledger.enrollment.account_syntax import ETHEREUM
 from super_node.pay.money import display
 from super_node.pay.transfers import Order, PayerError, Transfer, total_of
 from super_node.runtime.rules import Rules

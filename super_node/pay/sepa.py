@@ -18,7 +18,7 @@ from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
 from anyascii import anyascii
 
-from super_node.ledger.enrollment.owner_commands import IBAN
+from super_node.ledger.enrollment.account_syntax import IBAN
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, COUNTRIES, Address
 from super_node.pay.transfers import Order, PayerError, Transfer, identifier
 from super_node.settings import PayoutSettings

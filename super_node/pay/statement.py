@@ -12,7 +12,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import NamedTuple
 
-from super_node.ledger.enrollment.owner_commands import abbreviated
+from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.interruptions import joined
 from super_node.ledger.money.journal import as_decimal, exact

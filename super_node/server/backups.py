@@ -17,7 +17,7 @@ from pathlib import Path
 from queue import SimpleQueue
 
 from super_node.clients.request import BUSY, Request
-from super_node.ledger.enrollment.audit import BY_OWNERS
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.state import Ledger
 from super_node.raft.storage import retention
 from super_node.raft.storage.disk import Disk, ensure_directory
@@ -237,4 +237,4 @@ def has_changed(ledger: Ledger, index: int) -> bool:
     if journal and journal[-1].applied_index > index:
         return True
     later = takewhile(lambda entry: entry.applied_index > index, reversed(ledger.audit_trail.entries))
-    return any(entry.action != BY_OWNERS for entry in later)
+    return any(entry.action != AuditAction.MAINTENANCE for entry in later)

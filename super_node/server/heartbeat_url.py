@@ -13,7 +13,7 @@ import urllib.request
 from urllib.error import HTTPError
 
 from super_node.ledger.measurement.unmeasured import PARTLY
-from super_node.ledger.notification.notices import Lease
+from super_node.ledger.notification.leases import Lease
 from super_node.ledger.state import Ledger
 from super_node.operations.sender import can_send_mail
 from super_node.server.notifier import MailingNode

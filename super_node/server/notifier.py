@@ -26,7 +26,7 @@ import msgspec
 
 from super_node.clients.asker import AskerFor
 from super_node.commands import COMMANDS
-from super_node.ledger.notification.notices import Lease
+from super_node.ledger.notification.leases import Lease
 from super_node.operations import notifications
 from super_node.operations.notifications import Answer, Ask, Log, NodeView, NotifierSetup, Poll
 from super_node.operations.sender import CANNOT_SEND

@@ -17,7 +17,7 @@ from pathlib import Path
 import msgspec
 
 from super_node.commands import RefusedError, Words
-from super_node.database.later import stored_ledger
+from super_node.database.stored_ledger import stored_ledger
 from super_node.database.successors import succeeds
 from super_node.ledger.lineage import AT_WEB_URL, IN_MONGODB, Lineage, Successor
 from super_node.operations.diagnosis import superseded

@@ -19,19 +19,14 @@ from urllib.parse import quote
 import msgspec
 
 from super_node.ledger.measurement.uptime import Totals
-from super_node.ledger.money.journal import PAID
-from super_node.ledger.money.payments import Line, Payment, Share
+from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
+from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger.money.payments import HoldReason, Line, Payment, Share
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.plans import read_plan
+from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger.views.board import Board, Row
-from super_node.pay.books import Balance, PaymentState, read_period_plan
-from super_node.pay.calculation import Calculation
-from super_node.pay.compute import PlanError
-from super_node.pay.facts import by_owner
-from super_node.pay.money import to_money
-from super_node.pay.plan import Plan, file_of, thresholds
-from super_node.pay.reading import (
-    Payout,
-    Period,
+from super_node.operations.payouts.lookups import (
     list_payouts,
     list_periods,
     read_owners,
@@ -39,7 +34,13 @@ from super_node.pay.reading import (
     read_shares,
     totals_of,
 )
-from super_node.pay.settlement import Settlement
+from super_node.operations.payouts.old_books import read_period_plan
+from super_node.operations.payouts.settlement import Settlement
+from super_node.operations.payouts.statement_facts import by_owner
+from super_node.pay.calculation import Calculation
+from super_node.pay.compute import PlanError
+from super_node.pay.money import to_money
+from super_node.pay.plan import Plan, file_of, thresholds
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.program import PROGRAM
 from super_node.settings import ConfigError, PayoutSettings
@@ -52,7 +53,7 @@ MOST_UNPAID = 6  # periods
 _PROBLEM = f"the pay plan cannot be applied: `{PROGRAM} payout NAME --period current --dry-run` shows why"
 _SUMS = ("earned", "back_pay", "carried_in", "amount", "carried")
 
-log = logging.getLogger(__name__)
+logger = logging.getLogger(__name__)
 
 
 class _Paid(msgspec.Struct, frozen=True, gc=False):
@@ -64,7 +65,7 @@ class _Paid(msgspec.Struct, frozen=True, gc=False):
 class _Past(msgspec.Struct, frozen=True):
     """A complete payout. paid: by owner."""
 
-    payout: Payout
+    payout: PayoutDescription
     currency: str
     paid: dict[str, _Paid]
 
@@ -78,7 +79,7 @@ class _Ended(msgspec.Struct, frozen=True):
     inputs: object
 
 
-def has_statements(payout: Payout) -> bool:
+def has_statements(payout: PayoutDescription) -> bool:
     """Return whether the ledger has the recorded result of a period's payout that is still in force."""
     return bool(payout.period and payout.sha256 and payout.totals) and payout.undone is None
 
@@ -106,19 +107,19 @@ class Earnings:
         self._sums: dict[str, dict[str, Any]] = {}  # of the owners that have asked
         self._ranked: dict[str, tuple[list[Share], int]] = {}  # likewise
 
-    def read_pay(self, cluster: Asker, period: Period, plan: Plan) -> None:
+    def read_pay(self, cluster: Asker, period: ListedPeriod, plan: Plan) -> None:
         """Compute what a dry run of the period's payout does. Raises PlanError."""
         result = Settlement(cluster, period).compute(plan)
         self._shares = {**by_owner(result.lines)}
         self._payments = {each.owner: each for each in result.payments}
         self._pay = Outlooks(plan, Calculation(plan, period.length_ms, result), period.until, self._board)
 
-    def read_points(self, cluster: Asker, period: Period) -> None:
+    def read_points(self, cluster: Asker, period: ListedPeriod) -> None:
         """Read the period's times and points, without money."""
         self._shares = {**by_owner(sorted(read_shares(cluster, period.name), key=lambda each: each.follower))}
 
     def summary(
-        self, owner: str, balances: Sequence[Balance], payments: Sequence[PaymentState]
+        self, owner: str, balances: Sequence[ListedBalance], payments: Sequence[ListedPayment]
     ) -> dict[str, Any]:
         """Return one owner's figures, without its services. balances, payments: the owner's."""
         states = {each.payout: each for each in payments}
@@ -146,7 +147,7 @@ class Earnings:
                 for it in self.ended
             ],
             "balances": [
-                {name: getattr(it, name) for name in Balance.__struct_fields__[1:]} for it in balances
+                {name: getattr(it, name) for name in ListedBalance.__struct_fields__[1:]} for it in balances
             ],
             "statements": [
                 _statement(each, owner, states.get(each.payout.name))
@@ -161,7 +162,7 @@ class Earnings:
         plan, calculation = self._pay.plan, self._pay.calculation
         nothing = dict.fromkeys(_SUMS, to_money(0, plan.decimals))
         payment = self._payments.get(owner) or Payment(
-            owner=owner, name=owner, account="", account_changed_at=None, held="", **nothing
+            owner=owner, name=owner, account="", account_changed_at=None, held=HoldReason.NOT_HELD, **nothing
         )
         lines = [each for each in shares if isinstance(each, Line)]
         steps = calculation.sums(payment, lines)
@@ -248,11 +249,11 @@ class EarningsReader:
             earnings.problem = _PROBLEM
             if self._logged != str(problem):
                 self._logged = str(problem)
-                log.warning("the owners' pages show no amounts: %s", problem)
+                logger.warning("the owners' pages show no amounts: %s", problem)
         earnings.read_points(self._cluster, period)
         return earnings
 
-    def _read_ended(self, period: Period, owners: int) -> _Ended | None:
+    def _read_ended(self, period: ListedPeriod, owners: int) -> _Ended | None:
         """A closed period seldom changes, so it is computed again only if its inputs have changed."""
         try:
             if (plan := self._plan_of(period)) is None:
@@ -265,7 +266,7 @@ class EarningsReader:
             return None
         return _Ended(period.name, plan, {each.owner: each.earned for each in payments}, inputs)
 
-    def _plan_of(self, period: Period) -> Plan | None:
+    def _plan_of(self, period: ListedPeriod) -> Plan | None:
         planned = read_period_plan(self._cluster, period.name)
         return (planned and planned.plan) or self._configured
 
@@ -285,7 +286,7 @@ class EarningsReader:
         ]
         return self._past
 
-    def _read_paid(self, payout: Payout) -> dict[str, _Paid]:
+    def _read_paid(self, payout: PayoutDescription) -> dict[str, _Paid]:
         paid: dict[str, _Paid] = {}
         for number in reversed(range(payout.pages)):
             if not (payments := read_page(self._cluster, payout, number).payments):
@@ -302,9 +303,11 @@ def _figures(shares: Sequence[Share], steps: Sequence[Fraction]) -> dict[str, An
     return {**Totals(**times).shown(steps=steps), "points": sum(each.points for each in shares)}
 
 
-def _statement(past: _Past, owner: str, payment: PaymentState | None) -> dict[str, Any]:
+def _statement(past: _Past, owner: str, payment: ListedPayment | None) -> dict[str, Any]:
     payout = past.payout
-    paid_at = payout.paid_at if payment is None else payment.at if payment.state == PAID else None
+    paid_at = (
+        payout.paid_at if payment is None else payment.at if payment.state == PaymentState.PAID else None
+    )
     return {
         "payout": payout.name,
         "period": payout.period,

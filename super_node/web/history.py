@@ -17,7 +17,7 @@ from super_node.database.documents import to_date
 from super_node.database.report import (
     DAY,
     RECORD_KINDS,
-    AwayError,
+    DatabaseUnreachableError,
     Line,
     Records,
     ReportError,
@@ -26,7 +26,7 @@ from super_node.database.report import (
     total,
 )
 from super_node.database.xlsx import XLSX, to_xlsx
-from super_node.ledger.enrollment.tenure import Tenure
+from super_node.ledger.enrollment.tenure_spans import Tenure
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import observations
 from super_node.ledger.measurement.daily import DAYS
@@ -112,7 +112,7 @@ class History:
 
 
 def _told(problem: ReportError) -> str:
-    return problem.public if isinstance(problem, AwayError) else str(problem)
+    return problem.public if isinstance(problem, DatabaseUnreachableError) else str(problem)
 
 
 def _read_stored(wanted: Wanted, sites: Sites, records: Records) -> Stored:

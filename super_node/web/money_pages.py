@@ -11,14 +11,15 @@ import wtforms
 from flask import abort, request, url_for
 from wtforms import BooleanField, Field, HiddenField, SelectChoice, StringField
 
+from super_node.ledger.money.book_replies import BookedPayout
+from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.corrections import unpaid_periods
 from super_node.operations.payouts.concern import Concern, by_code, by_heading
+from super_node.operations.payouts.lookups import find_payout
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import read_payout
-from super_node.pay.books import PayoutState
 from super_node.pay.compute import PlanError
-from super_node.pay.reading import Payout, find_payout
 from super_node.runtime.asking import OldRulesError
 from super_node.runtime.wording import owner_label
 from super_node.settings import ConfigError
@@ -127,7 +128,7 @@ def payout_url(name: str) -> str:
     return url_for("payouts.payout", name=name)
 
 
-def named_payout() -> Payout:
+def named_payout() -> PayoutDescription:
     """Return the payout of money that the parameter `name` names."""
     name = request.args.get("name")
     known = find_payout(visit.cluster, name) if name else None
@@ -136,7 +137,7 @@ def named_payout() -> Payout:
     return known
 
 
-def booked(known: Payout) -> tuple[PeriodPayout, PayoutState]:
+def booked(known: PayoutDescription) -> tuple[PeriodPayout, BookedPayout]:
     """Return a payout that is in force, and its books. Raises ClusterError."""
     payout = read_payout(visit.cluster, visit.settings.payouts, known, visit.progress)
     if payout.books is None:

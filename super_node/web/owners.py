@@ -13,10 +13,10 @@ from functools import partial
 from super_node.commands import RefusedError
 from super_node.database.report import Records
 from super_node.ledger import arguments
+from super_node.ledger.money.book_replies import BalancesPage, ListedBalance, ListedPayment, PaymentsPage
 from super_node.ledger.state import OWNER
+from super_node.ledger_client.reward import decode_payout
 from super_node.operations.fleet.roster import Owner, RosterPage
-from super_node.pay.books import Balance, Balances, Payments, PaymentState
-from super_node.pay.reading import as_payout
 from super_node.runtime.asking import OldRulesError, ask_json
 from super_node.settings import Settings
 from super_node.web.boards import Boards
@@ -81,12 +81,14 @@ class OwnerPages:
         """Return all owners' figures; None if they are still being computed."""
         return self._earnings.recent("", self._compute, patience_s)
 
-    def books(self, owner: str) -> tuple[list[Balance], list[PaymentState]]:
+    def books(self, owner: str) -> tuple[list[ListedBalance], list[ListedPayment]]:
         """Return an owner's balances and latest payments. They are read for each request."""
         own = "0", "OWNER", owner
         try:
-            balances = ask_json(self._cluster, Balances, "MONEY", "BALANCES", *own).balances
-            return balances, ask_json(self._cluster, Payments, "MONEY", "PAYMENTS", *own, "LATEST").payments
+            balances = ask_json(self._cluster, BalancesPage, "MONEY", "BALANCES", *own).balances
+            return balances, ask_json(
+                self._cluster, PaymentsPage, "MONEY", "PAYMENTS", *own, "LATEST"
+            ).payments
         except OldRulesError:  # until all nodes are upgraded, the cluster has no books
             return [], []
 
@@ -103,7 +105,7 @@ class OwnerPages:
         except RefusedError:
             return NO_STATEMENT
         described = self._cluster.ask("REWARD", "PAYOUTS", name)
-        if not described or not has_statements(payout := as_payout(described[0])):
+        if not described or not has_statements(payout := decode_payout(described[0])):
             return NO_STATEMENT
         settings = self._settings()
         payer = settings.payouts.payer_name or settings.web.title or self._cluster_name()

@@ -9,8 +9,8 @@ import msgspec
 
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT, MEMBER
 from super_node.ledger.enrollment.terms import AwayRules, Terms
+from super_node.ledger.measurement.evidence_replies import NodeFinding
 from super_node.ledger.measurement.interruptions import joined
-from super_node.operations.requests import Finding
 from super_node.runtime.formatting import figure, short_duration
 from super_node.web.charts import Day, Timing
 
@@ -25,18 +25,6 @@ class Span(msgspec.Struct):
     reason: str
 
 
-class Seen(Finding, frozen=True):
-    """A node's finding, with the time of its probe."""
-
-    at: int | None = None
-    site: str | None = None
-
-    @property
-    def label(self) -> str:
-        """The node's name."""
-        return self.site or f"Node {self.node}"
-
-
 class Turn(msgspec.Struct):
     """A turn from the ledger or from MongoDB. seen: each node's finding."""
 
@@ -47,7 +35,7 @@ class Turn(msgspec.Struct):
     opened_at: int | None = None
     excuse: str | None = None
     why: str | None = None
-    seen: list[Seen] = []
+    seen: list[NodeFinding] = []
 
     @property
     def at(self) -> int:
@@ -187,7 +175,7 @@ class Standing:
         if self._away and (service.state == ACTIVE or ignores_points):
             until = self._moment(self._away.until or 0)
             return Headline("ok", f"In maintenance until {until}", f"Reason: “{self._away.reason}”.")
-        state = {ACTIVE: self._active, BANNED: self._banned, LEFT: self._left}[service.state]()
+        state = {str(ACTIVE): self._active, BANNED: self._banned, LEFT: self._left}[service.state]()
         if not service.health or service.retired:
             return state
         if ignores_points:

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from super_node.ledger.enrollment.tenure import ALWAYS, Tenure
+from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure
 from super_node.ledger.measurement.check_types import without_private
 from super_node.web.owners import OWNERS
 from super_node.web.routes import Needs

@@ -8,10 +8,12 @@ from contextlib import suppress
 from urllib.parse import quote, urlsplit
 
 from super_node.database.report import Records, ReportError
+from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.operations.payouts.lookups import frozen_plan, list_periods
+from super_node.operations.payouts.settlement import Settlement
+from super_node.operations.payouts.statement_facts import Facts
 from super_node.pay import record
-from super_node.pay.facts import Facts
-from super_node.pay.reading import Payout, frozen_plan, list_periods
-from super_node.pay.settlement import Settlement
+from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import STYLE, Statement
 from super_node.runtime.asking import Asker
 from super_node.settings import WebSettings
@@ -33,7 +35,7 @@ class Statements:
     As with --statements, there are none unless the ledger's figures have the recorded hash."""
 
     def __init__(
-        self, cluster: Asker, records: Records | None, web: WebSettings, payer: str, payout: Payout
+        self, cluster: Asker, records: Records | None, web: WebSettings, payer: str, payout: PayoutDescription
     ) -> None:
         self._root = urlsplit(web.url or "").path
         self._statements: dict[str, Statement] = {}
@@ -41,13 +43,13 @@ class Statements:
         if period is None:
             return
         plan, result = frozen_plan(payout), Settlement(cluster, period).recorded(payout)
-        if record.sha256_of(record.encode(payout.name, period.info, plan, result)) != payout.sha256:
+        if record.sha256_of(record.encode(payout.name, PeriodInfo.of(period), plan, result)) != payout.sha256:
             return
         facts = Facts(
             cluster,
             payer,
             payout.name,
-            period.info,
+            PeriodInfo.of(period),
             plan,
             result,
             payout.sha256,

@@ -7,7 +7,7 @@ from functools import cache
 from flask import current_app
 
 from super_node.ledger.money.payments import UNOWNED
-from super_node.pay.reading import read_names, read_owners
+from super_node.operations.payouts.lookups import read_names, read_owners
 from super_node.runtime.wording import PageWords
 from super_node.web.visit import visit
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
-from super_node.ledger.enrollment.logins import OPERATOR, TREASURER
-from super_node.ledger.notification.work_facts import WorkFacts
+from super_node.ledger.enrollment.logins import LoginRole
+from super_node.ledger.notification.work_replies import WorkFacts
 from super_node.operations.work import Step, Task, pending_work
 from super_node.web.money_pages import READ
 from super_node.web.routes import Needs
@@ -13,7 +13,10 @@ from super_node.web.visit import visit
 
 COUNTS_S = 10.0  # how old the counts may be, unless a form was sent to this node
 _READER = Needs(*READ)
-_ROLES = {OPERATOR: Needs(*READ, "OWNER SET", "ACL SETUSER"), TREASURER: Needs(*READ, "MONEY APPROVE")}
+_ROLES = {
+    LoginRole.OPERATOR: Needs(*READ, "OWNER SET", "ACL SETUSER"),
+    LoginRole.TREASURER: Needs(*READ, "MONEY APPROVE"),
+}
 _MENUS = {  # all other steps belong to /payouts
     Step.PROBLEMS: "/cluster",
     Step.REQUESTS: "/requests",

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from super_node.commands import RefusedError
-from super_node.ledger.notification.work_facts import WorkFacts
+from super_node.ledger.notification.work_replies import WorkFacts
 from super_node.operations.work import decode_facts
 from super_node.status import NodeStatus, why_no_quorum
 from super_node.web.reader import WorkerAsker

@@ -6,7 +6,7 @@ import pytest
 
 from super_node.clients.accounts import verify
 from super_node.commands import RefusedError
-from super_node.ledger.enrollment.owner_commands import parse_account
+from super_node.ledger.enrollment.account_syntax import parse_account
 from super_node.runtime.rules import Rules
 from tests.ledger.ledger_driver import Driver
 

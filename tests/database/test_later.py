@@ -15,21 +15,22 @@ from hypothesis import strategies as st
 from pymongo.monitoring import CommandListener
 
 from super_node.database.client import new_client
-from super_node.database.later import (
-    AwayError,
-    Backup,
+from super_node.database.writer import InterruptedWriteError, LedgerWriter
+from super_node.demo.mongodb import EmbeddedServer
+from super_node.ledger.enrollment.followers import KEPT_OUTCOMES, FollowerRow
+from super_node.ledger.points.claims import PayoutRow
+from super_node.ledger.projection import next_batch, rewrite_batch
+from super_node.ledger.state import Actor, Context, InvariantError, Ledger
+from super_node.machine.machine import Machine
+from super_node.restore.from_mongodb.history import apply_history
+from super_node.restore.from_mongodb.reading import (
+    BackupLedger,
+    HistoryUnreachableError,
     InUseError,
     NothingLaterError,
     OtherLedgerError,
     read_later,
 )
-from super_node.database.writer import InterruptedWriteError, LedgerWriter
-from super_node.demo.mongodb import EmbeddedServer
-from super_node.ledger.enrollment.followers import KEPT_OUTCOMES, FollowerRow
-from super_node.ledger.points.claims import PayoutRow
-from super_node.ledger.restore.roll_forward import apply_history
-from super_node.ledger.state import Actor, Context, InvariantError, Ledger
-from super_node.machine.machine import Machine
 from super_node.runtime.rules import NEWEST
 from super_node.settings import DatabaseSettings
 from tests.ledger.findings_support import allow_maintenance, check, close, findings, last
@@ -71,7 +72,7 @@ class Projected:
 
     def project(self, max_rows: int = 10**6) -> None:
         """Writes one batch as the projector does."""
-        batch, book = self.ledger.pull(max_rows), self.run.book
+        batch, book = next_batch(self.ledger, max_rows), self.run.book
         if batch is None:
             return
         self.writer.insert_outcomes(batch.intervals, [record.interval for record in batch.records])
@@ -81,10 +82,10 @@ class Projected:
         assert self.writer.write_checkpoint(batch.upto_index, book.at_ms, expected=expected)
         book.ok("~PROJECTED", batch.upto_index)
 
-    def backup(self) -> Backup:
-        return Backup(copy_of(self.ledger), self.run.book.index, self.run.book.at_ms, "test", "")
+    def backup(self) -> BackupLedger:
+        return BackupLedger(copy_of(self.ledger), self.run.book.index, self.run.book.at_ms, "test", "")
 
-    def restore(self, backup: Backup) -> Ledger:
+    def restore(self, backup: BackupLedger) -> Ledger:
         later = read_later(self.settings, backup)
         apply_history(backup.ledger, later, Context(later.last_index + 1, 1, self.run.book.at_ms, NEWEST))
         return copy_of(backup.ledger)
@@ -241,7 +242,7 @@ def test_no_turn_is_paid_twice_wherever_the_pieces_of_a_close_are_cut(
     book.open(outcomes="exceptions" if exceptions else "all")
     book.report(*fleet)
     lost.project()
-    with patch("super_node.ledger.points.rewards.PIECE", 2):
+    with patch("super_node.ledger.turns.interval_commands.PIECE", 2):
         lost.do(close[:before])
         backup = lost.backup()
         lost.do(close[before : before + after])
@@ -267,7 +268,7 @@ def test_terms_that_came_during_an_interval_count_from_the_next_one_on(
     check(book, "a", "b", "c")
     book.ok("FOLLOWER WEIGHT", "a", 2)
     book.open()
-    with patch("super_node.ledger.points.rewards.PIECE", 2):
+    with patch("super_node.ledger.turns.interval_commands.PIECE", 2):
         if pieces_before:
             book.close("node-1", "node-2", b"FOUND", msgspec.msgpack.encode(findings(seen)))
         lost.project()
@@ -362,7 +363,9 @@ def test_many_followers_that_left_fit_into_the_shortest_pipeline_that_a_server_a
         book.round("node-1", "node-2")
     lost.project()
     listener = Mock(spec=CommandListener)
-    with patch("super_node.database.later.new_client", partial(new_client, event_listeners=[listener])):
+    with patch(
+        "super_node.restore.from_mongodb.reading.new_client", partial(new_client, event_listeners=[listener])
+    ):
         restored = lost.restore(backup)
     for name in left:
         assert restored.known(name).latest_outcomes() == lost.ledger.known(name).latest_outcomes() != []
@@ -398,7 +401,7 @@ def test_a_wiped_database_gets_all_terms_again(server: EmbeddedServer, client: A
     assert [each["weight"] for each in whole] == [3, 1]
     stored.delete_many({})
     stored.insert_one(older)
-    batch = lost.ledger.pull(1000, 0)
+    batch = rewrite_batch(lost.ledger, 1000, 0)
     assert batch is not None and lost.writer.write_anew(batch.rewards, batch.rows) == 2
     assert list(stored.find().sort("_id")) == whole
 
@@ -472,7 +475,7 @@ def test_a_cluster_that_wrote_just_now_gets_the_time_to_write_again(lost: Projec
 
 def test_a_mongodb_that_is_away_is_named(lost: Projected) -> None:
     uri = f"mongodb://somebody:secret@127.0.0.1:{free_port()}/?serverSelectionTimeoutMS=50"
-    with pytest.raises(AwayError, match="is away") as raised:
+    with pytest.raises(HistoryUnreachableError, match="is away") as raised:
         read_later(DatabaseSettings(uri), lost.backup())
     assert "secret" not in str(raised.value)
 
@@ -488,7 +491,7 @@ def test_what_a_correction_left_of_an_outage_is_restored_once(server: EmbeddedSe
     book.round("a")
     book.do("FLEET EXCUSE", "x", "-1h", "-8s", "storm")
     lost.project()
-    everything = lost.ledger.pull(10**6, 0)
+    everything = rewrite_batch(lost.ledger, 10**6, 0)
     lost.writer.write_anew(everything.rewards, everything.rows)
     assert lost.restore(backup).known("a").timesheet == lost.ledger.known("a").timesheet
 
@@ -524,7 +527,9 @@ def test_a_payout_is_not_restored_before_all_of_its_claims_are_rewritten(
     lost.project()
     backup = lost.backup()
     book.do("REWARD PAYOUT", "january", 0)
-    part = lost.ledger.pull(rewritten, 0)  # MongoDB is as at the backup, and the leader begins to rewrite it
+    part = rewrite_batch(
+        lost.ledger, rewritten, 0
+    )  # MongoDB is as at the backup, and the leader begins to rewrite it
     lost.writer.write_anew(part.rewards, part.rows)
     if rewritten == 4:
         assert sums(lost.restore(backup)) == sums(lost.ledger)

@@ -11,11 +11,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from super_node.cli.backup.roll_forward import roll_forward
-from super_node.database.later import Backup, read_later
 from super_node.database.writer import InterruptedWriteError
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.machine.machine import Machine
+from super_node.restore.from_mongodb.reading import BackupLedger, read_later
+from super_node.restore.roll_forward import roll_forward
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import Settings
 from tests.database.test_later import Projected, few
@@ -26,7 +26,7 @@ from tests.ledger.test_periods import enroll, refused, steps, take, turns
 from tests.support.examples import examples
 
 
-def restore(lost: Projected, backup: Backup) -> Driver:
+def restore(lost: Projected, backup: BackupLedger) -> Driver:
     book = copy(lost.run.book)
     book.ledger, book.index = lost.restore(backup), book.index + 10
     return book
@@ -81,7 +81,7 @@ def test_a_backup_from_before_the_upgrade_gets_a_payout_with_its_rules_version(
     pay(book, "x", 0)
     lost.project()
     later = read_later(lost.settings, backup)._replace(**{lacking: ()}, journal=())  # it is written last
-    with mock.patch("super_node.cli.backup.roll_forward._ask_mongodb", return_value=(later, "continued", "")):
+    with mock.patch("super_node.restore.roll_forward._ask_mongodb", return_value=(later, "continued", "")):
         roll_forward(mock.Mock(machine=machine), Settings(), (), mock.Mock(), mock.Mock())
     assert machine.ledger.payout_records["x"].of_period.rules == NEWEST
     assert machine.rules >= Rules.PAYOUT_RULES

@@ -11,6 +11,7 @@ import pytest
 from super_node.database.documents import to_date
 from super_node.database.report import DAY, DisabledError, Records, ReportError
 from super_node.fleet.projector_feed import ProjectorFeed
+from super_node.ledger.projection import next_batch, rewrite_batch
 from super_node.machine.machine import Machine
 from super_node.settings import DatabaseSettings
 from tests.database.database_support import Projectors
@@ -32,14 +33,17 @@ def test_nothing_is_queued_and_a_snapshot_continues_alike() -> None:
         hours(book, 30, seen)
     book.ok("FOLLOWER WEIGHT", "a", 2)
     book.do("REWARD CLAIM", "a", 1, "x")
-    assert book.ledger.pull(100) is None and book.ledger.outbox.dropped_rows == 0
+    assert next_batch(book.ledger, 100) is None and book.ledger.outbox.dropped_rows == 0
     book.ledger = Machine.load("test", book.machine().dump()).ledger
     hours(book, 1)
-    assert book.ledger.pull(100) is None
+    assert next_batch(book.ledger, 100) is None
     switch(book, "true")
     book.raw(book.words("REWARD CLAIM", "a", 1, "in-the-same-entry"))
     hours(book, 1)
-    assert len(book.ledger.pull(100).intervals) == 1 and len(book.ledger.pull(100, 0).claims) == 2
+    assert (
+        len(next_batch(book.ledger, 100).intervals) == 1
+        and len(rewrite_batch(book.ledger, 100, 0).claims) == 2
+    )
 
 
 def test_a_disabled_database_is_not_contacted(projectors: Projectors) -> None:

@@ -19,6 +19,7 @@ from super_node.database.documents import ensure_indexes
 from super_node.database.report import DAY, UNTIMED_NOTE, Line, Records, ReportError, notes, to_csv, total
 from super_node.database.writer import LedgerWriter
 from super_node.ledger.measurement.uptime import percent
+from super_node.ledger.projection import next_batch, rewrite_batch
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import DatabaseSettings
 from tests.ledger.findings_support import allow_maintenance
@@ -47,7 +48,7 @@ class Story:
             self.book.round("node-1", *answering)
 
     def write(self) -> None:
-        batch = self.book.ledger.pull(10**6)
+        batch = next_batch(self.book.ledger, 10**6)
         assert batch is not None
         self._writer.insert_outcomes(batch.intervals, [record.interval for record in batch.records])
         self._writer.write_rows(batch.rows)
@@ -160,7 +161,7 @@ def test_a_rebuilt_database_has_the_same_uptime_and_outages(
     story.write()
     outages = list(client[name]["outages"].find({}, {"applied_index": 0}))
     client.drop_database(name)
-    batch = story.book.ledger.pull(100, 0)
+    batch = rewrite_batch(story.book.ledger, 100, 0)
     LedgerWriter(client, name, "test", 1).write_anew(batch.rewards, batch.rows)
     assert [each["code"] for each in outages] == ["no_report"]
     assert list(client[name]["outages"].find({}, {"applied_index": 0})) == outages

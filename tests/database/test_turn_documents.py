@@ -14,6 +14,7 @@ from super_node.database.writer import STATEMENT_ROWS, LedgerWriter, RefusedDocu
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.outbox import DayRow
+from super_node.ledger.projection import next_batch
 from tests.ledger.test_scoring import eventful_history
 from tests.support.documents import interval_document, reward_document
 from tests.support.mongodb import need_mongod
@@ -55,7 +56,7 @@ def test_no_document_takes_a_value_from_the_first(followers: list[Follower]) -> 
         rewards, days = follower_documents(some)
         assert encoded(rewards.whole()) == encoded(map(reward_document, some))
         assert encoded(days.whole()) == encoded(map(day_document, some))
-    rows = eventful_history(1)[0].ledger.pull(10_000).intervals
+    rows = next_batch(eventful_history(1)[0].ledger, 10_000).intervals
     assert encoded(interval_documents(rows)) == encoded(map(interval_document, rows))
 
 

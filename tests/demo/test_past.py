@@ -10,15 +10,15 @@ from typing import Any
 
 import pytest
 
-from super_node.cli.backup.verify import load_file
 from super_node.demo.fleet import ANN, OWNERS, PROBED, followers_of, relays
 from super_node.demo.past import seed_nodes, simulate
 from super_node.demo.plan import plan_members, plan_settings
 from super_node.ledger.measurement.uptime import DOWN, MAINTENANCE, UP
+from super_node.operations.payouts.lookups import list_periods
+from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.plans import choose_plan
 from super_node.operations.requests import all_open_requests, decide
-from super_node.pay.reading import list_periods
-from super_node.pay.settlement import Settlement
+from super_node.restore.verification import load_file
 from super_node.settings import settings_from
 
 

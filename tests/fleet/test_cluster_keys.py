@@ -8,11 +8,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from super_node.cli.backup.lost_config import read_lost_config
 from super_node.fleet import cluster_keys
 from super_node.fleet.cluster_keys import config_problems, with_cluster_keys
 from super_node.fleet.shared_settings import due_update, settings_file
 from super_node.operations.settings import NodeSettings
+from super_node.restore.lost_config import read_lost_config
 from super_node.settings import Settings, settings_from
 from super_node.settings.scopes import CLUSTER_KEYS, MACHINE_KEYS
 from super_node.settings.shared import SHARED_KEYS

@@ -12,6 +12,7 @@ from super_node.commands import Error
 from super_node.fleet.calendar import due_plan
 from super_node.fleet.cluster_keys import with_cluster_keys
 from super_node.fleet.shared_settings import calendar_of, certain_differences, due_update, settings_file
+from super_node.ledger.projection import next_batch
 from super_node.machine.machine import Machine
 from super_node.operations import settings as shared
 from super_node.operations.plans import find_plan, set_plan
@@ -272,7 +273,7 @@ def test_secrets_are_only_in_the_reply_that_asks_for_them(members: Members) -> N
     members.set("notify.alerts", "ops@example.org, json://hunter2@localhost/?a=b,c")
     members.set("notify.heartbeat_url", "https://localhost/hunter2")
     assert members.values["notify.alerts"] == ["ops@example.org", "json://***"]
-    assert "hunter2" not in str((members.values, members.audited(), members.ledger.pull(1000)))
+    assert "hunter2" not in str((members.values, members.audited(), next_batch(members.ledger, 1000)))
     assert members.ask("SETTINGS", "SECRETS").count(b"hunter2") == 3
     assert shared.in_force(members, Settings()).notify.mail_server is None
 

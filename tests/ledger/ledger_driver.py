@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from super_node.commands import INTERNAL, Error, RefusedError, Reply, lookup
+from super_node.ledger.invariants import check_ledger
 from super_node.ledger.outbox import DEFAULT_BYTES
 from super_node.ledger.state import UNNAMED, Actor, Context, Ledger
 from super_node.machine.machine import Machine
@@ -68,7 +69,7 @@ class Driver:
 
     def raw(self, args: list[bytes]) -> Reply:
         reply = execute(self.ledger, args, self.context)
-        self.ledger.check()
+        check_ledger(self.ledger)
         return reply
 
     @staticmethod

@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from super_node.ledger.points.policy import Policy
-from super_node.ledger.points.rewards import next_system_command
+from super_node.ledger.projection import next_batch
+from super_node.ledger.turns.interval_commands import next_system_command
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import POLICY, members_json, policy_json
 
@@ -312,7 +313,7 @@ def test_an_invalid_pardon_reason_is_an_error_and_the_ban_stands(book: Driver, r
 
 
 def test_a_full_register_refuses_new_followers(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.ledger.state.MAX_FOLLOWERS", 2)
+    monkeypatch.setattr("super_node.ledger.enrollment.lifecycle.MAX_FOLLOWERS", 2)
     book.join("a", "b")
     before = book.digest()
     assert str(book.do("FOLLOWER JOIN", "c", "1.0")).startswith("ERR the ledger is full")
@@ -322,7 +323,7 @@ def test_a_full_register_refuses_new_followers(book: Driver, monkeypatch: pytest
 
 def test_strangers_cannot_fill_the_register_for_good(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
     """Who never earned anything and has gone makes room; whoever has earned stays, and so do its claims."""
-    monkeypatch.setattr("super_node.ledger.state.MAX_FOLLOWERS", 4)
+    monkeypatch.setattr("super_node.ledger.enrollment.lifecycle.MAX_FOLLOWERS", 4)
     book.join("s1", "good", "s2", "s3")
     book.do("REWARD CLAIM", "s1", 5, "too much")
     for _ in range(3):
@@ -475,7 +476,7 @@ def test_mongodb_hears_of_members_that_come_and_go() -> None:
     book.take_office("node-1", "node-2")
     book.ok("~PROJECTED", book.index)
     book.ok("~MEMBERS", members_json("node-1", "node-3"))
-    batch = book.ledger.pull(100)
+    batch = next_batch(book.ledger, 100)
     assert batch is not None and batch.upto_index == book.index
     assert {row.id: (row.state, row.applied_index) for row in batch.rewards} == {
         "node-2": ("left", book.index),

@@ -10,10 +10,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from super_node.ledger.notification.notices import STAFF, StaffNews
+from super_node.ledger.money.book_replies import BookedPayout
+from super_node.ledger.notification.notice_kinds import NoticeKind, StaffNews
+from super_node.operations.payouts.old_books import read_payments, read_payout_state
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.plans import find_plan, set_plan
-from super_node.pay.books import PayoutState, read_payments, read_payout_state
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import PayoutSettings
@@ -41,7 +42,7 @@ class Books(FragileCluster):
         return self.ask("~BY", user, role, *words)
 
     @property
-    def state(self) -> PayoutState:
+    def state(self) -> BookedPayout:
         found = read_payout_state(self, "p")
         assert found is not None
         return found
@@ -60,7 +61,9 @@ class Books(FragileCluster):
         assert self.by(user, "MONEY", "EXPORT", "p", run, "1", str(len(self.state.exports)), file, role=role)
 
     def news(self) -> list[str]:
-        return [each.text.split()[0] for each in self.machine.ledger.notices.kept if each.kind == STAFF]
+        return [
+            each.text.split()[0] for each in self.machine.ledger.notices.kept if each.kind == NoticeKind.STAFF
+        ]
 
 
 @pytest.mark.parametrize("seed", range(examples(100)))

@@ -10,7 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from super_node.ledger.enrollment.services import to_test
-from super_node.ledger.measurement.away import MOST_ANNOUNCED
+from super_node.ledger.measurement.away import MAX_ANNOUNCED
+from super_node.ledger.projection import next_batch
 from tests.ledger.findings_support import check, close, judge, last
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_properties import few
@@ -119,7 +120,7 @@ def test_many_short_ones_are_no_way_round_the_budget(book: Driver) -> None:
 
 
 def test_only_so_many_are_kept(book: Driver) -> None:
-    assert {away(book, f"+{60 * n}", 1) for n in range(MOST_ANNOUNCED)} == {"OK"}
+    assert {away(book, f"+{60 * n}", 1) for n in range(MAX_ANNOUNCED)} == {"OK"}
     assert away(book, "+86400", 1).startswith("ERR")
 
 
@@ -142,10 +143,10 @@ def test_only_a_follower_s_latest_terms_wait_for_mongodb(book: Driver) -> None:
         book.ok("FOLLOWER BACK", name, "+600")
     assert book.ledger.outbox.lag() == 2
     for name in "ba":
-        batch = book.ledger.pull(1)
+        batch = next_batch(book.ledger, 1)
         assert batch.rows == (book.ledger.terms.of(name),)
         book.ok("~PROJECTED", batch.upto_index)
-    assert book.ledger.pull(1) is None
+    assert next_batch(book.ledger, 1) is None
 
 
 def test_back_ends_it_with_the_open_turn_and_gives_the_rest_back(book: Driver) -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 
 from super_node.commands import Error
+from super_node.ledger.invariants import check_ledger
+from super_node.ledger.projection import next_batch
 from super_node.ledger.state import InvariantError
 from tests.ledger.ledger_driver import Driver, under_rules
 
@@ -107,7 +109,7 @@ def test_refused_claims_do_not_pile_up_for_mongodb(rich: Driver, monkeypatch: py
     for number in range(5):
         assert str(rich.do("REWARD CLAIM", "bob", 1, number)).startswith("OVERCLAIM ")
     assert rich.do("REWARD CLAIM", "alice", 1, "good") == 29
-    batch = rich.ledger.pull(1000)
+    batch = next_batch(rich.ledger, 1000)
     assert batch is not None
     assert [claim.id for claim in batch.claims] == ["0", "1", "2", "good"]
     assert rich.ledger.outbox.dropped_rows == 2
@@ -212,10 +214,10 @@ def test_the_overclaim_penalty_is_that_of_the_latest_policy(rich: Driver) -> Non
 
 
 def test_rule_8_a_balance_that_does_not_add_up_is_found(rich: Driver) -> None:
-    rich.ledger.check()
+    check_ledger(rich.ledger)
     rich.ledger.followers.by_id["alice"].balance += 1
     with pytest.raises(InvariantError, match="balance of alice is 31, its sums give 30"):
-        rich.ledger.check()
+        check_ledger(rich.ledger)
     with pytest.raises(InvariantError):
         rich.digest()
 
@@ -223,4 +225,4 @@ def test_rule_8_a_balance_that_does_not_add_up_is_found(rich: Driver) -> None:
 def test_a_wrong_count_of_states_is_found(rich: Driver) -> None:
     rich.ledger.followers.counts["banned"] += 1
     with pytest.raises(InvariantError, match="states are counted"):
-        rich.ledger.check()
+        check_ledger(rich.ledger)

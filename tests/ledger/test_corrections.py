@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from super_node.ledger.enrollment.services import to_test
-from super_node.ledger.measurement import excuse_commands, uptime
+from super_node.ledger.measurement import uptime
+from super_node.ledger.money import excuse_commands
 from tests.ledger.findings_support import allow_maintenance, check, close, judge, last
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_uptime import outages, times

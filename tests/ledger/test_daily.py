@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from super_node.ledger.field_types import day_of
 from super_node.ledger.measurement.daily import DailyTotals, sum_of
-from super_node.ledger.restore.roll_forward import apply_history
 from super_node.machine.machine import Machine
+from super_node.restore.from_mongodb.history import apply_history
 from super_node.runtime.rules import NEWEST, Rules
 from tests.ledger.findings_support import check, close
 from tests.ledger.ledger_driver import Driver

@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from super_node.ledger.measurement import push_commands, pushes
-from super_node.ledger.restore.roll_forward import Later, apply_history
+from super_node.restore.from_mongodb.history import apply_history
+from super_node.restore.from_mongodb.later import LaterRows
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.security.users import hash_of
 from tests.ledger.test_pushes import Fleet
@@ -174,7 +175,7 @@ def test_the_former_url_outlasts_any_other_value(value: Any) -> None:
 def test_a_restore_repeats_a_change_from_after_the_backup() -> None:
     fleet, restored = MovingFleet(), MovingFleet()
     fleet.set_url(NEW)
-    later = Later(0, 0, 0, 0, [], [], [], {}, [], [], [], [], audit=fleet.ledger.audit_trail.entries[-1:])
+    later = LaterRows(0, 0, 0, 0, [], [], [], {}, [], [], [], [], audit=fleet.ledger.audit_trail.entries[-1:])
     apply_history(restored.ledger, later, fleet.context)
     assert restored.in_use() == {OLD: 2}
 

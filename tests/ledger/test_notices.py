@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from super_node.commands import Error
-from super_node.ledger import state
+from super_node.ledger.enrollment import lifecycle
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification import notice_commands, notices
 from tests.ledger.ledger_driver import Driver
@@ -133,7 +133,7 @@ def test_older_rules_note_nothing() -> None:
 
 
 def test_the_oldest_go_and_pages_go_on_behind_any_number(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(notices, "MOST_NOTICES", 5)
+    monkeypatch.setattr(notices, "MAX_NOTICES", 5)
     monkeypatch.setattr(notice_commands, "NOTICES_A_PAGE", 3)
     book = restored(banned(*"abcdefg"))
     for after, serials in {0: [3, 4, 5], 3: [4, 5, 6], 6: [7], 7: [], 2**62: []}.items():
@@ -181,8 +181,8 @@ def test_what_is_no_address_is_refused_and_not_repeated(book: Driver, words: tup
 
 
 def test_addresses_and_marks_have_bounds(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(notice_commands, "MOST_ADDRESSES", 1)
-    monkeypatch.setattr(notice_commands, "MOST_MARKS", 1)
+    monkeypatch.setattr(notice_commands, "MAX_ADDRESSES", 1)
+    monkeypatch.setattr(notice_commands, "MAX_MARKS", 1)
     book.join("a", "b")
     book.ok("FOLLOWER NOTIFY", "a", HOOK)
     book.ok("FOLLOWER NOTIFY", "a", "a@example.org")
@@ -194,7 +194,7 @@ def test_addresses_and_marks_have_bounds(book: Driver, monkeypatch: pytest.Monke
 
 
 def test_a_forgotten_follower_leaves_no_address_and_no_ban(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(state, "MAX_FOLLOWERS", 1)
+    monkeypatch.setattr(lifecycle, "MAX_FOLLOWERS", 1)
     book = banned("a")
     book.ok("FOLLOWER NOTIFY", "a", HOOK)
     book.ok("~PROJECTED", book.index)

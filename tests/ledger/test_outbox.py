@@ -8,13 +8,16 @@ from super_node.database.documents import plain, row_document
 from super_node.ledger.measurement.uptime import Totals
 from super_node.ledger.outbox import BanRow, DayRow, IntervalRow, ProjectionBatch
 from super_node.ledger.points.claims import Claim, OwnClaim
+from super_node.ledger.projection import next_batch, rewrite_batch
 from tests.ledger.ledger_driver import Driver
 from tests.support.documents import reward_document
 
 
 def pull(book: Driver, max_rows: int = 10**6, begin: int | None = None) -> ProjectionBatch:
     before = book.digest()
-    batch = book.ledger.pull(max_rows, begin)
+    batch = (
+        next_batch(book.ledger, max_rows) if begin is None else rewrite_batch(book.ledger, max_rows, begin)
+    )
     assert book.digest() == before
     assert batch is not None
     return batch
@@ -22,7 +25,7 @@ def pull(book: Driver, max_rows: int = 10**6, begin: int | None = None) -> Proje
 
 def test_nothing_pending_is_none_and_no_lag() -> None:
     book = Driver()
-    assert book.ledger.pull(100) is None
+    assert next_batch(book.ledger, 100) is None
     assert book.ledger.outbox.lag() == 0
 
 
@@ -255,7 +258,7 @@ def test_a_join_alone_is_a_batch_of_rewards_only(book: Driver) -> None:
     assert [row.id for row in batch.rewards] == ["a", "b"]
     assert (batch.intervals, batch.claims, batch.upto_index) == ((), (), book.index)
     book.ok("~PROJECTED", batch.upto_index)
-    assert book.ledger.pull(100) is None
+    assert next_batch(book.ledger, 100) is None
     assert book.ledger.outbox.lag() == 0
 
 
@@ -312,7 +315,7 @@ def test_projected_never_moves_back_nor_beyond_the_log(book: Driver) -> None:
 def test_the_whole_register_comes_in_pieces(book: Driver) -> None:
     book.join("a", "b", "c")
     book.ok("~PROJECTED", book.index)
-    assert book.ledger.pull(10) is None
+    assert next_batch(book.ledger, 10) is None
     first = pull(book, 2, begin=0)
     assert ([row.id for row in first.rewards], first.next_ordinal) == (["a", "b"], 2)
     last = pull(book, 2, begin=2)
@@ -375,7 +378,7 @@ def test_a_dropped_entry_is_still_passed_over_by_upto_index(overflowing: Driver)
     batch = pull(overflowing)
     assert batch.upto_index == overflowing.index
     overflowing.ok("~PROJECTED", batch.upto_index)
-    assert overflowing.ledger.pull(10) is None
+    assert next_batch(overflowing.ledger, 10) is None
 
 
 def test_with_all_followers_comes_what_is_kept_for_ever(book: Driver) -> None:
@@ -409,7 +412,7 @@ def test_claims_that_outnumber_the_followers_are_all_given_anew_in_parts(book: D
         book.do("REWARD CLAIM", "a", 1, number)
     parts, begin = [], 0
     while begin is not None:
-        batch = book.ledger.pull(2, begin)
+        batch = rewrite_batch(book.ledger, 2, begin)
         parts.append([claim.id for claim in batch.claims])
         begin = batch.next_ordinal
     assert parts == [["refused", "0", "1"], ["2", "3"], ["4"]]

@@ -7,6 +7,7 @@ import pytest
 from super_node.ledger import outbox
 from super_node.ledger.points import own_claims
 from super_node.ledger.points.claims import PaidClaim
+from super_node.ledger.projection import next_batch, rewrite_batch
 from tests.ledger.ledger_driver import Driver, under_rules
 
 
@@ -75,7 +76,7 @@ def test_mongodb_gets_a_mark_from_a_full_outbox_and_when_it_is_rewritten(
     book.do("REWARD CLAIM", "a", 1, "bill")
     monkeypatch.setattr(outbox, "MOST_ROWS", 0)
     book.do("REWARD SETTLE", "a", "bill")
-    for batch in (book.ledger.pull(1000), book.ledger.pull(1000, 0)):
+    for batch in (next_batch(book.ledger, 1000), rewrite_batch(book.ledger, 1000, 0)):
         assert batch is not None
         assert [each.id for each in batch.rows if isinstance(each, PaidClaim)] == ["bill"]
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from super_node.commands import Error
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money import period_commands
-from super_node.ledger.notification import notices
+from super_node.ledger.notification.notice_kinds import NoticeKind
 from tests.ledger.findings_support import check, close, judge
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.periods_support import (
@@ -354,7 +354,7 @@ def test_periods_beyond_the_bound_expire_on_record_unless_their_payout_is_in_pro
     claim_points(fleet, "begun", 2)
     earn(fleet, 4, 5, 6)
     assert states(fleet) == ["expired"] * 2 + ["closed"] * 4 + ["running"]
-    assert [each.about for each in fleet.ledger.notices.kept if each.kind == notices.EXPIRED] == ["1"]
+    assert [each.about for each in fleet.ledger.notices.kept if each.kind == NoticeKind.EXPIRED] == ["1"]
     assert [old["period"] for action, _, old, _ in fleet.audited() if action == "period.expire"] == ["1"]
     assert pay(fleet, "begun", 2) == {"a": 3}
     assert refused(fleet, "PERIOD SHARES", 1, 0) and refused(fleet, "PERIOD START", "x", 1, "{}", "run")

@@ -40,7 +40,7 @@ rounds = st.lists(st.tuples(st.integers(1, 2), answering, st.lists(for_one, max_
 @pytest.fixture(autouse=True, scope="module")
 def _small_pieces() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("super_node.ledger.points.rewards.PIECE", 3)
+        patch.setattr("super_node.ledger.turns.interval_commands.PIECE", 3)
         yield
 
 
@@ -96,7 +96,7 @@ def outcomes(ledger: Ledger) -> list[Any]:
 def test_pieces_give_what_one_entry_gives(played: list[tuple[int, set[str], list[Step]]]) -> None:
     whole, cut = fleet(), fleet()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("super_node.ledger.points.rewards.PIECE", 100)
+        patch.setattr("super_node.ledger.turns.interval_commands.PIECE", 100)
         play(whole, played)
     play(cut, played)
     assert followers(cut.book.ledger) == followers(whole.book.ledger)
@@ -216,7 +216,7 @@ def test_the_outbox_keeps_as_many_intervals_in_pieces_as_whole_ones(monkeypatch:
 
 
 def test_followers_are_told_to_come_when_the_close_is_through(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.ledger.state.PIECE", 3)
+    monkeypatch.setattr("super_node.ledger.measurement.next_turn.PIECE", 3)
     book = fleet().book
     book.open()
     assert book.do("FOLLOWER REPORT", "w0", 1, "x") == f"OK 2 {2000 + 4 * PIECE_MS}"
@@ -230,7 +230,7 @@ def test_many_turns_are_judged_in_smaller_pieces_with_the_same_result(
     monkeypatch: pytest.MonkeyPatch, bound: str
 ) -> None:
     def close(many: int) -> tuple[list[int], list[int]]:
-        monkeypatch.setattr(f"super_node.ledger.points.rewards.{bound}", many)
+        monkeypatch.setattr(f"super_node.ledger.turns.interval_commands.{bound}", many)
         book = Driver()
         book.take_office()
         book.join(*FLEET)
@@ -244,6 +244,6 @@ def test_many_turns_are_judged_in_smaller_pieces_with_the_same_result(
         assert book.ledger.outbox.records[0].interval.earned == 11 * 20
         return left, [book.info(name)["balance"] for name in FLEET]
 
-    monkeypatch.setattr("super_node.ledger.points.rewards.PIECE", 8)
+    monkeypatch.setattr("super_node.ledger.turns.interval_commands.PIECE", 8)
     assert close(12) == ([4], [-10, *[20] * 11])
     assert close(11) == ([11, 7, 3], [-10, *[20] * 11])

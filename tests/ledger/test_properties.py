@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 from super_node.commands import Error
 from super_node.ledger.outbox import IntervalRow
 from super_node.ledger.points.claims import Adjustment, Claim
+from super_node.ledger.projection import next_batch
 from super_node.runtime.rules import NEWEST
 from tests.ledger.ledger_driver import Driver
 from tests.support.examples import examples
@@ -114,7 +115,7 @@ def test_rule_8_and_determinism_for_any_sequence(sequence: list[tuple[Any, ...]]
         right.step(step)
         assert left.book.events() == right.book.events()
     assert left.book.digest() == right.book.digest()
-    assert left.book.ledger.pull(10**6) == right.book.ledger.pull(10**6)
+    assert next_batch(left.book.ledger, 10**6) == next_batch(right.book.ledger, 10**6)
 
 
 @few
@@ -161,7 +162,7 @@ def test_the_outbox_rebuilds_every_balance_with_each_outcome_once(
     amounts: dict[str, int] = {}
 
     def project() -> bool:
-        batch = book.ledger.pull(max_rows)
+        batch = next_batch(book.ledger, max_rows)
         if batch is None:
             return False
         for row in batch.intervals:
@@ -213,7 +214,7 @@ def test_a_small_outbox_stays_within_its_bound_and_loses_no_claim(
         before = [*ledger.claims.values(), *ledger.refused_claims.values()]
         run.step(step)  # every entry checks the bound
         made += sum(each not in before for each in (*ledger.claims.values(), *ledger.refused_claims.values()))
-    batch = run.book.ledger.pull(10**6)
+    batch = next_batch(run.book.ledger, 10**6)
     assert len(batch.claims if batch else ()) == made
 
 
@@ -269,7 +270,7 @@ def test_any_words_give_a_reply_and_an_error_is_one_line(
             assert reply.split(" ")[0].isupper()
             assert reply.isprintable()
         book.digest()
-        book.ledger.pull(3)
+        next_batch(book.ledger, 3)
 
 
 @settings(max_examples=examples(100))

@@ -35,7 +35,8 @@ ALLOWED = {
     "typing",
 }
 SCRIPT = """
-from super_node.ledger.points.rewards import next_system_command
+from super_node.ledger.turns.interval_commands import next_system_command
+from super_node.ledger.projection import next_batch
 from ledger_driver import Driver
 book = Driver()
 book.take_office(*[f"node-{n}" for n in range(1, 6)])
@@ -49,7 +50,7 @@ for number in range(1, 13):
     )
     book.ok(*command)
     book.do("REWARD CLAIM", f"w{number}", 3, f"c{number}")
-print(book.digest(), book.ledger.pull(50))
+print(book.digest(), next_batch(book.ledger, 50))
 """
 
 

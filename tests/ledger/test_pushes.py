@@ -10,10 +10,12 @@ import pytest
 
 from super_node.commands import Error
 from super_node.ledger.measurement import pushes
-from super_node.ledger.restore.roll_forward import Later, apply_history
+from super_node.ledger.projection import next_batch
 from super_node.machine.machine import Machine
 from super_node.notify.messages import Event, of_events
 from super_node.notify.network import Network
+from super_node.restore.from_mongodb.history import apply_history
+from super_node.restore.from_mongodb.later import LaterRows
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.security.users import hash_of
 from tests.ledger.findings_support import allow_maintenance, check, judge
@@ -193,10 +195,10 @@ def test_an_ended_token_stays_ended(change: str, down_s: int | None, restored: b
     backup, since = Machine.load("test", fleet.machine().dump()).ledger, fleet.index
     fleet.ok(change)
     fleet.ok("FOLLOWER PUSH c EVERY 1h")
-    assert not [each for each in "abc" if hash_of(each) in repr(fleet.ledger.pull(1000))]
+    assert not [each for each in "abc" if hash_of(each) in repr(next_batch(fleet.ledger, 1000))]
     if restored:
         audit = fleet.ledger.audit_trail.entries[backup.audit_trail.newest :]
-        later = Later(since, since, fleet.index, 1, [], {}, {}, {}, [], [], [], [], audit=audit)
+        later = LaterRows(since, since, fleet.index, 1, [], {}, {}, {}, [], [], [], [], audit=audit)
         apply_history(backup, later, fleet.context)
         fleet.ledger = backup
     assert not fleet.accepts("a") and fleet.accepts("c") and fleet.info("c")["push"]["grace_s"] == 360

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from super_node.ledger.points.policy import Policy
-from super_node.ledger.points.rewards import next_system_command
+from super_node.ledger.turns.interval_commands import next_system_command
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import POLICY, START_MS
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from super_node.ledger.enrollment.followers import OUTSIDE, Followers
+from super_node.ledger.projection import next_batch
 from super_node.ledger.state import Ledger
 from tests.ledger.ledger_driver import Driver
 from tests.support.policy import members_json, policy_json
@@ -177,7 +178,7 @@ def test_rule_2_an_answer_counts_and_its_first_data_is_kept(book: Driver) -> Non
     book.report("a", data=b"first")
     book.report("a", data=b"second")
     book.close()
-    batch = book.ledger.pull(10)
+    batch = next_batch(book.ledger, 10)
     assert batch is not None
     assert [(row.outcome, row.delta, row.data) for row in batch.intervals] == [("hit", 10, b"first")]
     assert book.info("a")["earned"] == 10
@@ -560,7 +561,7 @@ def test_rule_7_each_outcome_is_published(book: Driver) -> None:
 def test_an_interval_without_followers_opens_and_closes(book: Driver) -> None:
     book.round()
     assert book.read("INTERVAL CURRENT")["expected"] == 0
-    assert book.ledger.pull(10) is None
+    assert next_batch(book.ledger, 10) is None
 
 
 @pytest.mark.parametrize("so_far", [0, 1, 31, 32, 33, 64, 100])

@@ -8,17 +8,19 @@ from typing import Any
 import msgspec
 import pytest
 
-from super_node.ledger import state as state_module
+from super_node.ledger.enrollment import lifecycle
 from super_node.ledger.enrollment.followers import Follower, FollowerRow
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.invariants import check_ledger
 from super_node.ledger.outbox import DayRow
 from super_node.ledger.points.claims import Claim, PayoutClaim
-from super_node.ledger.restore.roll_forward import Later, apply_history
+from super_node.restore.from_mongodb.history import apply_history
+from super_node.restore.from_mongodb.later import LaterRows
 from tests.ledger.ledger_driver import Driver
 
 
-def later(since: int, **known: Any) -> Later:
-    nothing = Later(since, 0, since, 0, (), {}, {}, {}, (), (), (), ())
+def later(since: int, **known: Any) -> LaterRows:
+    nothing = LaterRows(since, 0, since, 0, (), {}, {}, {}, (), (), (), ())
     return nothing._replace(**known)
 
 
@@ -170,7 +172,7 @@ def test_who_was_paid_in_the_place_of_somebody_forgotten_stays_on_the_list() -> 
         if complete:
             record = msgspec.structs.replace(record, complete_at=book.at_ms, applied_index=since + 2)
         apply_history(book.ledger, later(since, claims=paid, payouts=[record]), book.context)
-        book.ledger.check()
+        check_ledger(book.ledger)
         assert dict(book.do("REWARD PAYOUT", "x", 0)[2])["new"] == 10  # type: ignore[index, call-overload, arg-type]
         book.do("REWARD UNDO", "x", 0)
         assert book.info("new")["balance"] == 10
@@ -192,7 +194,7 @@ def test_who_has_earned_something_is_not_forgotten_though_its_turns_are_unknown(
     apply_history(book.ledger, later(since, followers=list(rows.values())), book.context)
     book.do("FOLLOWER LEAVE", "active")
     book.do("~PROJECTED", book.index)
-    monkeypatch.setattr(state_module, "MAX_FOLLOWERS", len(book.ledger.followers.in_order))
+    monkeypatch.setattr(lifecycle, "MAX_FOLLOWERS", len(book.ledger.followers.in_order))
     book.do("FOLLOWER JOIN", "another", "1.0")
     assert [book.info(name)["balance"] for name in rows] == [30, 30]
 

@@ -12,10 +12,11 @@ from hypothesis import strategies as st
 
 from super_node.database.documents import row_document
 from super_node.ledger.enrollment import admission, services
-from super_node.ledger.enrollment.terms import MOST_POINTS
+from super_node.ledger.enrollment.terms import MAX_POINTS
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Findings
 from super_node.ledger.measurement.intervals import PIECE
+from super_node.ledger.projection import next_batch
 from tests.ledger.findings_support import check, close, judge, last
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_away import budget
@@ -109,7 +110,7 @@ def test_a_report_does_not_pay_for_a_service_that_is_down_but_keeps_its_data(boo
     book.report("a", "b", data=b"load 3")
     close(book, {"a": "555", "b": "+++"})
     assert [last(book, name) for name in "ab"] == [("missed", -5), ("hit", 10)]
-    assert [(row.node, row.data) for row in book.ledger.pull(99).intervals] == [
+    assert [(row.node, row.data) for row in next_batch(book.ledger, 99).intervals] == [
         ("a", b"load 3"),
         ("b", b"load 3"),
     ]
@@ -212,11 +213,11 @@ def test_a_weight_can_be_a_stake_and_its_points_are_capped(book: Driver) -> None
     book.ok("FOLLOWER SET", "b", "WEIGHT", "999,999,999,999,999,999")
     book.round("a")
     assert [(book.info(each)["weight"], book.info(each)["balance"]) for each in "ab"] == [
-        (10**18, MOST_POINTS),
-        (10**18 - 1, -MOST_POINTS),
+        (10**18, MAX_POINTS),
+        (10**18 - 1, -MAX_POINTS),
     ]
     closed = book.ledger.intervals.closed[book.interval]
-    assert closed.earned < 2 * MOST_POINTS and closed.penalties < 2 * MOST_POINTS
+    assert closed.earned < 2 * MAX_POINTS and closed.penalties < 2 * MAX_POINTS
     assert restored(book).digest() == book.digest()
     document = bson.decode(bson.encode(row_document(book.ledger.terms.of("b"))[1]))
     assert document["weight"] == 10**18 - 1
@@ -239,9 +240,9 @@ def test_no_turn_is_worth_more_than_without_a_weight_it_could_be(book: Driver) -
     book.take_office(reward=10**9, penalty=10**9)
     book.round("a")
     book.round()
-    assert [each[2] for each in book.info("a")["outcomes"]] == [-MOST_POINTS, MOST_POINTS]
+    assert [each[2] for each in book.info("a")["outcomes"]] == [-MAX_POINTS, MAX_POINTS]
     closed = book.ledger.intervals.closed
-    assert (closed[1].earned, closed[2].penalties) == (MOST_POINTS, MOST_POINTS)
+    assert (closed[1].earned, closed[2].penalties) == (MAX_POINTS, MAX_POINTS)
 
 
 @pytest.mark.parametrize("data", [b"", b"\xc1", msgspec.msgpack.encode(Findings(["a"], {1: b"short"}))])
@@ -304,7 +305,7 @@ def test_each_summary_is_the_sum_of_its_outcomes(rounds: list[tuple[Any, ...]]) 
         ):
             book.do(*words)
         close(book, seen)
-    rows = book.ledger.pull(10**6).intervals
+    rows = next_batch(book.ledger, 10**6).intervals
     for number, closed in book.ledger.intervals.closed.items():
         hit, missed, excused = (
             [row.delta for row in rows if (row.interval, row.outcome) == (number, outcome)]

@@ -9,10 +9,11 @@ import pytest
 
 from super_node.checks.result import Result, combine
 from super_node.commands import RefusedError
-from super_node.database import documents, later
+from super_node.database import documents
 from super_node.ledger.measurement.check_parser import parse_check, words_keeping_secrets
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Fault, Findings, Saw, join_condition, pack
+from super_node.restore.from_mongodb import reading
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_check_types import parse
 from tests.ledger.test_snapshot import restored
@@ -93,7 +94,7 @@ def test_every_option_survives_a_snapshot_mongodb_and_its_own_arguments(book: Dr
     check = stored(book)
     assert len(check.endpoints) == 8 and stored(restored(book)) == check
     document = documents._check_document(check)
-    assert later._check(document).secrets_lost and later._check(document).with_secrets_of(check) == check
+    assert reading._check(document).secrets_lost and reading._check(document).with_secrets_of(check) == check
     book.ok("FOLLOWER SET svc", *words_keeping_secrets(check))
     assert stored(book) == check
     assert "hunter2" not in f"{document} {book.info('svc')} {book.read('FLEET LIST')} {book.audited()}"
@@ -107,7 +108,7 @@ def test_kept_secrets_follow_their_check_and_go_to_no_other_server(book: Driver)
         set_check(book, "KEEPSECRETS CHECK https://a/2 AND https://a/3 AND KEEPSECRETS https://a/1") == "OK"
     )
     assert [dict(each.headers).get("K") for each in stored(book).endpoints] == ["two", None, "one"]
-    assert later._check(documents._check_document(stored(book))).with_secrets_of(backup).secrets_lost
+    assert reading._check(documents._check_document(stored(book))).with_secrets_of(backup).secrets_lost
     for other in (
         "https://b/1",
         "wss://a/1",

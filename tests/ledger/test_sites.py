@@ -8,6 +8,7 @@ import pytest
 
 from super_node.commands import RefusedError
 from super_node.ledger import sites
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.state import Ledger
 from super_node.web import history
 from tests.ledger.findings_support import check, judge
@@ -24,7 +25,7 @@ def test_a_restore_repeats_each_audited_change(book: Driver) -> None:
     book.ok("~MEMBERS", members_json("node-2"))
     for name in ("Bern", "Bern", " Zürich 2 "):
         book.ok("NODE SITE", "2", name)
-    entries = [each for each in book.ledger.audit_trail.entries if each.action == sites.AUDITED]
+    entries = [each for each in book.ledger.audit_trail.entries if each.action == AuditAction.SITE]
     restored = Ledger()
     for entry in entries:
         sites.recover(restored, entry)

@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from super_node.ledger.outbox import ProjectionBatch
+from super_node.ledger.projection import next_batch, rewrite_batch
 from super_node.machine.machine import Machine
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_properties import Run, few, steps
@@ -38,7 +39,7 @@ def busy() -> Driver:
 
 def pull(book: Driver, max_rows: int) -> ProjectionBatch | None:
     """The next batch for MongoDB; in which order an entry's followers stand in it does not matter."""
-    batch = book.ledger.pull(max_rows)
+    batch = next_batch(book.ledger, max_rows)
     if batch is None:
         return None
     return msgspec.structs.replace(batch, rewards=tuple(sorted(batch.rewards, key=lambda each: each.ordinal)))
@@ -63,7 +64,7 @@ def test_restored_it_is_the_same_and_goes_on_in_the_same_way(
         assert left.book.events() == right.book.events()
         assert pull(left.book, 7) == pull(right.book, 7)
     assert pull(left.book, 10**6) == pull(right.book, 10**6)
-    assert left.book.ledger.pull(10**6, 0) == right.book.ledger.pull(10**6, 0)
+    assert rewrite_batch(left.book.ledger, 10**6, 0) == rewrite_batch(right.book.ledger, 10**6, 0)
     assert left.book.ledger.followers.counts == right.book.ledger.followers.counts
     assert left.book.ledger.outbox.dropped_rows == right.book.ledger.outbox.dropped_rows
 

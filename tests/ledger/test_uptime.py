@@ -380,7 +380,7 @@ def test_an_upgrade_between_two_pieces_counts_no_earlier_time(
     book.round("a", "b")
     book.open()
     book.report("a")
-    monkeypatch.setattr("super_node.ledger.points.rewards.PIECE", 1)
+    monkeypatch.setattr("super_node.ledger.turns.interval_commands.PIECE", 1)
     book.close()
     book.rules += 1
     book.ok("~PIECE", book.interval)

@@ -82,7 +82,7 @@ def test_a_versioned_field_needs_a_default() -> None:
 SCRIPT = """
 import sys
 from tests.support.documents import reward_document
-from super_node.database.later import _row
+from super_node.restore.from_mongodb.reading import _row
 from super_node.ledger.enrollment.followers import FollowerRow
 from super_node.machine.machine import Machine
 from super_node.runtime.rules import Rules

@@ -20,6 +20,7 @@ from zlib import crc32
 
 from super_node.commands import Error, Reply, Simple, lookup
 from super_node.database.documents import row_document
+from super_node.ledger.projection import next_batch, rewrite_batch
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import encode_commands, encode_transaction
 from tests.support.documents import interval_document, reward_document
@@ -62,7 +63,7 @@ def published(machine: Machine) -> list[tuple[str, str]]:
 
 def documents(machine: Machine) -> list[dict[str, Any]]:
     """All followers, and the outcomes and claims that wait for MongoDB, as they will stand there."""
-    batch, everyone = machine.ledger.pull(1000), machine.ledger.pull(1000, 0).rewards
+    batch, everyone = next_batch(machine.ledger, 1000), rewrite_batch(machine.ledger, 1000, 0).rewards
     found = [*map(reward_document, everyone)]
     if batch is not None:
         found += map(interval_document, batch.intervals)

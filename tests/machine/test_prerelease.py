@@ -10,6 +10,7 @@ import msgspec
 import pytest
 
 from super_node.commands import RefusedError
+from super_node.ledger.projection import next_batch
 from super_node.machine import prerelease
 from super_node.machine.machine import Machine
 from super_node.machine.prerelease import load, wrote_entry, wrote_state
@@ -47,7 +48,7 @@ def test_no_interval_has_more_turns_than_it_can_judge(state: bytes, monkeypatch:
 
 
 def test_what_mongodb_lacks_of_claims_still_gets_there(state: bytes) -> None:
-    batch = load(CLUSTER, [state]).ledger.pull(1000)
+    batch = next_batch(load(CLUSTER, [state]).ledger, 1000)
     assert batch is not None
     assert [claim.id for claim in batch.claims] == ["bill-1", "bill-2"]
 

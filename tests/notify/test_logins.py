@@ -80,7 +80,7 @@ def test_an_invitation_lasts_a_week_and_no_other_link_displaces_it(
     office.ask("LOGIN", "INVITE", USER)
     (invitation,) = office.secrets()
     assert "a week" in office.got[0][1].body
-    for number in range(logins.MOST_LINKS):
+    for number in range(logins.MAX_LINKS):
         assert office.ask("NOTICE", "LINK", USER, hash_of(str(number)), ANN)
     office.book.at_ms += days * 86_400_000
     assert (office.log_in("1"), office.log_in(invitation)) == (0, works)
@@ -118,7 +118,7 @@ def test_a_mailbox_cannot_be_flooded(office: Office) -> None:
     for _ in range(10):
         office.request_link()
         secrets = office.secrets()
-    assert len(secrets) == logins.MOST_MAILS and office.log_in(secrets[0])
+    assert len(secrets) == logins.MAX_MAILS and office.log_in(secrets[0])
 
 
 @pytest.mark.parametrize("change", [f"LOGIN REVOKE {USER}", "OWNER SET ann EMAIL new@example.org"])
@@ -193,7 +193,7 @@ def test_a_notifier_that_may_not_make_links_still_sends_other_mail() -> None:
 def test_retries_of_a_mail_do_not_displace_the_operators_link(office: Office) -> None:
     link = people.make_link(office, "", USER)
     office.request_link()
-    for attempt in range(logins.MOST_LINKS + 1):
+    for attempt in range(logins.MAX_LINKS + 1):
         assert office.ask("NOTICE", "LINK", USER, hash_of(str(attempt)), ANN) == 1
     assert not office.log_in("0")
     assert office.log_in(link.rpartition("/")[2]) and office.log_in("1", "another")

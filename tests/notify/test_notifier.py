@@ -301,7 +301,7 @@ def test_a_summary_that_waits_is_dropped_when_its_address_is_taken_back(world: W
 def test_the_operator_hears_of_messages_that_were_dropped_while_they_waited(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(notices, "MOST_NOTICES", 2)
+    monkeypatch.setattr(notices, "MAX_NOTICES", 2)
     world = World()
     world.book.take_office(ban_threshold=60)
     world.failing = {"bob"}
@@ -393,7 +393,7 @@ def test_a_payout_reaches_those_who_are_paid(world: World) -> None:
 
 
 def test_the_operator_hears_once_how_many_notices_went_unread(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(notices, "MOST_NOTICES", 2)
+    monkeypatch.setattr(notices, "MAX_NOTICES", 2)
     world = World()
     world.start()
     world.runs.clear()

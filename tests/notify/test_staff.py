@@ -7,6 +7,8 @@ from typing import Any
 
 import pytest
 
+from super_node.ledger.enrollment.login_replies import PROPOSED
+from super_node.ledger.notification.notice_kinds import NoticeKind, PaymentNotice
 from super_node.machine import logins
 from super_node.machine.machine import Machine
 from super_node.machine.revocations import after_restore
@@ -88,7 +90,7 @@ def test_owners_followers_and_clusters_without_approval_cause_no_mail() -> None:
 @pytest.mark.parametrize("user", ["zoe", "tina"])
 def test_a_new_user_or_address_waits_for_a_second_user(user: str) -> None:
     staff = Staff()
-    assert [staff.add("otto", user, NEW) for _ in range(2)] == [logins.PROPOSED] * 2
+    assert [staff.add("otto", user, NEW) for _ in range(2)] == [PROPOSED] * 2
     (serial,) = staff.proposed()
     assert staff.mails()[TINA].count("/people/proposals") == 1
     with pytest.raises(ClusterError, match="another user"):
@@ -127,7 +129,7 @@ def test_only_the_first_colleague_is_invited_alone() -> None:
     staff.page("otto", "LOGIN REVOKE tina")
     with pytest.raises(ClusterError, match="two people"):
         staff.page("otto", "LOGIN RESTORE tina")
-    assert {staff.add("otto", "tina", NEW), staff.add("otto", "zoe", NEW)} == {logins.PROPOSED}
+    assert {staff.add("otto", "tina", NEW), staff.add("otto", "zoe", NEW)} == {PROPOSED}
     assert staff.add("otto", "otto", "own@example.org") == "OK"
 
 
@@ -136,7 +138,7 @@ def test_revoking_a_user_of_the_users_file_does_not_make_room_for_a_first_collea
     staff.ask("LOGIN", "ADD", "cashier", "other", TINA)
     staff.page("otto", "LOGIN REVOKE cashier")
     assert [each["user"] for each in json.loads(staff.ask("LOGIN", "LIST", "0"))["logins"]] == ["otto"]
-    assert staff.add("otto", "zoe", NEW) == logins.PROPOSED
+    assert staff.add("otto", "zoe", NEW) == PROPOSED
 
 
 def test_an_erasure_mails_nobody_and_drops_the_waiting_mails() -> None:
@@ -149,5 +151,6 @@ def test_an_erasure_mails_nobody_and_drops_the_waiting_mails() -> None:
 def test_an_owner_is_told_of_a_payment_that_was_put_back() -> None:
     staff = Staff()
     directory = staff.machine.directory()
-    directory.ledger.notices.add(directory.context, "reopened", "Ann", text="5.00 EUR p", to=NEW)
+    reopened = PaymentNotice(NoticeKind.REOPENED, "Ann", "5.00", "EUR", "p")
+    directory.ledger.notices.announce(directory.context, reopened, to=NEW)
     assert "by mistake" in staff.mails()[NEW]

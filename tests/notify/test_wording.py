@@ -14,8 +14,7 @@ from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.descriptions import describe, name_part
 from super_node.ledger.measurement.findings import Fault, Saw, join_condition, join_position
 from super_node.ledger.measurement.uptime import reason_of
-from super_node.ledger.notification import watch
-from super_node.ledger.notification.notices import BAN, CORRECTED, WARNING
+from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.notify.addresses import OPERATOR
 from super_node.notify.messages import Event, of_events
 from super_node.notify.network import Network
@@ -73,11 +72,13 @@ def test_points_and_bans_appear_only_if_they_affect_money(basis: str) -> None:
 
 @pytest.mark.parametrize(("services", "title"), [("aa", "a was corrected"), ("aab", "2 services were")])
 def test_a_title_counts_services_and_not_their_events(services: str, title: str) -> None:
-    events = [Event(serial, 0, CORRECTED, each) for serial, each in enumerate(services)]
+    events = [Event(serial, 0, NoticeKind.CORRECTED, each) for serial, each in enumerate(services)]
     assert title in of_events("club", "", events, Network()).title
 
 
-@pytest.mark.parametrize("kind", [watch.DOWN, watch.STILL_DOWN, watch.FLAPPING, WARNING, BAN])
+@pytest.mark.parametrize(
+    "kind", [NoticeKind.DOWN, NoticeKind.STILL_DOWN, NoticeKind.FLAPPING, NoticeKind.WARNING, NoticeKind.BAN]
+)
 @pytest.mark.parametrize(
     "url",
     [

@@ -13,10 +13,10 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.notify.addresses import OPERATOR, Addresses, Row
 from super_node.operations import people
 from super_node.operations.payouts import runs
+from super_node.operations.payouts.lookups import list_periods
+from super_node.operations.payouts.old_books import read_payments, read_payout_state
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import set_plan
-from super_node.pay.books import read_payments, read_payout_state
-from super_node.pay.reading import list_periods
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.security.users import User
 from super_node.settings import NotifySettings, PayoutSettings

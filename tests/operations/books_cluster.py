@@ -6,10 +6,11 @@ import contextlib
 from typing import Any
 from unittest import mock
 
-from super_node.cli.backup import roll_forward
-from super_node.database.later import Backup, read_later
 from super_node.database.writer import InterruptedWriteError, LedgerWriter
+from super_node.ledger.projection import next_batch
 from super_node.machine.machine import Machine
+from super_node.restore import roll_forward
+from super_node.restore.from_mongodb.reading import BackupLedger, read_later
 from super_node.settings import DatabaseSettings, Settings
 from tests.support.local_cluster import SLOW_POLICY, LocalCluster
 
@@ -43,7 +44,7 @@ class FragileCluster(LocalCluster):
             self._client, self._database.name, "test", 1, chunk_rows=chunk_rows, keep_going=self._may_write
         )
         with contextlib.suppress(InterruptedWriteError):
-            while batch := self.machine.ledger.pull(10**6):
+            while batch := next_batch(self.machine.ledger, 10**6):
                 writer.insert_outcomes(batch.intervals, [each.interval for each in batch.records])
                 writer.write_rows(batch.rows)
                 writer.write_rewards(batch.rewards)
@@ -58,7 +59,7 @@ class FragileCluster(LocalCluster):
     def restore(self, warning: str | None = None) -> roll_forward.RecoveredChanges:
         """Continue from the backup and from what MongoDB has."""
         machine, rules = Machine.load("test", self._backup), self.machine.rules
-        backup = Backup(machine.ledger, machine.applied_index, machine.at_ms, "test", "")
+        backup = BackupLedger(machine.ledger, machine.applied_index, machine.at_ms, "test", "")
         found = read_later(self._database, backup), "continued", warning
         with (
             mock.patch.object(roll_forward, "_ask_mongodb", return_value=found),

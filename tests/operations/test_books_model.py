@@ -32,14 +32,14 @@ from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.money import book_commands, book_queries, booking
 from super_node.ledger.money.books import PayoutBook
-from super_node.ledger.restore import later_books
 from super_node.operations import books, reconcile
 from super_node.operations.payouts import approvals, exports, period_payout, runs
+from super_node.operations.payouts.lookups import list_payouts, list_periods
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest, PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.operations.plans import set_plan
-from super_node.pay.reading import list_payouts, list_periods
+from super_node.restore.from_mongodb import later_books
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.settings import settings_from

@@ -8,13 +8,13 @@ from msgspec.json import encode
 from super_node.database.client import new_client
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
-from super_node.ledger.money.bank_commands import BankLine
+from super_node.ledger.money.bank_lines import BankLine
 from super_node.ledger.money.journal import Booking
 from super_node.operations.books import read_totals
+from super_node.operations.payouts.lookups import list_periods
+from super_node.operations.payouts.old_books import read_doubts
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import pay_period
-from super_node.pay.books import read_doubts
-from super_node.pay.reading import list_periods
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings
 from tests.operations.books_cluster import FragileCluster

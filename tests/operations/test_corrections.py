@@ -30,12 +30,14 @@ from super_node.operations.fleet.maintenance import (
     window_warnings,
 )
 from super_node.operations.fleet.roster import read_roster
+from super_node.operations.payouts import recompute
+from super_node.operations.payouts.lookups import list_periods, read_shares
 from super_node.operations.payouts.period_payout import pay_period
-from super_node.pay import recompute, record
-from super_node.pay.facts import Facts
+from super_node.operations.payouts.settlement import Settlement
+from super_node.operations.payouts.statement_facts import Facts
+from super_node.pay import record
 from super_node.pay.plan import file_of
-from super_node.pay.reading import list_periods, read_shares
-from super_node.pay.settlement import Settlement
+from super_node.pay.record import PeriodInfo
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings
@@ -353,7 +355,7 @@ def test_a_payout_ends_the_draft_and_shows_the_correction() -> None:
         with pytest.raises(ClusterError, match="payout"):
             change()
     result = Settlement(fleet, fleet.period(1)).recorded(paid.recorded)
-    figures = paid.name, paid.period.info, paid.plan, result
+    figures = paid.name, PeriodInfo.of(paid.period), paid.plan, result
     verdict = record.verify(record.encode(*figures))
     assert (verdict.sha256, verdict.record.version) == (paid.recorded.sha256, 3)
     assert "olaf: a typo" in "".join(each.corrections for each in verdict.record.inputs.shares)
@@ -427,7 +429,10 @@ def test_maintenance_of_one_service_is_paid_even_for_a_whole_period() -> None:
     assert "bob" not in fleet.earned(2)
     paid = fleet.pay(1)
     assert (
-        record.verify(record.encode(paid.name, paid.period.info, paid.plan, paid.result)).record.version == 3
+        record.verify(
+            record.encode(paid.name, PeriodInfo.of(paid.period), paid.plan, paid.result)
+        ).record.version
+        == 3
     )
 
 

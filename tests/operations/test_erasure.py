@@ -13,16 +13,18 @@ from super_node.database.client import new_client
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger import paged_list
+from super_node.ledger.projection import rewrite_batch
 from super_node.operations import books, people, requests, work
 from super_node.operations.leaving import read_departure
+from super_node.operations.payouts import recompute
+from super_node.operations.payouts.lookups import list_periods
+from super_node.operations.payouts.old_books import read_payments
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import pay_period
+from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.payouts.statements import assemble_statements
 from super_node.operations.plans import set_plan
-from super_node.pay import recompute, record
-from super_node.pay.books import read_payments
-from super_node.pay.reading import list_periods
-from super_node.pay.settlement import Settlement
+from super_node.pay import record
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings, Settings
@@ -122,7 +124,7 @@ def test_only_the_books_keep_the_details(net: Network, mongodb: str) -> None:
     net.restart()
     net.project()
     if mongodb == "disabled":
-        batch = ledger.pull(1000, 0)
+        batch = rewrite_batch(ledger, 1000, 0)
         LedgerWriter(net.database.client, "books_model", "test", 1).write_anew(batch.rewards, batch.rows)
     assert net.in_mongodb() == []
     payout = pay_period(net, SETTINGS, "last", net.period)

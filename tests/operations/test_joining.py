@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from super_node.ledger.node_invitations import MOST_INVITATIONS
+from super_node.ledger.node_invitations import MAX_INVITATIONS
 from super_node.operations.joining import PREFIX, Token, invitation_key, parse_token
 from super_node.security.users import hash_of
 from tests.ledger.ledger_driver import Driver
@@ -67,7 +67,7 @@ def test_two_machines_that_join_at_once_get_different_ids() -> None:
 
 def test_only_an_expired_invitation_makes_room() -> None:
     book = Driver()
-    for number in range(MOST_INVITATIONS):
+    for number in range(MAX_INVITATIONS):
         book.ok("NODE INVITE", hash_of(str(number)), 60 + number, 0)
     assert "wait" in book.do("NODE INVITE", KEY, 60, 0)
     book.at_ms += 60_000

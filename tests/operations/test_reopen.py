@@ -10,10 +10,10 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.operations import books
 from super_node.operations.payouts import approvals, exports, runs
 from super_node.operations.payouts.concerns import concerns
+from super_node.operations.payouts.lookups import list_payouts, list_periods
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest, PaymentFileError
 from super_node.operations.yearly_statement import read_year
-from super_node.pay.reading import list_payouts, list_periods
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from tests.operations.books_cluster import FragileCluster

@@ -14,13 +14,13 @@ from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.field_types import DAY_MS
 from super_node.operations import requests
 from super_node.operations.books import read_totals
+from super_node.operations.payouts.lookups import list_periods
+from super_node.operations.payouts.old_books import read_payments
 from super_node.operations.payouts.period_payout import pay_period
+from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.request_costs import dispute_costs
 from super_node.operations.yearly_statement import read_year
-from super_node.pay.books import read_payments
 from super_node.pay.plan import file_of
-from super_node.pay.reading import list_periods
-from super_node.pay.settlement import Settlement
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings
 from tests.operations.books_cluster import FragileCluster

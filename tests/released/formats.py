@@ -37,7 +37,7 @@ from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Timesheet
 from super_node.ledger.measurement.why import Why
-from super_node.ledger.money.bank_commands import BankLine
+from super_node.ledger.money.bank_lines import BankLine
 from super_node.ledger.money.journal import Entry
 from super_node.ledger.money.payments import Page
 from super_node.ledger.money.periods import Period

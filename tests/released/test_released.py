@@ -14,12 +14,13 @@ import msgspec
 import pytest
 
 import super_node
-from super_node.cli.backup.restore import restore
-from super_node.cli.backup.verify import load_file
 from super_node.database.documents import row_document
+from super_node.ledger.projection import next_batch
 from super_node.raft import RaftNode
 from super_node.raft.storage.snapshot_format import SnapshotEncoder
 from super_node.raft.worker.clock import SystemClock
+from super_node.restore.new_cluster import restore
+from super_node.restore.verification import load_file
 from super_node.runtime.rules import OtherReleaseError
 from super_node.settings import Settings, load_settings
 from super_node.status import NodeStatus
@@ -129,7 +130,7 @@ def test_terms_and_explained_turns_that_waited_for_mongodb_become_documents(
     release: str, tmp_path: Path
 ) -> None:
     _, machine, *_ = load_file(Kept(release, tmp_path).snapshots[-1], lambda _more: None)
-    waiting = machine.ledger.pull(1_000_000)
+    waiting = next_batch(machine.ledger, 1_000_000)
     terms = {each["_id"]: each for name, each in map(row_document, waiting.rows) if name == "terms"}
     assert (terms["up"]["weight"], terms["down"]["check"]["status"]) == (4, 418)
     assert [each["reason"] for each in terms["resting"]["away"]] == ["new disks", "a move"]

@@ -10,12 +10,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from super_node.cli.backup.verify import load_file
 from super_node.ledger.lineage import IN_MONGODB, Lineage, Successor
-from super_node.ledger.money.journal import DEBIT, Transaction
+from super_node.ledger.money.journal import Transaction
+from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.state import Ledger
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshots import RawReader
+from super_node.restore.verification import load_file
 from super_node.server.backups import DAY_S, EXTRAS, AutomaticBackups, has_changed
 from super_node.settings import BackupSettings, Settings
 from super_node.status import LOW_DISK_BYTES
@@ -182,7 +183,7 @@ def test_an_unusable_directory_is_a_problem_until_it_is_fixed(world: World) -> N
 def test_a_reconciliation_is_a_change_without_an_audit_entry() -> None:
     ledger = Ledger()
     fields = {"serial": 1, "at": 0, "date": 0, "user": "", "currency": "EUR", "decimals": 2, "content": b""}
-    ledger.books.journal.append(Transaction(action=DEBIT, applied_index=7, **fields))
+    ledger.books.journal.append(Transaction(action=JournalAction.DEBIT, applied_index=7, **fields))
     assert has_changed(ledger, 6) and not has_changed(ledger, 7)
 
 

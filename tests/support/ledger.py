@@ -7,6 +7,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from super_node.ledger.invariants import check_ledger
+from super_node.ledger.projection import next_batch
 from super_node.machine.machine import Machine
 from super_node.raft.core.messages import Entry
 from super_node.raft.storage.node_storage import NodeStorage
@@ -39,14 +41,14 @@ def replay(cluster: Cluster, node: int, scratch: Path) -> Replay:
                 said.entries.append(entry)
                 if any(name in entry.data.upper() for name in (b"~CLOSE", b"~PIECE", b"~TERM", b"CLAIM")):
                     _collect(said, entry.index)
-        said.machine.ledger.check()
+        check_ledger(said.machine.ledger)
         return said
     finally:
         storage.close()
 
 
 def _collect(said: Replay, index: int) -> None:
-    batch = said.machine.ledger.pull(1_000_000)
+    batch = next_batch(said.machine.ledger, 1_000_000)
     if batch is None:
         return
     for row in batch.intervals:

@@ -29,7 +29,7 @@ from super_node.ledger.enrollment.services import to_test
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.findings import Findings, Saw, pack
 from super_node.ledger.money.period_commands import due_closing
-from super_node.ledger.points.rewards import FOUND
+from super_node.ledger.turns.interval_commands import FOUND
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import find_plan, set_plan

@@ -10,7 +10,7 @@ from datetime import date, timedelta
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
-from super_node.ledger.money.period_commands import Planned
+from super_node.ledger.money.period_commands import PlannedPeriod
 
 ZONE = "Test/Soon"
 _DAY_S = 86_400
@@ -27,21 +27,21 @@ def zone_with_midnight(folder: Path, at_s: int) -> dict[str, str]:
     return {"PYTHONTZPATH": str(folder / "zones")}
 
 
-def short_days(origin_ms: int, length_ms: int) -> Callable[..., Planned]:
+def short_days(origin_ms: int, length_ms: int) -> Callable[..., PlannedPeriod]:
     """Return a replacement for fleet.calendar.period_at, with days of this length from 2000-01-01 on."""
 
-    def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> Planned:
+    def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
         number = (at_ms - origin_ms) // length_ms
         name = (date(2000, 1, 1) + timedelta(days=number)).isoformat()
-        return Planned(name, origin_ms + (number + 1) * length_ms, zone.key, length_ms)
+        return PlannedPeriod(name, origin_ms + (number + 1) * length_ms, zone.key, length_ms)
 
     return period_at
 
 
-def ending_on_demand(file: Path) -> Callable[..., Planned]:
+def ending_on_demand(file: Path) -> Callable[..., PlannedPeriod]:
     """Return a replacement for period_at. Once the file exists, the next leader ends the first day."""
 
-    def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> Planned:
+    def period_at(at_ms: int, unit: str, zone: ZoneInfo) -> PlannedPeriod:
         if file.exists() and not file.read_text():
             file.write_text(str(at_ms + 3000))
         until = int(file.read_text()) if file.exists() else started_ms + 500 * _DAY_S

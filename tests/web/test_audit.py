@@ -11,8 +11,8 @@ from playwright.sync_api import Page
 
 from super_node.operations import books
 from super_node.operations.payouts import runs
+from super_node.operations.payouts.old_books import read_payments
 from super_node.operations.payouts.period_payout import pay_period
-from super_node.pay.books import read_payments
 from super_node.settings import PayoutSettings
 from tests.support.visitors import Network, Visitor
 from tests.support.waiting import eventually

@@ -16,13 +16,14 @@ from playwright.sync_api import Page
 from super_node.ledger.enrollment import audit
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.unmeasured import Unmeasured
-from super_node.ledger.money import doubts, journal
+from super_node.ledger.money import doubts
+from super_node.ledger.money.journal_kinds import EntryKind
 from super_node.ledger.state import Context
 from super_node.operations.payouts.concern import Code
 from super_node.operations.payouts.concerns import payees
+from super_node.operations.payouts.lookups import list_periods
+from super_node.operations.payouts.old_books import read_payments
 from super_node.operations.reconcile import reconcile
-from super_node.pay.books import read_payments
-from super_node.pay.reading import list_periods
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST
 from tests.pay import test_bank_replies as bank
@@ -129,7 +130,7 @@ def skip_checks(desk: Desk) -> None:
 def restore_with_doubt(desk: Desk) -> None:
     machine = desk.club.machine
     context = Context(machine.applied_index, 1, desk.club.now_ms, NEWEST)
-    doubts.record(machine.ledger, context, journal.OTHER_BALANCE, ["o-2"], currency="EUR", decimals=2)
+    doubts.record_doubt(machine.ledger, context, EntryKind.OTHER_BALANCE, ["o-2"], currency="EUR", decimals=2)
 
 
 def debit(amount: str, times: int) -> Step:

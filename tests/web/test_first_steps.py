@@ -8,9 +8,9 @@ import pytest
 
 from super_node.ledger.money.periods import unit_of
 from super_node.operations import people
+from super_node.operations.payouts.lookups import list_periods
 from super_node.operations.plans import find_plan
 from super_node.operations.settings import read_shared
-from super_node.pay.reading import list_periods
 from super_node.runtime.asking import ClusterError
 from tests.support.local_network import LocalNetwork
 from tests.support.visitors import Visitor

@@ -13,20 +13,20 @@ import openpyxl
 import pytest
 from playwright.sync_api import Page, expect
 
-from super_node.cli.backup.roll_forward import _add_lists
 from super_node.ledger.state import Context
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.downloads import known_details
 from super_node.operations.payouts.exports import draft_files
+from super_node.operations.payouts.lookups import list_payouts, list_periods
+from super_node.operations.payouts.old_books import read_balances, read_payments
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import find_plan
 from super_node.operations.requests import dispute
 from super_node.pay import safe
-from super_node.pay.books import read_balances, read_payments
-from super_node.pay.reading import list_payouts, list_periods
 from super_node.pay.record import verify
+from super_node.restore.roll_forward import _add_lists
 from super_node.runtime.asking import fields
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings, settings_from

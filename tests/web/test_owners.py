@@ -12,7 +12,7 @@ import jsonschema_rs
 import pytest
 
 from super_node.commands import Error
-from super_node.database.report import AwayError
+from super_node.database.report import DatabaseUnreachableError
 from super_node.web import earnings, statements
 from tests.cli.payouts.test_period_payout import POOL, TURN_MS, Office, office  # noqa: F401 - a fixture
 from tests.support.cluster import ROOT
@@ -95,7 +95,7 @@ def test_outages_that_the_ledger_lacks_come_from_mongodb_if_it_answers(office: O
 
     class Away:
         def outages(self, *_: object) -> None:
-            raise AwayError
+            raise DatabaseUnreachableError
 
     for records, text in ((Stored(), "stored reason"), (Away(), "Not itemized"), (None, "Not itemized")):
         assert text in Port(office, serve, records=records).get("/o/ann/first").text

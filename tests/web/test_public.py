@@ -14,7 +14,7 @@ import pytest
 from playwright.sync_api import Page as BrowserPage
 from playwright.sync_api import Request, Route, expect
 
-from super_node.database.report import AwayError, Records
+from super_node.database.report import DatabaseUnreachableError, Records
 from super_node.ledger.field_types import DAY_MS
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.security.users import Users
@@ -47,7 +47,7 @@ class History(Records):
         if self.gate:
             self.gate.result(60)
         if self.is_away:
-            raise AwayError("MongoDB at mongodb://db.internal does not answer")
+            raise DatabaseUnreachableError("MongoDB at mongodb://db.internal does not answer")
         return {name: [(0, 0)] * (count - 2) + [(3, 1), (4, 0)] for name in names}
 
 

@@ -15,11 +15,11 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from super_node.checks.result import Result
-from super_node.database.report import AwayError
+from super_node.database.report import DatabaseUnreachableError
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.findings import Saw
 from super_node.ledger.measurement.why import KEPT_TURNS
-from super_node.ledger.points.rewards import FEWEST_TURNS
+from super_node.ledger.turns.decision import FEWEST_TURNS
 from super_node.runtime.rules import Rules
 from super_node.web import history
 from tests.ledger.findings_support import allow_maintenance, judge
@@ -319,12 +319,12 @@ def test_the_page_does_not_wait_for_mongodb(page: Page) -> None:
 
     def hang(*_: object) -> None:
         gave_up.wait(60)
-        raise AwayError
+        raise DatabaseUnreachableError
 
     visit(page, live("+"), "web", mock.Mock(record=hang))
     expect(page.locator("#record")).to_contain_text("has not responded yet")
     gave_up.set()
-    expect(page.locator("#record")).to_contain_text(AwayError().public)
+    expect(page.locator("#record")).to_contain_text(DatabaseUnreachableError().public)
 
 
 def test_an_outage_is_listed_once_across_restarts(page: Page) -> None:

@@ -6,9 +6,9 @@ import pytest
 
 from super_node.notify.messages import Event, of_events
 from super_node.notify.network import Network
+from super_node.operations.payouts.old_books import read_payments, read_payout_state
 from super_node.operations.reconcile import reconcile
 from super_node.operations.work import decode_facts
-from super_node.pay.books import read_payments, read_payout_state
 from tests.pay import test_bank_replies as bank
 from tests.support.visitors import Visitor
 from tests.web.test_concerns import BONUS, PAYOUT, RETURN, SEND, Desk, codes, day, debit, pay, plan

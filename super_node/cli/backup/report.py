@@ -6,14 +6,13 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-from super_node.cli.backup.restored import Restored
-from super_node.cli.backup.roll_forward import RecoveredChanges, RecoveredPayout
-from super_node.cli.backup.survivor import ReplayedLog
 from super_node.cli.options import command_line
-from super_node.cli.output import printable
 from super_node.ledger.money import doubts
 from super_node.pay.money import display
-from super_node.runtime.formatting import counted, duration
+from super_node.restore.restored import Restored
+from super_node.restore.roll_forward import DatabaseUse, RecoveredChanges, RecoveredPayout
+from super_node.restore.survivor import ReplayedLog
+from super_node.runtime.formatting import counted, duration, printable
 from super_node.settings.scopes import RETENTION
 from super_node.settings.shared import to_json
 
@@ -181,7 +180,7 @@ def money_steps(restored: Restored, start_over: str) -> list[str]:
     if later is None:
         return []
     sources = "each one's list: --paid FILE"
-    if later.warning is not None and later.database != "disabled":
+    if later.warning is not None and later.database != DatabaseUse.DISABLED:
         sources = f"MongoDB and its data running, or with {sources}"
     steps = [f"If a later payout is not named above, {start_over}. Then restore again with {sources}"]
     if later.open_payouts:
@@ -194,7 +193,7 @@ def repeat_steps(restored: Restored, config: Path) -> list[str]:
     """Return what to repeat once the cluster runs."""
     later = restored.later
     steps = []
-    if later is not None and later.warning is None and later.database == "continued":
+    if later is not None and later.warning is None and later.database == DatabaseUse.CONTINUED:
         if restored.users:
             steps.append("Invite the people again who were invited after the backup: `audit` lists them")
     else:
@@ -248,12 +247,12 @@ def replacement_warning(restored: Restored) -> str:
 
 def database_advice(restored: Restored, name: str) -> str:
     """Return what to do about MongoDB before the first start."""
-    database = restored.later.database if restored.later else "other"
-    if database == "continued":
+    database = restored.later.database if restored.later else DatabaseUse.OTHER
+    if database == DatabaseUse.CONTINUED:
         return f"Leave database.name as it is ({name}): the new cluster continues in that database"
-    if database == "disabled":
+    if database == DatabaseUse.DISABLED:
         return "MongoDB stays disabled. If you enable it later, database.name must be an empty database"
-    if database == "empty":
+    if database == DatabaseUse.EMPTY:
         return f"Leave database.name as it is ({name}): the database is empty"
     other = f"{name[:50]}_{restored.cluster_id[:6]}"
     return (

@@ -8,34 +8,37 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, TextIO
 
 from super_node.cli.fleet.effects import print_previews
-from super_node.cli.output import printable
+from super_node.ledger.enrollment.edits import EditSubject
 from super_node.operations.fleet.check_change import COUNT
 from super_node.operations.fleet.conflicts import Conflict
-from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
+from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FREE, RETIRE, Change, Plan
 from super_node.operations.fleet.sheet import Problem
-from super_node.runtime.formatting import utc_minute
+from super_node.runtime.formatting import printable, utc_minute
 
 ON_A_TERMINAL = 20  # lines of a section
 _ACCOUNTS, _TRANSFERS = "! Changed payment accounts", "! Transfers to another owner"
 _RENAMED_OWNERS = "! Renamed owners (they keep their followers' history)"
 _RENAMED = "Renamed followers (they keep their id, history and balance)"
 _MISSING = "Missing from the file (they stay enrolled; --prune retires them)"
-_TITLES = {
-    (OWNER, ADD): "New owners",
-    (FOLLOWER, ADD): "New followers",
-    (OWNER, CHANGE): "Changed owners",
-    (FOLLOWER, CHANGE): "Changed followers",
-    (FOLLOWER, ENROLL): "Retired followers that are enrolled again",
-    (FOLLOWER, RETIRE): "Followers to retire",
-    (FOLLOWER, FREE): "Retired followers that lose their check, to make room for new checks",
+_TITLES: dict[tuple[str, str], str] = {
+    (EditSubject.OWNER, ADD): "New owners",
+    (EditSubject.FOLLOWER, ADD): "New followers",
+    (EditSubject.OWNER, CHANGE): "Changed owners",
+    (EditSubject.FOLLOWER, CHANGE): "Changed followers",
+    (EditSubject.FOLLOWER, ENROLL): "Retired followers that are enrolled again",
+    (EditSubject.FOLLOWER, RETIRE): "Followers to retire",
+    (EditSubject.FOLLOWER, FREE): "Retired followers that lose their check, to make room for new checks",
 }
-_OWN_SECTIONS = {
-    (FOLLOWER, "name"): _RENAMED,
-    (FOLLOWER, COUNT): "! Number of checks (rows with the same name are one follower, which is paid once)",
-    (OWNER, "name"): _RENAMED_OWNERS,
-    (FOLLOWER, "owner"): _TRANSFERS,
-    (OWNER, "email"): "! Changed e-mail addresses",
-    (OWNER, "account"): _ACCOUNTS,
+_OWN_SECTIONS: dict[tuple[str, str], str] = {
+    (EditSubject.FOLLOWER, "name"): _RENAMED,
+    (
+        EditSubject.FOLLOWER,
+        COUNT,
+    ): "! Number of checks (rows with the same name are one follower, which is paid once)",
+    (EditSubject.OWNER, "name"): _RENAMED_OWNERS,
+    (EditSubject.FOLLOWER, "owner"): _TRANSFERS,
+    (EditSubject.OWNER, "email"): "! Changed e-mail addresses",
+    (EditSubject.OWNER, "account"): _ACCOUNTS,
 }
 _ORDER = (*_TITLES.values(), _MISSING, *_OWN_SECTIONS.values())  # what moves money is nearest to the prompt
 
@@ -68,7 +71,7 @@ def _lines(change: Change) -> Iterator[tuple[str, str]]:
             yield title, f"{step} [{change.id}]" if column == "name" else f"{label}: {step}"
         else:
             details.append(f"{column} changed (not shown)" if old == new else f"{column} {step}")
-    if (change.kind, change.action) == (FOLLOWER, ADD) and change.check is None:
+    if (change.kind, change.action) == (EditSubject.FOLLOWER, ADD) and change.check is None:
         details.append("self-reporting")
     if details or change.action != CHANGE:
         yield _TITLES[change.kind, change.action], f"{label}: {', '.join(details)}" if details else label

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 from super_node.cli.fleet.push import print_trial
 from super_node.cli.options import add_json
-from super_node.cli.output import failed, print_json, print_table, printable, progress_bar
+from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import parse_check
@@ -20,6 +20,7 @@ from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, decide, 
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.remote.trials import probe_everywhere
+from super_node.runtime.formatting import printable
 from super_node.runtime.rules import Rules
 
 _VERDICTS = {

@@ -9,15 +9,15 @@ from typing import Any
 
 import msgspec
 
-from super_node.cli.output import printable
 from super_node.database.documents import to_date
 from super_node.ledger.lineage import REFUSAL
+from super_node.ledger.money.book_replies import ListedPayment
 from super_node.operations.payouts.concern import Concern, by_code
 from super_node.operations.payouts.runs import Run
 from super_node.operations.settings import Shared
-from super_node.pay.books import PaymentState
 from super_node.remote.cluster import ClusterError, UnavailableError
 from super_node.runtime.asking import OldRulesError
+from super_node.runtime.formatting import printable
 from super_node.settings import Settings, read_yaml
 
 RETRY_S = 30.0  # for each command
@@ -100,7 +100,7 @@ def run_as_json(name: str, run: Run, **more: object) -> dict[str, Any]:
     }
 
 
-def payment_as_json(payment: PaymentState) -> dict[str, Any]:
+def payment_as_json(payment: ListedPayment) -> dict[str, Any]:
     """Return a payment as --json prints it."""
     shown = msgspec.structs.asdict(payment)
     del shown["recipient"], shown["action"], shown["exports"], shown["was_paid"], shown["is_set_off"]

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from super_node.cli.options import Between, add_config, add_csv, add_json, add_xlsx, command_line
-from super_node.cli.output import failed, print_json, print_table, printable, step_bar
+from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts import money_reports
 from super_node.cli.payouts.common import (
     RETRY_S,
@@ -23,7 +23,8 @@ from super_node.cli.payouts.common import (
     with_advice,
 )
 from super_node.cli.payouts.spreadsheet import SpreadsheetError
-from super_node.ledger.money.journal import PAID, RETURNED, exact
+from super_node.ledger.money.journal import exact
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.operations import books
 from super_node.operations.reconcile import Reconciliation, reconcile
 from super_node.operations.settings import read_if_possible
@@ -32,7 +33,7 @@ from super_node.pay.money import display
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker
-from super_node.runtime.formatting import counted
+from super_node.runtime.formatting import counted, printable
 from super_node.settings import Settings
 from super_node.settings.shared import keys_in, with_values
 
@@ -157,7 +158,7 @@ def _settle(cluster: Asker, _settings: Settings, options: argparse.Namespace) ->
     if options.json:
         print_json(payment_as_json(payment) | {"owed": owed})
     else:
-        if options.subcommand == "return" and payment.state == PAID:
+        if options.subcommand == "return" and payment.state == PaymentState.PAID:
             print("the overpayment is returned, and the payment itself stays paid")
         print(
             f"payment {payment.id} of {display(payment.amount, payment.currency)} to {payment.owner} is "
@@ -244,7 +245,7 @@ def _print_reconciliation(found: Reconciliation, options: argparse.Namespace) ->
         f"{changed}, {found.known:,} already recorded, {len(found.unmatched):,} not matched, "
         f"{found.ignored:,} pending or other income"
     )
-    if not options.dry_run and any(each.state == RETURNED for each in found.changes):
+    if not options.dry_run and any(each.state == PaymentState.RETURNED for each in found.changes):
         command = command_line(options.config, "payout", "NAME", "--owed")
         print(
             f"returned amounts are owed again: correct the accounts, then run `{command}` or the next payout"

@@ -16,7 +16,7 @@ from super_node.cli.options import (
     add_xlsx,
     command_line,
 )
-from super_node.cli.output import failed, print_json, print_table, printable, step_bar
+from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts import payment_files, period_payout
 from super_node.cli.payouts.common import (
     RETRY_S,
@@ -34,19 +34,20 @@ from super_node.cli.payouts.common import (
 from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
+from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts.concern import Concern
 from super_node.operations.payouts.concerns import of_points, of_undoing
+from super_node.operations.payouts.lookups import find_payout
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.points_payout import pay_points, preview_points
 from super_node.operations.payouts.runs import Run, mark_paid, similar_payouts, undo
 from super_node.operations.payouts.statements import StatementError
 from super_node.operations.settings import read_if_possible
 from super_node.pay.compute import PlanError
-from super_node.pay.reading import Payout, find_payout
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker, ClusterError
-from super_node.runtime.formatting import counted
+from super_node.runtime.formatting import counted, printable
 from super_node.settings import Settings
 
 _HEAD = ("follower", "points")
@@ -154,7 +155,7 @@ def _check_options(options: argparse.Namespace) -> None:
         raise _UsageError("--period is empty: give a period such as 2026-12")
 
 
-def _check_fit(options: argparse.Namespace, known: Payout | None) -> None:
+def _check_fit(options: argparse.Namespace, known: PayoutDescription | None) -> None:
     """Raise an error if the options do not fit the payout that has this name."""
     if options.approve and not (known and known.totals):
         raise ClusterError(f"'{options.name}' is not a complete payout of money: `payouts` lists them")
@@ -184,7 +185,7 @@ def _warn_of_similar_names(cluster: Asker, name: str) -> None:
 
 
 def _pay_points(
-    cluster: Asker, settings: Settings, options: argparse.Namespace, known: Payout | None
+    cluster: Asker, settings: Settings, options: argparse.Namespace, known: PayoutDescription | None
 ) -> None:
     name = options.name
     if given := period_payout.given_options(options):

@@ -17,12 +17,15 @@ from super_node.cli.payouts.common import (
     with_advice,
 )
 from super_node.database.documents import to_date
+from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
-from super_node.operations.payouts.overview import WaitingClaim, mark_claim_paid, open_steps, read_overview
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.points.payout_replies import PayoutDescription, WaitingClaim
+from super_node.operations.payouts.lookups import totals_of
+from super_node.operations.payouts.overview import mark_claim_paid, open_steps, read_overview
 from super_node.operations.settings import read_if_possible
-from super_node.pay.books import Balance, PaymentState
 from super_node.pay.money import display
-from super_node.pay.reading import Payout, Period, totals_of
+from super_node.pay.period_text import period_span
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import counted, utc_minute
@@ -78,7 +81,7 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _print_payouts(found: Sequence[Payout], steps: dict[str, str], command: str) -> None:
+def _print_payouts(found: Sequence[PayoutDescription], steps: dict[str, str], command: str) -> None:
     rows = [
         (
             each.name,
@@ -105,7 +108,7 @@ def _print_payouts(found: Sequence[Payout], steps: dict[str, str], command: str)
             print(next_step)
 
 
-def _state(payout: Payout, step: str | None) -> str:
+def _state(payout: PayoutDescription, step: str | None) -> str:
     if step == "approve":
         return "to approve"
     if step == "":
@@ -114,7 +117,7 @@ def _state(payout: Payout, step: str | None) -> str:
     return f"{payout.state} {utc_minute(since)}" if since else payout.state
 
 
-def _payout_as_json(payout: Payout) -> dict[str, Any]:
+def _payout_as_json(payout: PayoutDescription) -> dict[str, Any]:
     times = {
         name: to_date(getattr(payout, name)) for name in ("begun_at", "complete_at", "paid_at", "undone_at")
     }
@@ -134,12 +137,14 @@ def _payout_as_json(payout: Payout) -> dict[str, Any]:
     }
 
 
-def _period_as_json(period: Period) -> dict[str, Any]:
+def _period_as_json(period: ListedPeriod) -> dict[str, Any]:
     span = {"from": to_date(period.begins_at), "until": to_date(period.until), "timezone": period.zone}
     return {"period": period.name, **span, "state": period.state}
 
 
-def _print_periods(payouts: Sequence[Payout], unpaid: Sequence[Period], command: str) -> None:
+def _print_periods(
+    payouts: Sequence[PayoutDescription], unpaid: Sequence[ListedPeriod], command: str
+) -> None:
     """Print the amounts and hashes of the payouts of periods, and the periods that have no payout."""
     paid = [
         (
@@ -156,7 +161,7 @@ def _print_periods(payouts: Sequence[Payout], unpaid: Sequence[Period], command:
         print_table(("payout", "period", "amount", "SHA-256 of the record"), paid, right=("amount",))
     if unpaid:
         print()
-        rows = [(each.name, each.state, each.span()) for each in unpaid[:_MOST_SHOWN]]
+        rows = [(each.name, each.state, period_span(each)) for each in unpaid[:_MOST_SHOWN]]
         print_table(("unpaid period", "state", "time"), rows)
     if older := unpaid[_MOST_SHOWN:]:
         expired = sum(each.state == "expired" for each in older)
@@ -165,7 +170,7 @@ def _print_periods(payouts: Sequence[Payout], unpaid: Sequence[Period], command:
         print(f"to pay a closed period: `{command} --period PERIOD`")
 
 
-def _print_open_money(left_due: Sequence[PaymentState], owed: Sequence[Balance], config: Path) -> None:
+def _print_open_money(left_due: Sequence[ListedPayment], owed: Sequence[ListedBalance], config: Path) -> None:
     """Print the payments that --paid has not covered, and the sums that are owed."""
     money = command_line(config, "money", "SUBCOMMAND")
     if left_due:

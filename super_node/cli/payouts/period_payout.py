@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from super_node.cli.options import command_line
-from super_node.cli.output import print_json, print_table, printable, step_bar
+from super_node.cli.output import print_json, print_table, step_bar
 from super_node.cli.payouts import payment_files, statements
 from super_node.cli.payouts.common import (
     concerns_as_json,
@@ -31,6 +31,7 @@ from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import Line
+from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts import approvals, downloads, exports, money_list
 from super_node.operations.payouts.concern import Concern
 from super_node.operations.payouts.concerns import before_paying, concerns, with_files
@@ -42,11 +43,11 @@ from super_node.operations.payouts.periods import period_name
 from super_node.operations.payouts.statements import assemble_statements
 from super_node.operations.settings import DECIMAL_COMMA, Shared, read_if_possible
 from super_node.pay.money import display
+from super_node.pay.period_text import period_span
 from super_node.pay.plan import in_words, thresholds
-from super_node.pay.reading import Payout
 from super_node.pay.variables import PlanVariables, read_variables
 from super_node.runtime.asking import Asker
-from super_node.runtime.formatting import counted
+from super_node.runtime.formatting import counted, printable
 from super_node.settings import Settings
 from super_node.settings.shared import keys_in, with_values
 
@@ -90,7 +91,9 @@ def given_options(options: argparse.Namespace) -> list[str]:
     return [f"--{name.replace('_', '-')}" for name in names if getattr(options, name) is not None]
 
 
-def run(cluster: Asker, settings: Settings, options: argparse.Namespace, known: Payout | None) -> None:
+def run(
+    cluster: Asker, settings: Settings, options: argparse.Namespace, known: PayoutDescription | None
+) -> None:
     """Check the paths, run the payout, and write its output. known: the payout that has this name.
 
     Raises the errors of pay_period, DeclinedError, SpreadsheetError and StatementError."""
@@ -186,7 +189,7 @@ def _pay(
     cluster: Asker,
     settings: Settings,
     options: argparse.Namespace,
-    known: Payout | None,
+    known: PayoutDescription | None,
     variables: PlanVariables,
 ) -> PeriodPayout:
     with step_bar() as progress:
@@ -325,7 +328,7 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
                 ),
             )
         )
-    subject = f"period {period.name}, {period.span()}" if period.name else "what is owed"
+    subject = f"period {period.name}, {period_span(period)}" if period.name else "what is owed"
     print_table(head, table, right=head[1:8], title=f"{title}: {subject}")
     paid = counted(sum(1 for each in result.payments if _unless_zero(each.amount)), "owner")
     print(f"to pay: {display(totals.total, totals.currency)} to {paid}")

@@ -6,18 +6,18 @@ import argparse
 from pathlib import Path
 
 from super_node.cli.options import add_config, add_json
-from super_node.cli.output import failed, print_json, print_table, printable, step_bar
+from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts.common import RETRY_S, warn, warn_if_empty, with_advice
 from super_node.database.documents import to_date
+from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import read_plan
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
-from super_node.pay.books import PeriodPlan
 from super_node.pay.compute import PlanError
 from super_node.pay.money import display
 from super_node.pay.plan import in_words
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
-from super_node.runtime.formatting import utc_minute
+from super_node.runtime.formatting import printable, utc_minute
 from super_node.settings import ConfigError, read_yaml
 
 _APPROVAL = "A second user must approve each payout."

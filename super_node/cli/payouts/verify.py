@@ -9,11 +9,12 @@ from pathlib import Path
 
 import msgspec
 
-from super_node.cli.output import failed, print_json, print_table, printable, progress_bar
+from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.ledger.money.payments import Sums
 from super_node.pay.money import display
 from super_node.pay.record import NOT_A_RECORD, NotARecordError, PeriodInfo, verify
 from super_node.raft.storage.snapshot_format import MAGIC
+from super_node.runtime.formatting import printable
 from super_node.runtime.program import PROGRAM
 
 MOST_BYTES = 1 << 30  # a ledger holds a million followers, and each takes less than 1 KiB

@@ -20,6 +20,7 @@ from super_node.cli.setup.answers import Answers
 from super_node.cli.setup.common import PATIENCE_S, default_site, typed_here, warn
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.installation import Installation
+from super_node.ledger.enrollment.login_replies import LoginRow
 from super_node.operations import people
 from super_node.operations.settings import change, read_shared
 from super_node.operations.sites import read_sites
@@ -127,7 +128,7 @@ class FirstStart:
         for key, value in wanted.items():
             change(cluster, key, value)
 
-    def _set_operator(self, cluster: Asker, *, is_new: bool) -> people.Person | None:
+    def _set_operator(self, cluster: Asker, *, is_new: bool) -> LoginRow | None:
         admin, email = _admin(cluster), self._answers.email
         if admin is None or (email and (is_new or not admin.email)):
             people.add_staff(cluster, ADMIN, None, email)
@@ -238,7 +239,7 @@ def _mail_route(cluster: Asker, own: Settings) -> _MailRoute | None:
     return _MailRoute(server, admin.email) if server and admin and admin.email else None
 
 
-def _admin(cluster: Asker) -> people.Person | None:
+def _admin(cluster: Asker) -> LoginRow | None:
     return next((each for each in people.read_people(cluster).persons if each.user == ADMIN), None)
 
 

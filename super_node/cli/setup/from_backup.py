@@ -1,6 +1,6 @@
 """The part of `setup --restore` that reads the backup, and brings the lost config.yaml back.
 
-cli/backup/restore.py creates the data directory.
+The package restore/ creates the data directory.
 """
 
 from __future__ import annotations
@@ -9,22 +9,18 @@ import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import NamedTuple
 
-from msgspec.structs import replace
-
-from super_node.cli.backup import report, restore
-from super_node.cli.backup.lost_config import LostConfig, read_lost_config
-from super_node.cli.backup.restored import Restored
-from super_node.cli.backup.still_running import old_configuration, why_in_use
+from super_node.cli.backup import report
 from super_node.cli.output import ask_yes_or_no, progress_bar
 from super_node.cli.setup.answers import Answers
 from super_node.cli.setup.common import typed_here, warn
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.installation import Installation
-from super_node.database.later import stored_ledger
-from super_node.database.successors import are_related
-from super_node.ledger.measurement.check_types import Check
+from super_node.restore.errors import RestoreError
+from super_node.restore.inspection import LostCluster, inspect_backup
+from super_node.restore.new_cluster import restore
+from super_node.restore.restored import Restored
+from super_node.restore.roll_forward import DatabaseUse
 from super_node.runtime.formatting import listed
 from super_node.settings import Settings
 from super_node.settings.loading import variable_of
@@ -43,46 +39,13 @@ from super_node.settings.scopes import (
 from super_node.settings.shared import to_json
 
 
-class Backup(NamedTuple):
-    """What `setup` must know before it writes anything."""
-
-    cluster_name: str
-    cluster_id: str
-    url: str | None
-    has_database: bool
-    sites: dict[int, str]
-    config: LostConfig
-    checks: dict[str, Check]  # by the service's name
-
-    def node_id_for(self, site: str) -> int:
-        """Return the site's former id, or else an unused id, so that old evidence keeps its sites."""
-        former = [node_id for node_id, name in self.sites.items() if name == site]
-        return max(former, default=max(self.sites, default=0) + 1)
-
-
-def read_backup(file: Path, *, overrule: bool = False) -> Backup:
+def read_backup(file: Path, *, overrule: bool = False) -> LostCluster:
     """Verify the backup, and that its cluster has stopped. Raises SetupError."""
     try:
         with progress_bar() as (stage, advance):
-            loaded, _ = restore.load_state(file, stage, advance)
-            if not overrule:
-                restore.refuse_superseded(file, loaded)
-            stage("checking that the old cluster has stopped", None)
-            why = why_in_use(loaded)
-    except restore.RestoreError as error:
+            return inspect_backup(file, stage, advance, overrule=overrule)
+    except RestoreError as error:
         raise SetupError(str(error).replace(". Nothing was changed", "")) from None
-    if why is not None:
-        raise SetupError(why)
-    machine, ledger = loaded.machine, loaded.machine.ledger
-    return Backup(
-        cluster_name=machine.cluster_name,
-        cluster_id=old_configuration(loaded).cluster_id,
-        url=ledger.settings.get("web.url"),
-        has_database=not ledger.outbox.is_paused,
-        sites=ledger.sites,
-        config=read_lost_config(ledger),
-        checks={each.name or each.node: each.check for each in ledger.terms.latest.values() if each.check},
-    )
 
 
 def _is_given(key: str, answers: Answers) -> bool:
@@ -90,7 +53,7 @@ def _is_given(key: str, answers: Answers) -> bool:
     return variable_of(key) in os.environ or (key == NETWORKS and answers.networks is not None)
 
 
-def with_lost_keys(settings: Settings, backup: Backup, answers: Answers) -> Settings:
+def with_lost_keys(settings: Settings, backup: LostCluster, answers: Answers) -> Settings:
     """Return the settings with the lost cluster's keys, except those that the operator has given."""
     lost = backup.config.usable()
     if backup.config.certificates():
@@ -102,13 +65,11 @@ def with_lost_keys(settings: Settings, backup: Backup, answers: Answers) -> Sett
     if not settings.database.enabled:
         return settings
 
-    # The URI's database may be the one of the login, and not the one with the history.
-    for name in filter(None, (lost_name, settings.database.name)):
-        stored = stored_ledger(replace(settings.database, name=name), backup.cluster_name)
-        if stored.cluster_id and are_related(stored.cluster_id, backup.cluster_id):
-            settings = with_keys(settings, {DATABASE_NAME: name})
-            return _with_retention(settings, stored.retention_days)
-    return settings
+    database = backup.find_database(settings, lost_name)
+    if database is None:
+        return settings
+    name, retention_days = database
+    return _with_retention(with_keys(settings, {DATABASE_NAME: name}), retention_days)
 
 
 def _with_retention(settings: Settings, stored_days: int) -> Settings:
@@ -120,7 +81,7 @@ def _with_retention(settings: Settings, stored_days: int) -> Settings:
     return with_keys(settings, {RETENTION: stored_days})
 
 
-def name_unknown_keys(backup: Backup, settings: Settings, answers: Answers, *, may_ask: bool) -> None:
+def name_unknown_keys(backup: LostCluster, settings: Settings, answers: Answers, *, may_ask: bool) -> None:
     """Name the keys that a backup from before 0.12.0 lacks. Raises SetupError and EOFError."""
     in_use = cluster_keys_in_use(has_database=settings.database.enabled)
     unknown = [key for key in backup.config.unknown if key in in_use and not _is_given(key, answers)]
@@ -146,15 +107,15 @@ def _print_stage(what: str, _total: int | None) -> None:
 
 
 def restore_node(
-    installation: Installation, file: Path, paid: Sequence[str], backup: Backup, url: str | None
+    installation: Installation, file: Path, paid: Sequence[str], backup: LostCluster, url: str | None
 ) -> None:
     """Create the node's data directory, and print what was recovered. url: of --domain. Raises SetupError."""
     settings = installation.settings()
     try:
         with progress_bar() as (stage, advance):
             shown = stage if sys.stderr.isatty() else _print_stage
-            restored = restore.restore(file, settings, shown, advance, paid, overrule=True)
-    except restore.RestoreError as error:
+            restored = restore(file, settings, shown, advance, paid, overrule=True)
+    except RestoreError as error:
         raise SetupError(str(error)) from None
 
     keys = [key for key in backup.config.values if key != CLUSTER_NAME and not is_default(settings, key)]
@@ -162,7 +123,7 @@ def restore_node(
     report.print_report(restored, _next_steps(restored, installation, settings, url), in_config)
     if restored.settings.replaced.keys() - {"database.enabled"}:  # that is what --database asks for
         warn(report.replacement_warning(restored))
-    if settings.database.enabled and restored.later and restored.later.database == "other":
+    if settings.database.enabled and restored.later and restored.later.database == DatabaseUse.OTHER:
         warn(report.database_advice(restored, settings.database.name))
 
 

@@ -12,7 +12,7 @@ from super_node.cli.output import failed, print_json
 from super_node.cli.replace import read_members
 from super_node.cli.setup import caddy
 from super_node.cli.setup.errors import SetupError
-from super_node.ledger.node_invitations import LONGEST_S
+from super_node.ledger.node_invitations import MAX_VALID_S
 from super_node.operations import joining
 from super_node.operations.settings import in_force
 from super_node.operations.sites import read_sites
@@ -44,7 +44,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     which.add_argument("--add", action="store_true", help="keep an unreachable voter, which will return")
     parser.add_argument(
         "--valid",
-        type=Between(1, LONGEST_S, "s"),
+        type=Between(1, MAX_VALID_S, "s"),
         default=VALID_S,
         metavar="DURATION",
         help="how long the token is valid, up to 24h (default: 30m)",

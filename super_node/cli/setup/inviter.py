@@ -12,12 +12,11 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from super_node.cli.output import printable
 from super_node.cli.setup.errors import SetupError
 from super_node.ledger.node_invitation_commands import EXPIRED
 from super_node.operations.joining import DIAL_S, Application, Grant, Greeting, Offer, Token, pin_of
 from super_node.remote.link import Address, reason_of
-from super_node.runtime.formatting import duration, shown_address
+from super_node.runtime.formatting import duration, printable, shown_address
 from super_node.runtime.program import VERSION
 from super_node.runtime.rules import NEWEST
 from super_node.security.unverified import unverified_context

@@ -23,15 +23,10 @@ from super_node.cli.setup import common, machine_checks
 from super_node.cli.setup.answers import Answers, ask_for_missing, from_options
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.first_start import FirstStart
-from super_node.cli.setup.from_backup import (
-    Backup,
-    name_unknown_keys,
-    read_backup,
-    restore_node,
-    with_lost_keys,
-)
+from super_node.cli.setup.from_backup import name_unknown_keys, read_backup, restore_node, with_lost_keys
 from super_node.cli.setup.installation import Installation, Progress
 from super_node.operations.fleet.undialable import address_warnings
+from super_node.restore.inspection import LostCluster
 from super_node.security.authority import make_ca
 from super_node.settings import ConfigError, DatabaseSettings, Settings, load_settings
 from super_node.settings.loading import variable_of
@@ -170,7 +165,7 @@ def _refuse_to_overwrite(installation: Installation, progress: Progress, source:
         raise SetupError("`join` was interrupted on this machine: run that command again")
 
 
-def _new_settings(answers: Answers, backup: Backup | None) -> Settings:
+def _new_settings(answers: Answers, backup: LostCluster | None) -> Settings:
     """Return the content of config.yaml. It includes the environment's settings, which a service lacks."""
     base = load_settings(os.devnull, check_security=False)
     node = answers.node or common.own_node(machine_checks.own_address(*_ELSEWHERE))
@@ -191,7 +186,7 @@ def _new_settings(answers: Answers, backup: Backup | None) -> Settings:
     )
 
 
-def _check(settings: Settings, answers: Answers, backup: Backup | None) -> None:
+def _check(settings: Settings, answers: Answers, backup: LostCluster | None) -> None:
     (node,) = settings.cluster.nodes
     if node.host != "localhost" and node.host == urlsplit(answers.url or "").hostname:
         common.warn("--host is the domain, so the domain cannot move to another machine while this one runs")

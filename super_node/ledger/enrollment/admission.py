@@ -11,8 +11,9 @@ from typing import Annotated
 import msgspec
 
 from super_node.commands import OK, WRITE, Reach, RefusedError, Reply
-from super_node.ledger import arguments
+from super_node.ledger import arguments, timekeeping
 from super_node.ledger.arguments import OutsideId
+from super_node.ledger.enrollment import lifecycle
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import (
     ACTIVE,
@@ -27,9 +28,11 @@ from super_node.ledger.enrollment.followers import (
 from super_node.ledger.enrollment.parameters import KnownOutsideFollower
 from super_node.ledger.events import BanEvent
 from super_node.ledger.handlers import handler
-from super_node.ledger.measurement import push_commands
+from super_node.ledger.measurement import counting, push_commands
 from super_node.ledger.measurement.intervals import PIECE
+from super_node.ledger.measurement.next_turn import next_turn_reply
 from super_node.ledger.measurement.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
+from super_node.ledger.notification.addressed import notify_owner
 from super_node.ledger.notification.notice_kinds import (
     NoticeKind,
 )
@@ -118,8 +121,8 @@ def join(
         _rejoin(ledger, context, follower, address)
     elif address is not None and address != follower.address:
         follower.address = address
-        ledger.changed(follower, context)
-    return ledger.turn_told(follower, context)
+        timekeeping.note_change(ledger, context, follower)
+    return next_turn_reply(ledger, context, follower)
 
 
 def _require_may_return(ledger: Ledger, context: Context, follower: Follower) -> None:
@@ -132,7 +135,7 @@ def _require_may_return(ledger: Ledger, context: Context, follower: Follower) ->
 
     if follower.state == BANNED:
         refuse_banned(follower, context, only_if_time_left=True)
-        if context.rules >= Rules.UPTIME and ledger.is_probed(follower) and not follower.departed:
+        if context.rules >= Rules.UPTIME and counting.is_probed(ledger, follower) and not follower.departed:
             seconds = -(-ledger.policy_in_force().interval_ms // 1000)
             raise RefusedError(f"BANNED {seconds} seconds or more: {follower.id} returns when a probe passes")
     elif timesheet.retired:
@@ -165,9 +168,11 @@ def leave(ledger: Ledger, context: Context, follower: KnownOutsideFollower) -> R
     A probed service's time since its last turn is downtime, or unmeasured if it leaves in a maintenance
     window. If its last health continued, LEAVE and JOIN just before a close would hide a failed probe."""
     before = _standing(ledger, follower)
-    if ledger.is_measured_in_ban(follower) and not ledger.absence(follower):
+    if counting.is_measured_in_ban(ledger, follower) and not counting.absence_of(ledger, follower):
         is_away = ledger.terms.away_between(follower.id, context.at_ms, context.at_ms + 1)
-        ledger.count_time(follower, context, Measured(UNKNOWN) if is_away else Measured(DOWN, HAS_LEFT))
+        timekeeping.count_until_now(
+            ledger, context, follower, Measured(UNKNOWN) if is_away else Measured(DOWN, HAS_LEFT)
+        )
 
     if follower.state == BANNED and follower.seconds_left(context.at_ms):
         _set_departed(ledger, context, follower, True)
@@ -177,7 +182,7 @@ def leave(ledger: Ledger, context: Context, follower: KnownOutsideFollower) -> R
         _depart(ledger, context, follower)
 
     if context.actor.role == ADMIN and before not in (_Dismissal.REMOVED, _Dismissal.RETIRED):
-        ledger.changed(follower, context)
+        timekeeping.note_change(ledger, context, follower)
         timesheet = ledger.timesheet_of(follower)
         timesheet.removed = True
         follower.timesheet = timesheet.encode()
@@ -213,8 +218,8 @@ def retire(ledger: Ledger, context: Context, follower: KnownOutsideFollower) -> 
         _depart(ledger, context, follower, retire=True)
         push_commands.revoke(ledger, context, follower)
         if context.rules >= Rules.DRAFT_PERIODS and ledger.periods.in_order:
-            ledger.cut_running(follower, context)
-        ledger.notify_owner(context, NoticeKind.RETIRED, follower.id)
+            timekeeping.cut_running(ledger, context, follower)
+        notify_owner(ledger, context, NoticeKind.RETIRED, follower.id)
     return OK
 
 
@@ -231,8 +236,8 @@ def pardon(ledger: Ledger, context: Context, raw_name: bytes, raw_reason: bytes)
 
     before = _standing(ledger, follower)
     if follower.state == BANNED:
-        ledger.set_state(
-            follower, LEFT if follower.departed and before != _Dismissal.REMOVED else ACTIVE, context
+        lifecycle.set_state(
+            ledger, context, follower, LEFT if follower.departed and before != _Dismissal.REMOVED else ACTIVE
         )
         end_ban(ledger, context, follower, f"pardon: {reason}")
     elif follower.kind == OUTSIDE and before in (_Dismissal.RETIRED, _Dismissal.REMOVED):
@@ -245,7 +250,7 @@ def pardon(ledger: Ledger, context: Context, raw_name: bytes, raw_reason: bytes)
     ledger.audit(
         context, AuditAction.PARDON, before, {"state": follower.state, "reason": reason}, follower=follower.id
     )
-    ledger.changed(follower, context)
+    timekeeping.note_change(ledger, context, follower)
     ledger.events.cluster(f"pardoned {follower.id} {reason}")
     return OK
 
@@ -256,7 +261,7 @@ def ban(ledger: Ledger, context: Context, follower: Follower, cause: str, cooldo
     follower.banned_at = context.at_ms
     follower.banned_until = context.at_ms + cooldown_s * 1000
     follower.ban_reason = cause
-    ledger.set_state(follower, BANNED, context)
+    lifecycle.set_state(ledger, context, follower, BANNED)
 
     ledger.events.bans[cause] += 1
     ledger.notices.banned(context, follower)
@@ -271,7 +276,7 @@ def end_ban(ledger: Ledger, context: Context, follower: Follower, by: str = "tim
 
     excused_in_row stays until the follower answers: a crowd that is silent for good would otherwise be
     excused again after each ban."""
-    ledger.count_time(follower, context)
+    timekeeping.count_until_now(ledger, context, follower)
     _record_ban(ledger, context, follower, by)
     ledger.notices.ban_ends_now(context, follower, by, deferred=ends_by_itself(ledger, context, follower))
 
@@ -284,7 +289,9 @@ def end_ban(ledger: Ledger, context: Context, follower: Follower, by: str = "tim
 
 def ends_by_itself(ledger: Ledger, context: Context, follower: Follower) -> bool:
     """Whether the ledger will end this follower's ban without a JOIN, at some time after the cooldown."""
-    return context.rules >= Rules.UPTIME and (follower.departed or ledger.is_measured_in_ban(follower))
+    return context.rules >= Rules.UPTIME and (
+        follower.departed or counting.is_measured_in_ban(ledger, follower)
+    )
 
 
 def _record_ban(ledger: Ledger, context: Context, follower: Follower, ended_by: str | None) -> None:
@@ -333,7 +340,7 @@ def set_members(ledger: Ledger, context: Context, members: list[Member]) -> None
             continue
         if follower.address != address:
             follower.address = address
-            ledger.changed(follower, context)
+            timekeeping.note_change(ledger, context, follower)
         if follower.state == LEFT:
             _member_returns(ledger, context, follower)
 
@@ -341,15 +348,15 @@ def set_members(ledger: Ledger, context: Context, members: list[Member]) -> None
 def _member_returns(ledger: Ledger, context: Context, follower: Follower) -> None:
     """A removed member is back; what is left of its ban goes on."""
     if follower.seconds_left(context.at_ms):
-        ledger.set_state(follower, BANNED, context)
-        ledger.changed(follower, context)
+        lifecycle.set_state(ledger, context, follower, BANNED)
+        timekeeping.note_change(ledger, context, follower)
         return
     if follower.banned_until is not None:
         end_ban(ledger, context, follower)
     _admit_again(ledger, context, follower)
 
 
-def readmit(ledger: Ledger, context: Context) -> None:
+def readmit_before_rules_9(ledger: Ledger, context: Context) -> None:
     """Before Rules.UPTIME: members and followers that have a check do not JOIN, so a ban that is over ends at
     the next ~OPEN. Of a crowd only a piece comes back at a time."""
     followers = ledger.followers
@@ -393,19 +400,19 @@ def probe_passed(ledger: Ledger, context: Context, follower: Follower) -> None:
 
 def count_absent(ledger: Ledger, context: Context, follower: Follower) -> None:
     """Count the downtime of a follower without turns. After LEAVE in a ban that is over, it leaves."""
-    ledger.count_time(follower, context)
+    timekeeping.count_until_now(ledger, context, follower)
     if follower.state == BANNED and follower.departed and not follower.seconds_left(context.at_ms):
         end_ban(ledger, context, follower)
         _depart(ledger, context, follower)
-    ledger.changed(follower, context)
+    timekeeping.note_change(ledger, context, follower)
 
 
 def _set_departed(ledger: Ledger, context: Context, follower: Follower, departed: bool) -> None:
     if context.rules >= Rules.UPTIME and follower.departed != departed:
-        ledger.count_time(follower, context)
+        timekeeping.count_until_now(ledger, context, follower)
         follower.departed = departed
-        ledger.note_presence(follower, context)
-        ledger.changed(follower, context)
+        lifecycle.note_presence(ledger, context, follower)
+        timekeeping.note_change(ledger, context, follower)
     follower.departed = departed
 
 
@@ -425,7 +432,7 @@ def admit_checked(ledger: Ledger, context: Context, follower_id: str) -> Followe
 
 
 def _admit_outside(ledger: Ledger, context: Context, follower_id: str, address: str) -> Follower:
-    place = ledger.free_place()
+    place = lifecycle.free_place(ledger)
     if place is None:
         raise RefusedError(f"ERR the ledger is full: it holds {MAX_FOLLOWERS} followers")
     return _admit_new(ledger, context, place, follower_id, OUTSIDE, address)
@@ -435,20 +442,20 @@ def _admit_new(
     ledger: Ledger, context: Context, place: int, follower_id: str, kind: FollowerKind, address: str
 ) -> Follower:
     follower = ledger.followers.add(place, follower_id, kind, address, context.at_ms)
-    ledger.enroll(follower, context)
+    lifecycle.enroll(ledger, context, follower)
     ledger.outbox.touch(context.index, (follower,))
     ledger.events.cluster(f"joined {follower_id}")
     return follower
 
 
 def _admit_again(ledger: Ledger, context: Context, follower: Follower) -> None:
-    ledger.set_state(follower, ACTIVE, context)
+    lifecycle.set_state(ledger, context, follower, ACTIVE)
     follower.joined_at = context.at_ms
-    ledger.changed(follower, context)
+    timekeeping.note_change(ledger, context, follower)
     ledger.events.cluster(f"joined {follower.id}")
 
 
 def _depart(ledger: Ledger, context: Context, follower: Follower, *, retire: bool = False) -> None:
-    ledger.set_state(follower, LEFT, context, retire=retire)
-    ledger.changed(follower, context)
+    lifecycle.set_state(ledger, context, follower, LEFT, retire=retire)
+    timekeeping.note_change(ledger, context, follower)
     ledger.events.cluster(f"left {follower.id}")

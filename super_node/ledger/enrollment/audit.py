@@ -15,8 +15,6 @@ from super_node.runtime.rules import Rules
 
 MAX_AUDIT_ENTRIES = 250_000  # in the ledger; MongoDB keeps all
 _DROPPED_AT_ONCE = 5000
-BY_OWNERS = AuditAction.MAINTENANCE  # TRANSITIONAL
-ERASE = AuditAction.OWNER_ERASE  # TRANSITIONAL
 # The actions whose values are personal as a whole, and the personal keys in the values of other actions.
 _PERSONAL = DETAIL_ACTIONS | {AuditAction.CHECK, AuditAction.NOTIFY}
 _PERSONAL_KEYS: dict[str, tuple[str, ...]] = {
@@ -34,7 +32,7 @@ class AuditEntry(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="au
     serial: Long
     at: Time
     user: str
-    action: str
+    action: AuditAction
     follower: str | None
     owner: str | None
     old: bytes

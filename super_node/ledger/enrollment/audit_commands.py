@@ -15,7 +15,8 @@ from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import AuditTrailPage, ListedAuditEntry
 from super_node.ledger.enrollment.parameters import KnownFollower
-from super_node.ledger.enrollment.tenure import Tenure, restricted_owner, tenure_of
+from super_node.ledger.enrollment.tenure import restricted_owner, tenure_of
+from super_node.ledger.enrollment.tenure_spans import Tenure
 from super_node.ledger.handlers import handler
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -125,7 +126,7 @@ def _listed(entry: AuditEntry) -> ListedAuditEntry:
         serial=entry.serial,
         at=entry.at,
         user=entry.user,
-        action=AuditAction(entry.action),
+        action=entry.action,
         follower=entry.follower,
         owner=entry.owner,
         old=msgspec.Raw(entry.old),

@@ -7,7 +7,6 @@ never drops an entry. It has at most one Edit for each field of a follower or an
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Any
 
 import msgspec
 
@@ -24,9 +23,6 @@ class EditSubject(StrEnum):
     FOLLOWER = "follower"
     OWNER = "owner"
 
-
-FOLLOWER: Any = EditSubject.FOLLOWER  # TRANSITIONAL
-OWNER: Any = EditSubject.OWNER  # TRANSITIONAL
 
 # The values of Edit.field that are not the name of an attribute.
 ENROLLED = "enrolled"

@@ -13,12 +13,14 @@ from collections.abc import Collection, Iterable
 import msgspec
 from msgspec.structs import replace
 
+from super_node.ledger import timekeeping
 from super_node.ledger.enrollment import edits
 from super_node.ledger.enrollment.audit import AuditEntry, erased_value
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owners import Owner
+from super_node.ledger.enrollment.term_changes import put_terms
 from super_node.ledger.notification import notices
 from super_node.ledger.notification.notice_kinds import (
     OF_PAYOUT,
@@ -45,12 +47,12 @@ def erase(ledger: Ledger, context: Context, owner_id: str) -> None:
         if not ledger.timesheet_of(follower).retired:  # a restore may lack its transfer
             continue
         away = tuple(replace(window, reason="") for window in ledger.terms.of(follower.id).away)
-        ledger.put_terms(follower, context, name="", check=None, away=away)
+        put_terms(ledger, context, follower, name="", check=None, away=away)
         ledger.terms.at_open.pop(follower.id, None)
         ledger.trails.pop(follower.id, None)
         if follower.address:
             follower.address = ""
-            ledger.changed(follower, context)
+            timekeeping.note_change(ledger, context, follower)
 
     # An empty name defaults to the id, so a sheet could match a new owner of that name to this owner.
     name = f"Erased owner {[*ledger.owners].index(owner_id) + 1}"
@@ -118,7 +120,7 @@ def _erase_notices(ledger: Ledger, owner: Owner, services: set[str], entries: Co
             kept.append(Notice.with_content(notice.serial, notice.at, ErasedNotice()))
         else:
             kept.append(notice)
-    ledger.notices.kept = deque(kept, notices.MOST_NOTICES)
+    ledger.notices.kept = deque(kept, notices.MAX_NOTICES)
 
 
 def _former(entries: Iterable[AuditEntry], field: OwnerField) -> list[str]:

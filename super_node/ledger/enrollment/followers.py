@@ -7,7 +7,7 @@ from collections import OrderedDict
 from collections.abc import Sequence
 from enum import StrEnum
 from functools import lru_cache
-from typing import TYPE_CHECKING, Annotated, Any, Final, NamedTuple, TypeAlias
+from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
@@ -39,17 +39,12 @@ class FollowerState(_DocumentEnum):
     LEFT = "left"
 
 
-if TYPE_CHECKING:  # TRANSITIONAL
-    _FollowerState: TypeAlias = Any
-else:
-    _FollowerState = FollowerState
-
 # Scoring reads these for every turn, and a global is faster than an enum's attribute.
 MEMBER = FollowerKind.MEMBER
 OUTSIDE = FollowerKind.OUTSIDE
-ACTIVE: _FollowerState = FollowerState.ACTIVE
-BANNED: _FollowerState = FollowerState.BANNED
-LEFT: _FollowerState = FollowerState.LEFT
+ACTIVE = FollowerState.ACTIVE
+BANNED = FollowerState.BANNED
+LEFT = FollowerState.LEFT
 
 MISSED: Final = 0
 HIT: Final = 1
@@ -69,7 +64,7 @@ class FollowerRow(msgspec.Struct, array_like=True, gc=False, kw_only=True):
     id: str = msgspec.field(name="node")
     kind: FollowerKind
     address: str
-    state: _FollowerState
+    state: FollowerState
     balance: Long = msgspec.field(name="amount", default=0)
     earned: Long = 0
     penalties: Long = 0

@@ -22,13 +22,6 @@ class LoginRole(OpenEnum):
     AUDITOR = "auditor"  # since Rules.AUDITORS
 
 
-OPERATOR = LoginRole.OPERATOR.value  # TRANSITIONAL
-TREASURER = LoginRole.TREASURER.value  # TRANSITIONAL
-OWNER = LoginRole.OWNER.value  # TRANSITIONAL
-OTHER = LoginRole.OTHER.value  # TRANSITIONAL
-AUDITOR = LoginRole.AUDITOR.value  # TRANSITIONAL
-
-
 class TicketKind(StrEnum):
     """Which of a login's lists has a ticket."""
 

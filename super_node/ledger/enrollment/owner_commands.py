@@ -10,10 +10,9 @@ from operator import attrgetter
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words
+from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.arguments import Cursor, OwnerId
-from super_node.ledger.enrollment import account_syntax, owner_fields
 from super_node.ledger.enrollment.account_syntax import abbreviated as abbreviated
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edit_record import Edit
@@ -40,29 +39,8 @@ _listed_values = attrgetter(
     *[name for name in ListedOwner.__struct_fields__ if name in Owner.__struct_fields__]
 )
 
-PAYEE_FIELDS = owner_fields.PAYEE_FIELDS  # TRANSITIONAL
-MAX_EMAIL_BYTES = account_syntax.MAX_EMAIL_BYTES  # TRANSITIONAL
-MAIL = account_syntax.MAIL  # TRANSITIONAL
-IBAN = account_syntax.IBAN  # TRANSITIONAL
-ETHEREUM = account_syntax.ETHEREUM  # TRANSITIONAL
-OTHER = account_syntax.OTHER  # TRANSITIONAL
-parse_email = account_syntax.parse_email  # TRANSITIONAL
-parse_account = account_syntax.parse_account  # TRANSITIONAL
-
 
 _owner = partial(handler, group="fleet", admin=True, rules=Rules.OWNERS)
-
-
-def parse_payee_field(name: str, raw: bytes) -> str:  # TRANSITIONAL
-    return OwnerField(name).parse(raw)
-
-
-def parse_fields(words: Words) -> dict[str, str]:  # TRANSITIONAL
-    return {field.value: value for field, value in parse_details(words[3:]).items()}
-
-
-def set_owner(ledger: Ledger, context: Context, words: Words) -> Reply:  # TRANSITIONAL
-    return set_details(ledger, context, arguments.owner_id(words[2]), *words[3:])
 
 
 def _newer_options() -> str:

@@ -32,10 +32,11 @@ from super_node.ledger.enrollment.requests import (
 from super_node.ledger.enrollment.tenure import tenure_of
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import WithLedger, handler
-from super_node.ledger.measurement import evidence, excuse_commands
+from super_node.ledger.measurement import evidence
 from super_node.ledger.measurement.check_parser import parse_check, words_keeping_secrets
 from super_node.ledger.measurement.check_types import Check, target_of
 from super_node.ledger.measurement.why import Why
+from super_node.ledger.money import excuse_commands
 from super_node.ledger.notification.notice_kinds import (
     RequestNotice,
 )
@@ -288,9 +289,11 @@ def _carry_out(ledger: Ledger, context: Context, request: Request) -> None:
 
 def _excuse_disputed(ledger: Ledger, context: Context, dispute: Request) -> None:
     reason = dispute.reason or "dispute accepted"
-    excuse = ["FLEET", "EXCUSE", excuse_id(dispute), str(dispute.begins_at), str(dispute.until), reason]
-    excuse += ["FOLLOWER", dispute.follower]
-    excuse_commands.excuse(ledger, context, [argument.encode() for argument in excuse])
+    begin = excuse_commands.parse_bound(ledger, context, b"%d" % dispute.begins_at)
+    end = excuse_commands.parse_bound(ledger, context, b"%d" % dispute.until)
+    excuse_commands.excuse_downtime(
+        ledger, context, excuse_id(dispute), begin, end, reason, follower=dispute.follower.encode()
+    )
 
 
 def excuse_id(dispute: Request) -> str:

@@ -37,16 +37,6 @@ class RequestState(OpenEnum):
     WITHDRAWN = "withdrawn"
 
 
-DISPUTE = RequestKind.DISPUTE  # TRANSITIONAL
-ACCOUNT = RequestKind.ACCOUNT  # TRANSITIONAL
-URL = RequestKind.URL  # TRANSITIONAL
-OPEN = RequestState.OPEN  # TRANSITIONAL
-ACCEPTED = RequestState.ACCEPTED  # TRANSITIONAL
-REJECTED = RequestState.REJECTED  # TRANSITIONAL
-WITHDRAWN = RequestState.WITHDRAWN  # TRANSITIONAL
-AUDITED = "owner.request"  # TRANSITIONAL
-
-
 class Request(msgspec.Struct, frozen=True, gc=False, kw_only=True, omit_defaults=True):
     """One request. serial: that of its first entry in the audit trail. note: the owner's explanation.
 

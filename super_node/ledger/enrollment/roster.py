@@ -21,13 +21,14 @@ from super_node.commands import (
     Words,
     lookup,
 )
-from super_node.ledger import arguments
+from super_node.ledger import arguments, timekeeping
 from super_node.ledger.arguments import Cursor
 from super_node.ledger.enrollment import admission, owner_commands, services
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.fleet_replies import FleetListPage, ListedFollower
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
+from super_node.ledger.enrollment.term_changes import put_terms, set_terms
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import push_commands
@@ -42,6 +43,7 @@ from super_node.ledger.measurement.uptime import (
 )
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money import booking
+from super_node.ledger.notification.addressed import notify_owner
 from super_node.ledger.notification.leases import Lease, LeaseLength, acquire_lease
 from super_node.ledger.notification.notice_commands import remove_address
 from super_node.ledger.notification.notice_kinds import (
@@ -115,37 +117,29 @@ def change_follower(ledger: Ledger, context: Context, follower_id: ServiceId, *r
         raise RefusedError(f"ERR {follower_id} has been transferred {MAX_TRANSFERS} times: enroll a new id")
 
     if enroll and follower_id not in ledger.followers.by_id:
-        ledger.put_terms(admission.admit_checked(ledger, context, follower_id), context, **changes)
+        put_terms(ledger, context, admission.admit_checked(ledger, context, follower_id), **changes)
         shown = {field: audited(value) for field, value in changes.items() if value}
         ledger.audit(context, AuditAction.ADD, None, shown, follower=follower_id)
         return OK
 
     follower = admission.admit_checked(ledger, context, follower_id) if enroll else ledger.known(follower_id)
     if is_transfer:
-        ledger.notify_owner(context, NoticeKind.TRANSFERRED, follower_id)
-        ledger.put_terms(follower, context, former_owners=_with_former(ledger, context, follower, before))
+        notify_owner(ledger, context, NoticeKind.TRANSFERRED, follower_id)
+        put_terms(ledger, context, follower, former_owners=_with_former(ledger, context, follower, before))
         if context.rules >= Rules.OWN_POINTS:
             _remove_private_details(ledger, context, follower)
         push_commands.end_token(ledger, context, follower)
 
     # The owner comes first: the former owner may read the audit entries up to the transfer.
-    ledger.set_terms(follower, context, owner=changes.pop("owner", before.owner))
-    ledger.set_terms(follower, context, **changes)
+    set_terms(ledger, context, follower, owner=changes.pop("owner", before.owner))
+    set_terms(ledger, context, follower, **changes)
 
     if is_transfer:
-        ledger.notify_owner(context, NoticeKind.RECEIVED, follower_id)
+        notify_owner(ledger, context, NoticeKind.RECEIVED, follower_id)
     if ledger.terms.of(follower_id).owner not in ("", before.owner):
         ledger.notices.repeat(context, follower_id, ledger.terms)
         booking.owner_named(ledger, context, follower_id)
     return OK
-
-
-def split_settings(words: Words) -> FollowerSettings:  # TRANSITIONAL
-    return parse_settings(words[3:])
-
-
-def set_follower(ledger: Ledger, context: Context, words: Words) -> Reply:  # TRANSITIONAL
-    return change_follower(ledger, context, services.checked_id(words[2]), *words[3:])
 
 
 def _remove_private_details(ledger: Ledger, context: Context, follower: Follower) -> None:
@@ -157,7 +151,7 @@ def _remove_private_details(ledger: Ledger, context: Context, follower: Follower
     for window in ledger.terms.of(follower.id).away:
         reason = FORMER_OWNERS_WINDOW if window.until > context.at_ms else window.reason
         windows.append(msgspec.structs.replace(window, reason=reason))
-    ledger.put_terms(follower, context, away=tuple(windows))
+    put_terms(ledger, context, follower, away=tuple(windows))
 
 
 def _changes(
@@ -191,8 +185,8 @@ def _with_former(
     ledger: Ledger, context: Context, follower: Follower, terms: Terms
 ) -> tuple[FormerOwner, ...]:
     """Count the follower's time up to this moment, and return its former owners with the current one."""
-    ledger.count_time(follower, context)
-    ledger.changed(follower, context)
+    timekeeping.count_until_now(ledger, context, follower)
+    timekeeping.note_change(ledger, context, follower)
 
     timesheet = ledger.timesheet_of(follower)
     former = FormerOwner(

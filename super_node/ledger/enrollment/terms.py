@@ -24,7 +24,7 @@ from super_node.ledger.points.policy import Amount
 from super_node.runtime.rules import Rules
 
 MAX_CHECKS = 20_000  # what all nodes find in one interval has to fit into one log entry
-MOST_POINTS = 10**9  # of one turn, as without a weight: with it no sum outgrows 64 bits
+MAX_POINTS = 10**9  # of one turn, as without a weight: with it no sum outgrows 64 bits
 _ONE = "\n"  # precedes a follower's id in a window's scope; no group's name has this character
 
 
@@ -43,9 +43,6 @@ class Away(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def as_reply(self) -> MaintenanceSpan:
         """Return the maintenance as replies and the audit trail have it."""
         return MaintenanceSpan(begins_at=self.begins_at, until=self.until, reason=self.reason)
-
-    def shown(self) -> dict[str, int | str]:  # TRANSITIONAL
-        return dict(msgspec.to_builtins(self.as_reply()))
 
 
 class AwayRules(msgspec.Struct, frozen=True, gc=False):
@@ -136,7 +133,7 @@ class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms")
 
     def points(self, amount: int) -> int:
         """What a turn brings or costs this follower, where it is amount for others."""
-        return max(-MOST_POINTS, min(amount * self.weight, MOST_POINTS))
+        return max(-MAX_POINTS, min(amount * self.weight, MAX_POINTS))
 
 
 USUAL = Terms("")

@@ -12,13 +12,14 @@ from super_node.commands import OK, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.parameters import KnownFollower, Moment
+from super_node.ledger.enrollment.term_changes import put_terms
 from super_node.ledger.enrollment.terms import Away, AwayRules
 from super_node.ledger.handlers import handler
 from super_node.ledger.state import Context, Ledger
 from super_node.ledger.times import JUST_NOW_MS, YEAR_S, moment, month_begins
 from super_node.runtime.rules import Rules
 
-MOST_ANNOUNCED = 100  # in the budget's month or year, and after it
+MAX_ANNOUNCED = 100  # in the budget's month or year, and after it
 _MEAN_MONTH_MS = 2_629_746_000
 
 _follower = partial(handler, kind=WRITE, reach=Reach.FOLLOWER, group="followers", rules=Rules.HEALTH_CHECKS)
@@ -71,11 +72,11 @@ def announce(
 
     budget_begins_at, _ = _period(rules, context.at_ms)
     kept = [earlier for earlier in terms.away if earlier.until > budget_begins_at]
-    if len(kept) >= MOST_ANNOUNCED:
-        raise RefusedError(f"ERR {follower.id} has announced {MOST_ANNOUNCED} times: no more are kept")
+    if len(kept) >= MAX_ANNOUNCED:
+        raise RefusedError(f"ERR {follower.id} has announced {MAX_ANNOUNCED} times: no more are kept")
     _require_budget(ledger, context, rules, follower.id, window)
 
-    ledger.put_terms(follower, context, away=tuple(sorted([*kept, window], key=attrgetter("begins_at"))))
+    put_terms(ledger, context, follower, away=tuple(sorted([*kept, window], key=attrgetter("begins_at"))))
     ledger.audit(context, AuditAction.MAINTENANCE, None, window.as_reply(), follower=follower.id)
     return OK
 
@@ -141,7 +142,7 @@ def come_back(
             windows.append(window)
         elif has_begun:
             windows.append(shortened)
-    ledger.put_terms(follower, context, away=tuple(windows))
+    put_terms(ledger, context, follower, away=tuple(windows))
 
     if shortened != ended:
         remainder = shortened.as_reply() if has_begun else None

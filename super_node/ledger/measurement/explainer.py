@@ -9,7 +9,7 @@ import msgspec
 from super_node.ledger.arguments import MEMBER_PREFIX, member_name
 from super_node.ledger.enrollment.followers import EXCUSED, MISSED
 from super_node.ledger.enrollment.terms import Terms
-from super_node.ledger.measurement import observations, pushes
+from super_node.ledger.measurement import counting, observations, pushes
 from super_node.ledger.measurement.findings import FINDING, Findings
 from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval
 from super_node.ledger.measurement.response_times import with_turn
@@ -36,7 +36,11 @@ class Explainer:
         """Return each node's finding for a follower; None if a report decides its turn."""
         if (terms.away or self._interval.windows) and terms.excuse_in(self._interval):
             return {}
-        if name in self._jobs and self._ledger.is_pushing(name) and self._decided.outcomes[name] == EXCUSED:
+        if (
+            name in self._jobs
+            and counting.is_pushing(self._ledger, name)
+            and self._decided.outcomes[name] == EXCUSED
+        ):
             return {}
         place = self._places.get(name)
         if place is None:
@@ -77,7 +81,7 @@ class Explainer:
         if found != EXCUSED:
             return IN_BAN if name in self._decided.banned else self._closed.excuse
         ledger, away = self._ledger, terms.excuse_in(self._interval)
-        if ledger.is_pushing(name):
+        if counting.is_pushing(ledger, name):
             state = ledger.pushes.state(name, self._closed.closed_at, ledger.terms)
             return away or self._interval.windows.get("") or pushes.EXCUSES.get(state)
         ledger.events.undecided += away is None

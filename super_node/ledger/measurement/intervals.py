@@ -132,6 +132,12 @@ class Intervals:
             return False
         return follower.next_turn == self.last or self.open.turns.get(follower.id, b"") is None
 
+    def end_open(self) -> None:
+        """Forget the open interval, and what was decided about it."""
+        self.open = None
+        self.verdict = None
+        self.decided = None
+
     def keep_closed(self, interval: ClosedInterval) -> None:
         """Remember a closed interval and forget what is too old."""
         self.closed[interval.number] = interval

@@ -9,7 +9,7 @@ from typing import Annotated
 import msgspec
 
 from super_node.commands import ANY, OK, READ, WRITE, Reach, RefusedError, Reply
-from super_node.ledger import arguments
+from super_node.ledger import arguments, timekeeping
 from super_node.ledger.arguments import LookupKey
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.audit_actions import AuditAction
@@ -17,7 +17,7 @@ from super_node.ledger.enrollment.followers import LEFT, MISSED, Follower
 from super_node.ledger.enrollment.parameters import KnownOutsideFollower
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import WithLedger, handler
-from super_node.ledger.measurement import pushes
+from super_node.ledger.measurement import counting, pushes
 from super_node.ledger.measurement.push_urls import host_of, url_in
 from super_node.ledger.measurement.pushes import Job, TokenChange, default_grace_s
 from super_node.ledger.notification.notice_kinds import (
@@ -99,9 +99,11 @@ def _changed(before: Job | None, token: bytes | None, every: bytes | None, grace
 
 def _put(ledger: Ledger, context: Context, follower: Follower, job: Job | None, token: TokenChange) -> None:
     before = ledger.pushes.jobs.get(follower.id)
-    if ledger.absence(follower):  # with a job, a banned follower's turns count its time from here on
-        ledger.count_time(follower, context)
-        ledger.changed(follower, context)
+    if counting.absence_of(
+        ledger, follower
+    ):  # with a job, a banned follower's turns count its time from here on
+        timekeeping.count_until_now(ledger, context, follower)
+        timekeeping.note_change(ledger, context, follower)
 
     old = before.schedule() if before else None
     new = job.schedule() | {"token": token} if job else None

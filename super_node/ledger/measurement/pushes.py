@@ -37,7 +37,6 @@ DOUBTED = 2  # periods with their grace times: interruptions excuse no longer si
 SILENT_OWNERS = 3  # the jobs of so many owners are unlikely to stop together
 SILENCE_S = 86_400  # for how long silence alone counts as an outage of the ingress
 UNTESTED_MS = 3_600_000  # where no test passes, a new web.url is announced once it has lasted this long
-AUDITED = "push"  # TRANSITIONAL
 
 # These are read for every turn, and a global is faster than an enum's attribute.
 ON_TIME = PushState.ON_TIME

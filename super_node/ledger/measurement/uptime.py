@@ -2,7 +2,7 @@
 
 A turn's measurement covers the time since the follower's previous turn. Two kinds of time are cut out of that
 span exactly: announced maintenance, and gaps in which the cluster ran no interval. Points, excuses and bans
-never change a timesheet. Only an admin's correction does (ledger/measurement/excuse_commands.py).
+never change a timesheet. Only an admin's correction does (ledger/money/excuse_commands.py).
 """
 
 from __future__ import annotations
@@ -146,9 +146,6 @@ class Outage(NamedTuple):
         part = trail.part(*split_reason(self.reason), self.begins_at, self.until) if trail else ""
         code, description = describe_reason(self.reason, part)
         return OutageSpan(begins_at=self.begins_at, until=self.until, code=code, reason=description)
-
-    def shown(self, trail: Trail | None = None) -> dict[str, int | str | None]:  # TRANSITIONAL
-        return dict(msgspec.to_builtins(self.as_reply(trail)))
 
 
 class Untimed(msgspec.Struct, frozen=True, array_like=True, gc=False):

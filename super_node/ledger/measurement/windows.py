@@ -15,7 +15,7 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET
 
-from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply, Words
+from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments, times
 from super_node.ledger.arguments import LookupKey
 from super_node.ledger.enrollment.audit_actions import AuditAction
@@ -40,10 +40,10 @@ Week = Annotated[int, arguments.integer_named("week", 1, 10**6)]
 OccurrenceBegin = Annotated[int, arguments.integer_named("from", 0, 10**15)]
 
 
-def parse_group(options: dict[str, bytes]) -> str:
-    """Return the group in a command's options; "" for all followers. Raises RefusedError."""
-    group = arguments.label(options.get("group", b""), "the group")
-    if "group" in options and not group:
+def parse_group(raw: bytes) -> str:
+    """Return the value of the option GROUP. Raises RefusedError."""
+    group = arguments.label(raw, "the group")
+    if not group:
         raise RefusedError("ERR the group is empty: leave GROUP out to include all followers")
     return group
 
@@ -52,10 +52,6 @@ def require_group(ledger: Ledger, group: str) -> None:
     """Raise RefusedError if no follower is in the group: a typing error would affect nobody."""
     if group and not any(terms.group == group for terms in ledger.terms.latest.values()):
         raise RefusedError("ERR no follower is in that group: give its name exactly as FLEET LIST shows it")
-
-
-def parse_options(words: Words) -> dict[str, bytes]:  # TRANSITIONAL
-    return parse_window_options(words[6:])
 
 
 def parse_window_options(raw_options: Sequence[bytes], rules: int = NEWEST) -> dict[str, bytes]:
@@ -88,7 +84,7 @@ def announce(
     """A retry is OK again. As with FOLLOWER AWAY, a turn that is open already is not excused."""
     begins_at = times.moment(raw_begin, context)
     options = parse_window_options(raw_options, context.rules)
-    group = parse_group(options)
+    group = parse_group(options["group"]) if "group" in options else ""
     zone = options.get("weekly", b"").decode()
     seconds = arguments.duration(raw_seconds, "seconds", 1, MAX_WEEKLY_S if zone else times.YEAR_S)
     reason = arguments.reason(raw_reason)

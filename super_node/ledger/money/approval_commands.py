@@ -20,6 +20,7 @@ from super_node.ledger.money.journal import PaymentFile
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.lookups import LiveBook
 from super_node.ledger.notification import payout_notices
+from super_node.ledger.notification.addressed import notify_staff
 from super_node.ledger.notification.notice_kinds import StaffNews
 from super_node.ledger.settings import TOKEN
 from super_node.ledger.state import Context, Ledger
@@ -124,7 +125,7 @@ def before_export(ledger: Ledger, context: Context, book: PayoutBook, file: Paym
         token = arguments.json(file.settings.encode(), _SafeSettings, "file").token or ""
         _require_token(ledger, context, book, token.lower())
     if any(export.file and export.file.format == file.format for export, _ in book.exports):
-        ledger.notify_staff(context, StaffNews.REISSUED, book.name)
+        notify_staff(ledger, context, StaffNews.REISSUED, book.name)
 
 
 def _require_token(ledger: Ledger, context: Context, book: PayoutBook, token: str) -> None:
@@ -147,4 +148,4 @@ def _require_token(ledger: Ledger, context: Context, book: PayoutBook, token: st
         )
 
     if token != str(ledger.settings.get(TOKEN)).lower():
-        ledger.notify_staff(context, StaffNews.OWN_TOKEN, f"{book.name} {token}")
+        notify_staff(ledger, context, StaffNews.OWN_TOKEN, f"{book.name} {token}")

@@ -16,8 +16,7 @@ from super_node.ledger.arguments import (
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import booking, journal
-from super_node.ledger.money.bank_lines import BankAction
-from super_node.ledger.money.bank_lines import BankLine as BankLine  # TRANSITIONAL: drop the alias
+from super_node.ledger.money.bank_lines import BankAction, BankLine
 from super_node.ledger.money.book_commands import post_changes
 from super_node.ledger.money.books import BookedPayment
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry
@@ -28,7 +27,7 @@ from super_node.ledger.money.payment_states import (
     STATE_AFTER_ENTRY,
     PaymentState,
 )
-from super_node.ledger.money.transfer_count import Event, ReportEffect, TransferCount
+from super_node.ledger.money.transfer_count import PaymentEvent, ReportEffect, TransferCount
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -83,7 +82,7 @@ def _effects_of(ledger: Ledger, context: Context, line: BankLine) -> _Effects:
         arguments.owner_id(line.booking.owner.encode())
     arguments.reason(line.reason.encode())
 
-    event = Event(JournalAction(line.action), line.date or context.at_ms, line.booking)
+    event = PaymentEvent(JournalAction(line.action), line.date or context.at_ms, line.booking)
     effects = []
     for payment_id in line.payments:
         payment = known_payment(ledger, payment_id.encode())
@@ -198,7 +197,9 @@ def reconcile(ledger: Ledger, context: Context, raw_action: bytes, reason: Reaso
     return sum(len(payments) for payments in changing.values())
 
 
-def counts_without_booking(action: JournalAction, state: PaymentState, history: Iterable[Event]) -> bool:
+def counts_without_booking(
+    action: JournalAction, state: PaymentState, history: Iterable[PaymentEvent]
+) -> bool:
     """Whether MONEY RECONCILE changes a payment. It cannot tell a further booking from a repeated report."""
     if state in OWED_AGAIN_STATES:
         return False

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
 
@@ -21,15 +21,12 @@ class BankAction(StrEnum):
     UNMATCHED = "unmatched"
 
 
-_LooseBankAction: Any = BankAction  # TRANSITIONAL
-
-
 class BankLine(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One report about payments of one payout. date: noon of the booking's day; 0 if it has no day.
 
     An unmatched booking of a payout that the books lack has a currency instead of a payout."""
 
-    action: _LooseBankAction
+    action: BankAction
     payout: str
     payments: list[str]
     booking: Booking

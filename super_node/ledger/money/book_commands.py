@@ -26,7 +26,7 @@ from super_node.ledger.enrollment.owner_commands import known_owner
 from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.money import approval, booking, journal
 from super_node.ledger.money.approval_commands import before_export
-from super_node.ledger.money.book_replies import Recipient as Recipient  # TRANSITIONAL: drop the alias
+from super_node.ledger.money.book_replies import Recipient
 from super_node.ledger.money.books import BookedPayment, PayoutBook
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking, Entry, PaymentFile, as_decimal, exact
 from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
@@ -40,6 +40,7 @@ from super_node.ledger.notification.notice_kinds import (
     NoticeKind,
 )
 from super_node.ledger.points import payouts
+from super_node.ledger.setting_changes import change_settings
 from super_node.ledger.settings import FROM_EXPORT, PAYER_IBAN, PAYER_KEYS
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -299,7 +300,7 @@ def reopen(ledger: Ledger, context: Context, payment: KnownPayment, reason: Reas
     if record.paid_at is not None:  # otherwise the owner has not been notified that it was paid
         booking.notify(ledger, context, payment, NoticeKind.REOPENED)
         if not ledger.books.payouts[name].states[PaymentState.PAID]:
-            payouts.keep(ledger, context, record, paid_at=None)
+            payouts.store_record(ledger, context, record, paid_at=None)
     return OK
 
 
@@ -520,7 +521,7 @@ def _remember_payer(ledger: Ledger, context: Context, file: PaymentFile) -> None
             value = details.get(key.removeprefix("payouts."))
             if key not in set_by_operator and value != settings.get(key):
                 changes[key] = msgspec.json.encode(value).decode()
-        ledger.change_settings(context, changes, FROM_EXPORT)
+        change_settings(ledger, context, changes, FROM_EXPORT)
 
 
 def _changed_error(book: PayoutBook) -> RefusedError:

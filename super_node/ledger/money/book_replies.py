@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -18,9 +18,7 @@ from super_node.ledger.money.payment_states import (
     OPEN_STATES,
     PaymentState,
 )
-from super_node.ledger.money.transfer_count import Event
-
-_LoosePaymentState: Any = PaymentState  # TRANSITIONAL
+from super_node.ledger.money.transfer_count import PaymentEvent
 
 
 class Recipient(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -53,7 +51,7 @@ class ListedPayment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     account: str
     amount: str
     currency: str
-    state: _LoosePaymentState
+    state: PaymentState
     at: int
     user: str
     action: JournalAction
@@ -65,13 +63,13 @@ class ListedPayment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     was_paid: bool = False  # before its latest return
     is_set_off: bool = False  # that return has held it back to repay a debt
     takes_bookings: bool = False  # only MONEY FIND has these three, since rules 11
-    history: list[Event] | None = None
+    history: list[PaymentEvent] | None = None
     may_be_repaid: bool | None = None
 
     @property
-    def events(self) -> list[Event]:
+    def events(self) -> list[PaymentEvent]:
         """The history. Under rules 10, only its latest change is known."""
-        return [Event(self.action, self.at)] if self.history is None else self.history
+        return [PaymentEvent(self.action, self.at)] if self.history is None else self.history
 
 
 class ListedTransaction(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -150,7 +148,7 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     """A reply to MONEY PAYOUT. states: how many payments have each state."""
 
     opened: ListedTransaction
-    states: dict[_LoosePaymentState, int]
+    states: dict[PaymentState, int]
     fingerprint: str
     approved: ListedTransaction | None
     lacks_approval: bool

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from itertools import islice
-from typing import Any
 
 from super_node.commands import RefusedError
 from super_node.ledger.money import journal
@@ -92,9 +91,6 @@ def post_transaction(
     books.apply(transaction, entries)
     ledger.for_mongodb(transaction)
     ledger.events.worked_on += len(entries)
-
-
-post: Any = post_transaction  # TRANSITIONAL
 
 
 def require_current(ledger: Ledger) -> None:
@@ -414,9 +410,6 @@ def state_entry(ledger: Ledger, payment: BookedPayment, state: PaymentState) -> 
         payment=payment.id,
         account=account_of(ledger, payment),
     )
-
-
-change = state_entry  # TRANSITIONAL
 
 
 def pass_to_owners(ledger: Ledger, context: Context, currency: str, payees: Iterable[str]) -> None:

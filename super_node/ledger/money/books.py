@@ -23,7 +23,7 @@ from super_node.ledger.money.payment_states import (
     PaymentState,
 )
 from super_node.ledger.money.payments import UNOWNED
-from super_node.ledger.money.transfer_count import Event
+from super_node.ledger.money.transfer_count import PaymentEvent
 
 # Loading a snapshot compares every entry with these members, and a global is faster than an attribute.
 _OWED_ACCOUNT = BookAccount.OWED
@@ -83,9 +83,9 @@ class BookedPayment(msgspec.Struct, gc=False):
         """Whether a return at this balance holds the payment back to repay a debt, and so is no failure."""
         return action == JournalAction.TAKE_BACK and self.state.is_open and owed < 0
 
-    def events(self) -> list[Event]:
+    def events(self) -> list[PaymentEvent]:
         """Return the history, as TransferCount takes it."""
-        return [Event(change.action, change.date, change.booking) for change in self.history]
+        return [PaymentEvent(change.action, change.date, change.booking) for change in self.history]
 
     def entry(self, kind: EntryKind, debit: BookAccount, credit: BookAccount) -> Entry:
         """Return an entry that moves the amount without a change of state."""

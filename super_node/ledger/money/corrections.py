@@ -19,10 +19,14 @@ from super_node.ledger.measurement.uptime import Timesheet, overlap_ms, without
 from super_node.ledger.money.periods import Period, Periods
 from super_node.ledger.money.tally import Figures, Part
 
-CORRECTED, WITHDRAWN, EXCUSED_AGAIN = "correct", "withdraw", "excuse.again"  # actions in the audit trail
 MAX_KEPT = 100  # corrections of one follower, and as many excuses that can be withdrawn
 
 Downtime = tuple[int, int, int]  # the fields of an Outage that has ended
+
+
+def spans_of(outages: Iterable[Downtime]) -> Spans:
+    """Return outages without their reasons."""
+    return tuple((begin, end) for begin, end, _reason in outages)
 
 
 class Values(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -37,14 +41,14 @@ class Values(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def in_words(self, name_of: Callable[[str], str] = str) -> str:
         """Return the values as in "weight 1, owner ann". name_of: for the owner's id."""
-        words = [] if self.weight is None else [f"weight {self.weight}"]
+        phrases = [] if self.weight is None else [f"weight {self.weight}"]
         if self.group is not None:
-            words.append(f"group {self.group}" if self.group else "no group")
+            phrases.append(f"group {self.group}" if self.group else "no group")
         if self.owner is not None:
-            words.append(f"owner {name_of(self.owner)}")
+            phrases.append(f"owner {name_of(self.owner)}")
         if self.enrolled:
-            words.append("not retired")
-        return ", ".join(words)
+            phrases.append("not retired")
+        return ", ".join(phrases)
 
 
 class Withdrawal(msgspec.Struct, frozen=True, gc=False):
@@ -77,6 +81,10 @@ class Correction(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """The end of the time for which it is in force."""
         return self.withdrawal.begins_at if self.withdrawal else self.until
 
+    def periods_in(self, periods: Periods) -> list[Period]:
+        """Return the periods that it concerns, except those that have expired."""
+        return periods.overlapping(((self.begins_at, self.until),))
+
     def corrects(self, period: Period) -> bool:
         """Whether it is a correction that is in force for some of a period."""
         overlaps = max(self.begins_at, period.begins_at) < min(self.counts_until, period.until)
@@ -95,47 +103,61 @@ class Corrections:
         """Return a follower's records."""
         return self.by_follower.get(name, ())
 
-    def find(self, name: str, its_id: str) -> Correction | None:
+    def find(self, name: str, record_id: str) -> Correction | None:
         """Return a follower's latest record with this id."""
-        return next((each for each in reversed(self.of(name)) if each.id == its_id), None)
+        return next((record for record in reversed(self.of(name)) if record.id == record_id), None)
 
     def unexpired(self, name: str, periods: Periods) -> list[Correction]:
         """Return a follower's records that concern a period whose figures are kept."""
-        return [each for each in self.of(name) if periods.overlapping(((each.begins_at, each.until),))]
+        return [record for record in self.of(name) if record.periods_in(periods)]
 
     def add(self, name: str, correction: Correction, periods: Periods) -> None:
         """Keep a new record, and forget the expired records and the oldest excuse beyond the bound."""
-        key = correction.id, correction.at  # a restore finds two forms of an excuse that overlaps another
-        kept = [*(each for each in self.unexpired(name, periods) if (each.id, each.at) != key), correction]
-        excuses = [each for each in kept if each.outages and not each.withdrawal]
+        key = (correction.id, correction.at)  # a restore finds two forms of an excuse that overlaps another
+        records = [record for record in self.unexpired(name, periods) if (record.id, record.at) != key]
+        records.append(correction)
+
+        excuses = [record for record in records if record.outages and not record.withdrawal]
         if len(excuses) > MAX_KEPT:
-            kept.remove(excuses[0])
-        self.by_follower[name] = tuple(kept)
+            records.remove(excuses[0])
+        self.by_follower[name] = tuple(records)
 
     def withdraw(self, name: str, correction: Correction, withdrawal: Withdrawal) -> None:
         """Add a withdrawal to one of a follower's records."""
+        self.by_follower[name] = self.after_withdrawal(name, correction, withdrawal)
+
+    def after_withdrawal(
+        self, name: str, correction: Correction, withdrawal: Withdrawal
+    ) -> tuple[Correction, ...]:
+        """Return the records that a follower would have after a withdrawal."""
         withdrawn = replace(correction, withdrawal=withdrawal)
-        self.by_follower[name] = tuple(withdrawn if each is correction else each for each in self.of(name))
+        return tuple(withdrawn if record is correction else record for record in self.of(name))
 
     def excused(self, name: str, begin: int, end: int, besides: Correction | None = None) -> list[Downtime]:
         """Return the outages in a window that a follower's excuses cover. Excuses may overlap."""
-        outages = (
-            (first, min(last, each.counts_until, end), reason)
-            for each in self.of(name)
-            if each is not besides and each.begins_at < end and begin < each.until
-            for first, last, reason in each.outages
-        )
-        found = []
-        for first, last, reason in sorted(outages):
-            if max(first, begin) < last:
-                found.append((max(first, begin), last, reason))
-                begin = last
-        return found
+        outages = []
+        for record in self.of(name):
+            if record is not besides and record.begins_at < end and begin < record.until:
+                for outage_begin, outage_end, reason in record.outages:
+                    outages.append((outage_begin, min(outage_end, record.counts_until, end), reason))
+
+        disjoint = []
+        covered_until = begin
+        for outage_begin, outage_end, reason in sorted(outages):
+            new_from = max(outage_begin, covered_until)
+            if new_from < outage_end:
+                disjoint.append((new_from, outage_end, reason))
+                covered_until = outage_end
+        return disjoint
 
     def uncovered(self, name: str, excuse: Correction, begin: int) -> list[Downtime]:
         """Return an excuse's outages from a moment on, without what another excuse covers too."""
-        covered = [(0, begin), *(each[:2] for each in self.excused(name, begin, excuse.until, excuse))]
-        return [(*span, it[2]) for it in excuse.outages for span in without([it[:2]], covered)]
+        covered = [(0, begin), *spans_of(self.excused(name, begin, excuse.until, besides=excuse))]
+        outages = []
+        for outage_begin, outage_end, reason in excuse.outages:
+            for span_begin, span_end in without([(outage_begin, outage_end)], covered):
+                outages.append((span_begin, span_end, reason))
+        return outages
 
     def enrolled_since(self, name: str, timesheet: Timesheet) -> int:
         """Return when a follower's time was first counted."""
@@ -149,10 +171,12 @@ class Corrections:
 
 def corrected(figures: Figures, period: Period, corrections: Iterable[Correction]) -> Figures:
     """Return a follower's figures with its corrections. The result has the same number of parts."""
-    parts = [*map(copy, figures.parts)]
+    parts = [copy(part) for part in figures.parts]
     for correction in corrections:
+        if not correction.corrects(period):
+            continue
         begin = max(period.begins_at, correction.begins_at)
-        for part in parts if correction.corrects(period) else ():
+        for part in parts:
             if correction.begins_at < part.until <= correction.counts_until:
                 _correct(part, part.until - begin, correction)
                 begin = part.until
@@ -160,7 +184,8 @@ def corrected(figures: Figures, period: Period, corrections: Iterable[Correction
 
 
 def _correct(part: Part, length_ms: int, correction: Correction) -> None:
-    values, enrolled_ms = correction.values or Values(), part.enrolled_ms
+    values = correction.values or Values()
+    enrolled_ms = part.enrolled_ms
     if values.enrolled and length_ms > enrolled_ms:
         retired_ms = length_ms - enrolled_ms
         part.maintenance_ms += retired_ms
@@ -168,6 +193,7 @@ def _correct(part: Part, length_ms: int, correction: Correction) -> None:
             part.add_weight_ms(part.exact_weight_ms * retired_ms // enrolled_ms)
         else:
             part.add_weight_ms(correction.usual_weight * retired_ms)
+
     if values.weight is not None:
         part.add_weight_ms(values.weight * part.enrolled_ms - part.exact_weight_ms)
     if values.group is not None:
@@ -186,19 +212,25 @@ def divided(part: Part, begin: int, at_ms: int, down: Spans, excused: Spans) -> 
         return min(max(known_ms, total_ms - room_before_ms), total_ms)
 
     late = Part(part.owner, part.until, group=part.group)
-    late.down_ms = after(down, part.down_ms, at_ms - begin)
-    late.excused_ms = after(excused, part.excused_ms, at_ms - begin - (part.down_ms - late.down_ms))
-    late.up_ms, announced_ms, late.unmeasured_ms, late.points = _in_proportion(
-        (part.up_ms, part.maintenance_ms - part.excused_ms, part.unmeasured_ms, part.points),
-        part.until - at_ms - late.down_ms - late.excused_ms,
-        part.until - begin - part.down_ms - part.excused_ms,
+    early_ms = at_ms - begin
+    late.down_ms = after(down, part.down_ms, early_ms)
+    early_down_ms = part.down_ms - late.down_ms
+    late.excused_ms = after(excused, part.excused_ms, early_ms - early_down_ms)
+
+    announced_ms = part.maintenance_ms - part.excused_ms
+    late.up_ms, late_announced_ms, late.unmeasured_ms, late.points = _in_proportion(
+        (part.up_ms, announced_ms, part.unmeasured_ms, part.points),
+        share=part.until - at_ms - late.down_ms - late.excused_ms,
+        whole=part.until - begin - part.down_ms - part.excused_ms,
     )
-    late.maintenance_ms = announced_ms + late.excused_ms
+    late.maintenance_ms = late_announced_ms + late.excused_ms
     late.add_weight_ms(part.exact_weight_ms * late.enrolled_ms // (part.enrolled_ms or 1))
-    return replace(part.plus(late, sign=-1), until=at_ms), late
+
+    early = replace(part.plus(late, sign=-1), until=at_ms)
+    return early, late
 
 
 def _in_proportion(amounts: Sequence[int], share: int, whole: int) -> list[int]:
     """Return share ÷ whole of each amount. The running sum is rounded, so that no millisecond is lost."""
-    sums = (each * share // (whole or 1) for each in accumulate(amounts, initial=0))
+    sums = (total * share // (whole or 1) for total in accumulate(amounts, initial=0))
     return [second - first for first, second in pairwise(sums)]

@@ -7,10 +7,8 @@ lasts until a payout after the restore has a payment to its owner.
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
 from super_node.ledger.money import booking
-from super_node.ledger.money.book_replies import doubts_by_kind
 from super_node.ledger.money.books import Books, PayoutBook
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry, Transaction
 from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
@@ -20,7 +18,7 @@ from super_node.ledger.money.payment_states import (
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-EXPLANATIONS: dict[str, str] = {
+EXPLANATIONS = {
     EntryKind.OTHER_BALANCE: (
         "a list has another balance than the backup, so a return, an adjustment or a payout is missing. The "
         "list's balance applies: compare the payments with the bank's statements"
@@ -83,7 +81,3 @@ def remaining(books: Books, doubt: Transaction, payout: PayoutBook | None) -> li
         if is_later and not book.undone:
             entries = [entry for entry in entries if entry.owner not in book.payments]
     return entries
-
-
-record: Any = record_doubt  # TRANSITIONAL
-by_kind = doubts_by_kind  # TRANSITIONAL

@@ -17,22 +17,20 @@ import hashlib
 import re
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import Annotated, Any
+from typing import Annotated
 
 import msgspec
 from msgspec import Meta
 
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.field_types import Long, Time
-from super_node.ledger.money import payment_states
 from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
-from super_node.ledger.money.payment_states import PaymentState
 from super_node.runtime.rules import Rules
 
 WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
 
 ENTRIES_A_PAGE = 500
-MOST_DECIMALS = 36
+MAX_DECIMALS = 36
 ID_LENGTH = 35  # of ISO 20022
 HASH_DIGITS = 16
 
@@ -143,14 +141,14 @@ def pack(entries: Sequence[Entry]) -> bytes:
 def exact(amount: str) -> int:
     """Return a decimal in units of 10^-36. A currency's decimals may change, and its balances must not."""
     whole, _, fraction = amount.partition(".")
-    return int(whole + fraction.ljust(MOST_DECIMALS, "0"))
+    return int(whole + fraction.ljust(MAX_DECIMALS, "0"))
 
 
 def as_decimal(units: int, decimals: int) -> str:
     """Return what exact() has read, with at least this many decimals, and with a sign below zero."""
-    digits = str(abs(units)).zfill(MOST_DECIMALS + 1)
-    whole = digits[:-MOST_DECIMALS]
-    fraction = digits[-MOST_DECIMALS:].rstrip("0").ljust(decimals, "0")
+    digits = str(abs(units)).zfill(MAX_DECIMALS + 1)
+    whole = digits[:-MAX_DECIMALS]
+    fraction = digits[-MAX_DECIMALS:].rstrip("0").ljust(decimals, "0")
     sign = "-" if units < 0 else ""
     if fraction:
         return f"{sign}{whole}.{fraction}"
@@ -159,7 +157,7 @@ def as_decimal(units: int, decimals: int) -> str:
 
 def rounded_down(units: int, decimals: int) -> int:
     """Convert what exact() has read to the smallest unit of a currency with this many decimals."""
-    return units // int(10 ** (MOST_DECIMALS - decimals))
+    return units // int(10 ** (MAX_DECIMALS - decimals))
 
 
 def is_zero(amount: str) -> bool:
@@ -199,58 +197,3 @@ def hash_in(payment_or_file_id: str) -> str:
 def _readable(length: int, payout: str) -> str:
     name = "-".join(re.findall("[A-Za-z0-9]+", payout)) or "payout"
     return name[: length - HASH_DIGITS - 1].rstrip("-")
-
-
-OPEN_STATES = payment_states.OPEN_STATES  # TRANSITIONAL
-DUE: Any = PaymentState.DUE  # TRANSITIONAL
-EXPORTED: Any = PaymentState.EXPORTED  # TRANSITIONAL
-PAID: Any = PaymentState.PAID  # TRANSITIONAL
-RETURNED: Any = PaymentState.RETURNED  # TRANSITIONAL
-CANCELLED: Any = PaymentState.CANCELLED  # TRANSITIONAL
-OWED: Any = BookAccount.OWED  # TRANSITIONAL
-PENDING: Any = BookAccount.PENDING  # TRANSITIONAL
-BUDGET: Any = BookAccount.BUDGET  # TRANSITIONAL
-ADJUSTMENTS: Any = BookAccount.ADJUSTMENTS  # TRANSITIONAL
-CLEARING: Any = BookAccount.CLEARING  # TRANSITIONAL
-EARNED: Any = EntryKind.EARNED  # TRANSITIONAL
-BACK_PAY: Any = EntryKind.BACK_PAY  # TRANSITIONAL
-REVERSED: Any = EntryKind.REVERSED  # TRANSITIONAL
-ADJUSTMENT: Any = EntryKind.ADJUSTMENT  # TRANSITIONAL
-MOVED: Any = EntryKind.MOVED  # TRANSITIONAL
-CARRIED: Any = EntryKind.CARRIED  # TRANSITIONAL
-REOPENED: Any = EntryKind.REOPENED  # TRANSITIONAL
-PREPARED: Any = EntryKind.PREPARED  # TRANSITIONAL
-OVERPAID: Any = EntryKind.OVERPAID  # TRANSITIONAL
-REFUNDED: Any = EntryKind.REFUNDED  # TRANSITIONAL
-NOTED: Any = EntryKind.NOTED  # TRANSITIONAL
-REDATED: Any = EntryKind.REDATED  # TRANSITIONAL
-OTHER_BALANCE: Any = EntryKind.OTHER_BALANCE  # TRANSITIONAL
-UNKNOWN_BALANCE: Any = EntryKind.UNKNOWN_BALANCE  # TRANSITIONAL
-OTHER_ACCOUNT: Any = EntryKind.OTHER_ACCOUNT  # TRANSITIONAL
-MAYBE_SENT: Any = EntryKind.MAYBE_SENT  # TRANSITIONAL
-MAYBE_UNSENT: Any = EntryKind.MAYBE_UNSENT  # TRANSITIONAL
-MISSING_ENTRIES: Any = EntryKind.MISSING_ENTRIES  # TRANSITIONAL
-OPEN: Any = JournalAction.OPEN  # TRANSITIONAL
-IMPORT: Any = JournalAction.IMPORT  # TRANSITIONAL
-MARK: Any = JournalAction.MARK  # TRANSITIONAL
-UNDO: Any = JournalAction.UNDO  # TRANSITIONAL
-BOOK: Any = JournalAction.BOOK  # TRANSITIONAL
-SETTLE: Any = JournalAction.SETTLE  # TRANSITIONAL
-CANCEL: Any = JournalAction.CANCEL  # TRANSITIONAL
-APPROVE: Any = JournalAction.APPROVE  # TRANSITIONAL
-APPROVE_PART: Any = JournalAction.APPROVE_PART  # TRANSITIONAL
-APPROVE_TOKEN: Any = JournalAction.APPROVE_TOKEN  # TRANSITIONAL
-PREPARE: Any = JournalAction.PREPARE  # TRANSITIONAL
-EXPORT: Any = JournalAction.EXPORT  # TRANSITIONAL
-ADJUST: Any = JournalAction.ADJUST  # TRANSITIONAL
-MOVE: Any = JournalAction.MOVE  # TRANSITIONAL
-CONFIRM: Any = JournalAction.CONFIRM  # TRANSITIONAL
-TAKE_BACK: Any = JournalAction.TAKE_BACK  # TRANSITIONAL
-REVIVE: Any = JournalAction.REVIVE  # TRANSITIONAL
-REOPEN: Any = JournalAction.REOPEN  # TRANSITIONAL
-DEBIT: Any = JournalAction.DEBIT  # TRANSITIONAL
-REJECT: Any = JournalAction.REJECT  # TRANSITIONAL
-RETURN: Any = JournalAction.RETURN  # TRANSITIONAL
-REDATE: Any = JournalAction.REDATE  # TRANSITIONAL
-UNMATCHED: Any = JournalAction.UNMATCHED  # TRANSITIONAL
-DOUBT: Any = JournalAction.DOUBT  # TRANSITIONAL

@@ -42,9 +42,6 @@ class HoldReason(StrEnum):
     BELOW_MINIMUM = "below minimum"
 
 
-_LooseHoldReason: Any = HoldReason  # TRANSITIONAL
-
-
 class _Fields(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True, omit_defaults=True):
     """The base of a result's rows."""
 
@@ -126,7 +123,7 @@ class Payment(_Fields, frozen=True, kw_only=True):
     carried_in: Money
     amount: Money
     carried: Money
-    held: _LooseHoldReason
+    held: HoldReason
     debt: Annotated[Money, Rules.BOOKS] = "0"
 
 

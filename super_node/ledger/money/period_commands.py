@@ -12,7 +12,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply
-from super_node.ledger import arguments
+from super_node.ledger import arguments, timekeeping
 from super_node.ledger.arguments import (
     Cursor,
     integer_named,
@@ -22,11 +22,13 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import MAX_FOLLOWERS, OUTSIDE, Follower
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.handlers import WithLedger, handler
+from super_node.ledger.measurement import counting
 from super_node.ledger.measurement.interruptions import interruptions_of
 from super_node.ledger.measurement.uptime import describe_reason
+from super_node.ledger.money import cuts
 from super_node.ledger.money.payments import Share, Unsigned
 from super_node.ledger.money.period_replies import ListedPeriod, PeriodsPage, ShareOutage, SharesPage
-from super_node.ledger.money.periods import ALL_KEPT, MAX_KEPT, MIN_KEPT, MOST_LISTED, Period
+from super_node.ledger.money.periods import ALL_KEPT, MAX_KEPT, MAX_LISTED, MIN_KEPT, Period
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification.notice_kinds import (
     ExpiredNotice,
@@ -45,7 +47,7 @@ _internal = partial(handler, kind=WRITE, group="internal", rules=Rules.PERIODS)
 _read = partial(handler, kind=READ, group="rewards", rules=Rules.PERIODS, nested=False, slow=True)
 
 
-class Planned(msgspec.Struct, frozen=True, gc=False):
+class PlannedPeriod(msgspec.Struct, frozen=True, gc=False):
     """One period in the JSON of ~PERIODS."""
 
     name: Annotated[str, Meta(pattern=r"^[0-9W.-]{1,32}\Z")]
@@ -54,13 +56,13 @@ class Planned(msgspec.Struct, frozen=True, gc=False):
     length_ms: Unsigned
 
     @classmethod
-    def of(cls, period: Period) -> Planned:
+    def of(cls, period: Period) -> PlannedPeriod:
         """Return how a period of the ledger was planned."""
         return cls(period.name, period.until, period.zone, period.length_ms)
 
 
 _PeriodNumber = Annotated[int, integer_named("number", low=0)]
-_Calendar = Annotated[list[Planned], json_named("periods", list[Planned])]
+_Calendar = Annotated[list[PlannedPeriod], json_named("periods", list[PlannedPeriod])]
 
 
 @_internal("~PERIODS number periods_json", help="Plans the running period and those that follow it")
@@ -70,14 +72,14 @@ def plan(ledger: Ledger, context: Context, number: _PeriodNumber, calendar: _Cal
     if not _continues_periods(ledger, context, number, calendar):
         raise RefusedError("ERR these periods do not continue those that have ended")
     ledger.policy_in_force()
-    ledger.note_gap(context)
+    counting.note_gap(ledger, context)
 
     ended = ledger.periods.in_order[:number]
     replaced = ledger.periods.in_order[number:]
     begins_at = ended[-1].until if ended else ledger.timeline.began
     for offset, planned in enumerate(calendar):
         before = replaced[offset] if offset < len(replaced) else None
-        if before is None or before.begins_at != begins_at or Planned.of(before) != planned:
+        if before is None or before.begins_at != begins_at or PlannedPeriod.of(before) != planned:
             period = Period(
                 number=number + offset,
                 name=planned.name,
@@ -88,12 +90,12 @@ def plan(ledger: Ledger, context: Context, number: _PeriodNumber, calendar: _Cal
                 planned_at=before.planned_at if before else context.at_ms,
                 applied_index=context.index,
             )
-            ledger.put_period(period, context)
+            cuts.put_period(ledger, context, period)
         begins_at = planned.until
     return OK
 
 
-def _continues_periods(ledger: Ledger, context: Context, number: int, calendar: list[Planned]) -> bool:
+def _continues_periods(ledger: Ledger, context: Context, number: int, calendar: list[PlannedPeriod]) -> bool:
     """Whether a calendar may replace the periods from this number on."""
     if number != ledger.periods.number_at(context.at_ms):
         return False
@@ -146,7 +148,7 @@ def finish(ledger: Ledger, context: Context, number: _PeriodNumber) -> Reply:
 
     if periods.swept == len(followers):
         periods.swept = 0
-        ledger.put_period(period, context, closed_at=context.at_ms)
+        cuts.put_period(ledger, context, replace(period, closed_at=context.at_ms))
         ledger.events.cluster(f"closed period {period.name}")
         _expire(ledger, context)
     return OK
@@ -162,9 +164,11 @@ def _finish_follower(ledger: Ledger, context: Context, follower: Follower, perio
     if follower.updated_at >= period.until or is_spare:
         return False
     if not ledger.timesheet_of(follower).retired:
-        ledger.changed(follower, context)
+        timekeeping.note_change(ledger, context, follower)
     elif follower.updated_at >= period.begins_at:
-        ledger.count_until(follower, context, period.until)  # its row stays, so later periods skip it
+        timekeeping.count_until(
+            ledger, context, follower, period.until
+        )  # its row stays, so later periods skip it
     return True
 
 
@@ -180,7 +184,7 @@ def _expire(ledger: Ledger, context: Context) -> None:
         payout = payouts.get(period.name)
         if payout and (payout.complete_at is None or payout.undone is not None):
             continue
-        ledger.put_period(period, context, expired_at=context.at_ms)
+        cuts.put_period(ledger, context, replace(period, expired_at=context.at_ms))
         if payout is None:
             ledger.audit(context, AuditAction.PERIOD_EXPIRE, {"period": period.name, "kept": limit}, None)
             ledger.notices.announce(context, ExpiredNotice(period=period.name, periods_kept=limit))
@@ -251,7 +255,7 @@ def list_earlier_periods(ledger: Ledger, context: Context, period: _BegunPeriod)
 def _periods_page(ledger: Ledger, context: Context, periods: list[Period]) -> PeriodsPage:
     payouts = payouts_by_period(ledger)
     page = []
-    for period in reversed(periods[-MOST_LISTED:]):
+    for period in reversed(periods[-MAX_LISTED:]):
         payout = payouts.get(period.name)
         listed = ListedPeriod(
             name=period.name,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from datetime import UTC, datetime
 
 import msgspec
 
@@ -46,21 +45,6 @@ class ListedPeriod(msgspec.Struct, frozen=True):
     def is_partial(self) -> bool:
         """Whether it is shorter than its month, week or day."""
         return self.until - self.begins_at < self.length_ms
-
-    def local(self, at_ms: int) -> str:
-        """Return a moment as the clocks in the period's time zone show it."""
-        from super_node.runtime.zones import zone_named  # only clients need time zone rules
-
-        try:
-            return f"{datetime.fromtimestamp(at_ms // 1000, zone_named(self.zone)):%Y-%m-%d %H:%M}"
-        except ValueError:  # this machine's time zone data is older than the leader's
-            return f"{datetime.fromtimestamp(at_ms // 1000, UTC):%Y-%m-%d %H:%M} UTC"
-
-    def span(self) -> str:
-        """Return its beginning and end for people."""
-        if not self.until:
-            return "dates unknown"
-        return f"{self.local(self.begins_at)} to {self.local(self.until)} ({self.zone})"
 
 
 class PeriodsPage(msgspec.Struct):

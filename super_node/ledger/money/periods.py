@@ -15,7 +15,7 @@ from super_node.ledger.field_types import Long, OpenEnum, Spans, Time
 
 Unit = Literal["month", "week", "day"]
 
-MOST_LISTED = 1000  # periods or payouts in one reply
+MAX_LISTED = 1000  # periods or payouts in one reply
 MAX_KEPT = 100  # closed periods whose figures the ledger keeps
 MIN_KEPT = 2
 ALL_KEPT = 2_000_000  # periods × followers, within those two bounds

@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from functools import partial
 from typing import Annotated
 
@@ -28,6 +27,7 @@ from super_node.ledger.money.plans import (
     read_plan,
 )
 from super_node.ledger.money.shares import payouts_by_period
+from super_node.ledger.setting_changes import change_settings
 from super_node.ledger.settings import APPROVAL, PERIOD, PLAN_KEYS, TIMEZONE
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -140,9 +140,9 @@ def _share_approval(ledger: Ledger, context: Context, period: Period, file: Plan
     has_begun = period.begins_at <= context.at_ms
     is_running = has_begun and ledger.plans.at(context.at_ms) is ledger.plans.at(period.begins_at)
     if file.approval:
-        ledger.change_settings(context, {APPROVAL: "true"}, PlanSource.COMMAND)
+        change_settings(ledger, context, {APPROVAL: "true"}, PlanSource.COMMAND)
     elif is_running:
-        ledger.change_settings(context, {APPROVAL: "false"}, PlanSource.COMMAND)
+        change_settings(ledger, context, {APPROVAL: "false"}, PlanSource.COMMAND)
 
 
 def _require_command_line(context: Context) -> None:
@@ -155,13 +155,11 @@ def replace_plan(
     context: Context,
     period: Period,
     file: PlanFile,
-    raw_changes: bytes | Sequence[bytes] | None,
+    raw_changes: bytes | None,
 ) -> None:
     """Make a file the plan from a period on. raw_changes: the optional argument of PLAN SET.
 
     Raises RefusedError."""
-    if raw_changes is not None and not isinstance(raw_changes, bytes):  # TRANSITIONAL: with Sequence above
-        raw_changes = raw_changes[0] if raw_changes else None  # TRANSITIONAL
     if file.plan and read_plan(file.plan) is None:
         raise RefusedError("ERR invalid plan: the JSON does not have the documented fields")
     before = ledger.plans.at(period.begins_at)

@@ -22,10 +22,6 @@ class PlanSource(OpenEnum):
     COMMAND = "plan set"
 
 
-FROM_CONFIG = PlanSource.CONFIG  # TRANSITIONAL
-FROM_COMMAND = PlanSource.COMMAND  # TRANSITIONAL
-
-
 class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """From this uptime on, a service earns this factor."""
 

@@ -22,30 +22,37 @@ from super_node.runtime.rules import NEWEST, Rules
 
 def payouts_by_period(ledger: Ledger) -> dict[str, PayoutRecord]:
     """Return the payout of each period that has one, oldest payout first. An undone payout does not count."""
-    records = ledger.payout_records.values()
-    live = ((each.of_period.period, each) for each in records if each.of_period and each.undone_at is None)
-    return {period: each for period, each in live if period}
+    payouts = {}
+    for record in ledger.payout_records.values():
+        if record.of_period and record.of_period.period and record.undone_at is None:
+            payouts[record.of_period.period] = record
+    return payouts
 
 
 class PeriodReader:
     """Reads one period, for as long as the ledger does not change."""
 
     def __init__(self, ledger: Ledger, period: Period) -> None:
-        self._ledger, self.period = ledger, period
+        self._ledger = ledger
+        self.period = period
         payouts = payouts_by_period(ledger)
-        later = ledger.periods.in_order[period.number + 1 :]
+        later_periods = ledger.periods.in_order[period.number + 1 :]
         self._payout = payouts.get(period.name)
-        self._later_payouts = [payouts[each.name].name for each in later if each.name in payouts]
+        self._later_payouts = [payouts[later.name].name for later in later_periods if later.name in payouts]
 
     def figures(self, follower: Follower) -> Figures:
         """Return a follower's figures with its corrections."""
-        figures, records = self.measured(follower), self._ledger.corrections.of(follower.id)
+        figures = self.measured(follower)
+        records = self._ledger.corrections.of(follower.id)
         return corrected(figures, self.period, records) if records else figures
 
     def measured(self, follower: Follower) -> Figures:
         """Return a follower's uncorrected figures, with the time that is counted but not cut yet."""
-        ledger, period = self._ledger, self.period
-        tally, terms = Tally.of(follower, ledger.periods), ledger.terms.of(follower.id)
+        ledger = self._ledger
+        period = self.period
+        tally = Tally.of(follower, ledger.periods)
+        terms = ledger.terms.of(follower.id)
+
         if period.closed_at is None and follower.kind == OUTSIDE:
             timesheet = ledger.timesheet_of(follower)
             until = counted_until(follower, timesheet)
@@ -57,13 +64,15 @@ class PeriodReader:
         """Return the points that the period's payout has claimed, or would claim.
 
         Other claims have taken the oldest points first. Penalties in other periods take nothing."""
-        ledger, payout = self._ledger, self._payout
+        payout = self._payout
         if payout and payout.undone is None:
             claimed = self._claimed(follower, payout.name)
-            if claimed or follower.ordinal < ledger.payouts[payout.name].done:
+            if claimed or follower.ordinal < self._ledger.payouts[payout.name].done:
                 return claimed
-        taken = follower.claimed - sum(self._claimed(follower, name) for name in self._later_payouts)
-        return max(0, figures.gained() - max(taken, figures.gained_before))
+
+        claimed_for_later = sum(self._claimed(follower, name) for name in self._later_payouts)
+        already_taken = max(follower.claimed - claimed_for_later, figures.gained_before)
+        return max(0, figures.gained() - already_taken)
 
     def _claimed(self, follower: Follower, name: str) -> int:
         claim = claim_of(self._ledger, follower, name)
@@ -74,19 +83,29 @@ class PeriodReader:
         if len(figures.parts) == 1:  # nearly always
             part = figures.parts[0]
             return [(part.owner, max(0, min(part.points, self.payable_points(follower, figures))))]
-        room: dict[str, int] = {}
-        for part in reversed(figures.parts):
-            room[part.owner] = room.get(part.owner, 0) + part.points
-        parts = [(each.owner, each.points) for each in reversed(figures.parts)]
-        if self._payout and self._payout.of_period and self._payout.of_period.rules < Rules.OWN_POINTS:
-            parts = list(room.items())  # as that payout has recorded them
-        divided, left = [], self.payable_points(follower, figures) if parts else 0
+        if not figures.parts:
+            return []
+
+        parts = [(part.owner, part.points) for part in reversed(figures.parts)]
+        left_by_owner: dict[str, int] = {}
         for owner, points in parts:
-            payable = max(0, min(points, room[owner], left))
+            left_by_owner[owner] = left_by_owner.get(owner, 0) + points
+        if self._was_paid_before_rules_10():
+            parts = list(left_by_owner.items())  # as that payout has recorded them
+
+        divided = []
+        left = self.payable_points(follower, figures)
+        for owner, points in parts:
+            payable = max(0, min(points, left_by_owner[owner], left))
             divided.append((owner, payable))
-            room[owner] -= payable
+            left_by_owner[owner] -= payable
             left -= payable
         return divided
+
+    def _was_paid_before_rules_10(self) -> bool:
+        if self._payout is None or self._payout.of_period is None:
+            return False
+        return self._payout.of_period.rules < Rules.OWN_POINTS
 
     def shares(
         self,
@@ -103,23 +122,34 @@ class PeriodReader:
             records = self._ledger.corrections.of(follower.id)
         if not records:  # nearly always
             return self._shares(follower, measured, full)
+
         figures = corrected(measured, self.period, records)
-        added = _added_points(measured, figures)
-        figures.parts = [each for each in figures.parts if each.enrolled_ms or each.points]
-        shares = self._shares(follower, figures, full)
-        note = _note([each for each in records if each.corrects(self.period)])
-        return [replace(each, corrections=note, corrected_points=added[each.owner]) for each in shares]
+        added_points = _added_points(measured, figures)
+        figures.parts = [part for part in figures.parts if part.enrolled_ms or part.points]
+        note = _note([record for record in records if record.corrects(self.period)])
+        return [
+            replace(share, corrections=note, corrected_points=added_points[share.owner])
+            for share in self._shares(follower, figures, full)
+        ]
 
     def _shares(self, follower: Follower, figures: Figures, full: bool) -> list[Share]:
         by_owner: dict[str, Part] = {}
         for part in reversed(figures.parts):
-            by_owner[part.owner] = by_owner[part.owner].plus(part) if part.owner in by_owner else part
+            if part.owner in by_owner:
+                by_owner[part.owner] = by_owner[part.owner].plus(part)
+            else:
+                by_owner[part.owner] = part
+
         payable = dict.fromkeys(by_owner, 0)
         for owner, points in self.payable_parts(follower, figures):
             payable[owner] += points
-        group = self._ledger.terms.of(follower.id).group  # for a part from before the books
-        return [
-            Share(
+
+        shares = []
+        for owner, part in by_owner.items():
+            group = part.group
+            if group is None:  # a part from before the books
+                group = self._ledger.terms.of(follower.id).group
+            share = Share(
                 follower=follower.id,
                 owner=owner,
                 weight_ms=part.exact_weight_ms,
@@ -130,40 +160,55 @@ class PeriodReader:
                 points=part.points,
                 payable_points=payable[owner],
                 excused_ms=part.excused_ms if full else 0,
-                group=(group if part.group is None else part.group) if full else "",
+                group=group if full else "",
             )
-            for owner, part in by_owner.items()
-        ]
+            shares.append(share)
+        return shares
 
     def outages(self, follower: Follower, figures: Figures) -> Iterator[tuple[str, Outage]]:
         """Yield the kept outages, clipped to each part, with the part's owner."""
         if not any(part.down_ms for part in figures.parts):
             return
-        timesheet, begin = self._ledger.timesheet_of(follower), self.period.begins_at
-        outages = [*timesheet.past_outages(), *([timesheet.outage] if timesheet.outage else ())]
+
+        timesheet = self._ledger.timesheet_of(follower)
+        outages = list(timesheet.past_outages())
+        if timesheet.outage:
+            outages.append(timesheet.outage)
+
+        part_begin = self.period.begins_at
         for part in figures.parts:
-            for outage in outages if part.down_ms else ():
-                first, last = max(outage.begins_at, begin), min(outage.until or timesheet.until, part.until)
-                if first < last:
-                    yield part.owner, Outage(first, last, outage.reason)
-            begin = part.until
+            if part.down_ms:
+                for outage in outages:
+                    begin = max(outage.begins_at, part_begin)
+                    end = min(outage.until or timesheet.until, part.until)
+                    if begin < end:
+                        yield part.owner, Outage(begin, end, outage.reason)
+            part_begin = part.until
 
 
 def _added_points(measured: Figures, figures: Figures) -> Counter[str]:
     """Return the points that each owner gains by corrected weights and enrollment, in proportion to the
     points that were earned. Only money follows from them: the follower's balance stays as it is."""
-    points, old_weight, new_weight = Counter[str](), Counter[str](), Counter[str]()
+    points = Counter[str]()
+    old_weights = Counter[str]()
+    new_weights = Counter[str]()
     for old, new in zip(measured.parts, figures.parts, strict=True):
         points[new.owner] += old.points
-        old_weight[new.owner] += old.exact_weight_ms
-        new_weight[new.owner] += new.exact_weight_ms
+        old_weights[new.owner] += old.exact_weight_ms
+        new_weights[new.owner] += new.exact_weight_ms
+
     added = Counter[str]()
-    for owner, weight_ms in (+old_weight).items():
-        added[owner] = min(max(0, points[owner]) * (new_weight[owner] - weight_ms) // weight_ms, MAX_LONG)
+    for owner, old_weight in old_weights.items():
+        if old_weight > 0:
+            earned = max(0, points[owner])
+            added_weight = new_weights[owner] - old_weight
+            added[owner] = min(earned * added_weight // old_weight, MAX_LONG)
     return added
 
 
 def _note(records: Sequence[Correction]) -> str:
     """Return Share.corrections."""
-    text = "; ".join(f"{it.values.in_words()} by {it.user}: {it.reason}" for it in records if it.values)
+    text = "; ".join(
+        f"{record.values.in_words()} by {record.user}: {record.reason}" for record in records if record.values
+    )
     return text if len(text) <= MAX_NOTE else f"…{text[1 - MAX_NOTE :]}"

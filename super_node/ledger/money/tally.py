@@ -23,7 +23,8 @@ from super_node.ledger.measurement.uptime import Timesheet, Totals, overlap_ms
 from super_node.ledger.money.periods import Period, Periods
 from super_node.runtime.rules import Rules
 
-MAX_STEADY_PARTS, DETAILED_PERIODS = 8, 3
+MAX_STEADY_PARTS = 8
+DETAILED_PERIODS = 3
 
 
 class Cut(msgspec.Struct, array_like=True, gc=False):
@@ -73,16 +74,22 @@ class Part(msgspec.Struct, array_like=True, gc=False):
     def add_weight_ms(self, more: int) -> None:
         """Add to exact_weight_ms."""
         total = self.exact_weight_ms + more
-        self.weight_ms, self.large_weight_ms = min(total, MAX_LONG), str(total) if total > MAX_LONG else ""
+        self.weight_ms = min(total, MAX_LONG)
+        self.large_weight_ms = str(total) if total > MAX_LONG else ""
 
     def plus(self, other: Part, sign: int = 1) -> Part:
         """Return this part with the figures of another added, or with sign -1 subtracted."""
-        added = "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "points", "excused_ms"
-        both = msgspec.structs.replace(
-            self, **{name: getattr(self, name) + sign * getattr(other, name) for name in added}
+        total = msgspec.structs.replace(
+            self,
+            up_ms=self.up_ms + sign * other.up_ms,
+            down_ms=self.down_ms + sign * other.down_ms,
+            maintenance_ms=self.maintenance_ms + sign * other.maintenance_ms,
+            unmeasured_ms=self.unmeasured_ms + sign * other.unmeasured_ms,
+            points=self.points + sign * other.points,
+            excused_ms=self.excused_ms + sign * other.excused_ms,
         )
-        both.add_weight_ms(sign * other.exact_weight_ms)
-        return both
+        total.add_weight_ms(sign * other.exact_weight_ms)
+        return total
 
     def packed(self) -> tuple[object, ...]:
         """Return the fields for a tally. Under older rules, it must not have the last three."""
@@ -104,20 +111,25 @@ class Figures(msgspec.Struct, array_like=True, gc=False):
         by_owner: Counter[str] = Counter()
         for part in self.parts:
             by_owner[part.owner] += part.points
-        return self.gained_before + sum(max(0, each) for each in by_owner.values())
+        return self.gained_before + sum(max(0, points) for points in by_owner.values())
 
     def excuse(self, spans: Spans, period: Period, rules: int, sign: int = 1) -> bool:
         """Count these spans of downtime as maintenance; with sign -1, as downtime again. Return whether
         anything has changed."""
-        begin, has_changed = period.begins_at, False
+        begin = period.begins_at
+        has_changed = False
         for part in self.parts:
             within_ms = overlap_ms(spans, part.until) - overlap_ms(spans, begin)
-            excused_ms = sign * min(within_ms, part.down_ms if sign > 0 else part.excused_ms)
+            available_ms = part.down_ms if sign > 0 else part.excused_ms
+            excused_ms = sign * min(within_ms, available_ms)
+
             part.down_ms -= excused_ms
             part.maintenance_ms += excused_ms
-            part.excused_ms += excused_ms if rules >= Rules.BOOKS else 0
+            if rules >= Rules.BOOKS:
+                part.excused_ms += excused_ms
+            if excused_ms:
+                has_changed = True
             begin = part.until
-            has_changed |= excused_ms != 0
         return has_changed
 
 
@@ -133,8 +145,8 @@ class FiguresRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="fi
     def kept(cls, follower: Follower) -> list[FiguresRow]:
         """Return the rows of all periods that the ledger keeps for a follower."""
         tally = _decode(follower.tally) if follower.tally else Tally()
-        periods = [*map(_decode_figures, tally.kept.values())]
-        return [cls(follower.id, each, tally.cut, follower.applied_index) for each in periods]
+        all_figures = map(_decode_figures, tally.kept.values())
+        return [cls(follower.id, figures, tally.cut, follower.applied_index) for figures in all_figures]
 
 
 def counted_until(follower: Follower, timesheet: Timesheet) -> int:
@@ -148,12 +160,17 @@ def period_times(follower: Follower, timesheet: Timesheet, period: Period) -> To
     up = down = maintenance = unmeasured = 0
     if timesheet.until >= period.begins_at:  # otherwise its time since the last cut is in an earlier period
         cut = tally.cut
-        up, down = timesheet.up_ms - cut.up_ms, timesheet.down_ms - cut.down_ms
+        up = timesheet.up_ms - cut.up_ms
+        down = timesheet.down_ms - cut.down_ms
         maintenance = timesheet.maintenance_ms - cut.maintenance_ms
         unmeasured = timesheet.unmeasured_ms - cut.unmeasured_ms
-    for part in _decode_figures(tally.kept[period.number]).parts if period.number in tally.kept else ():
-        up, down = up + part.up_ms, down + part.down_ms
-        maintenance, unmeasured = maintenance + part.maintenance_ms, unmeasured + part.unmeasured_ms
+
+    if period.number in tally.kept:
+        for part in _decode_figures(tally.kept[period.number]).parts:
+            up += part.up_ms
+            down += part.down_ms
+            maintenance += part.maintenance_ms
+            unmeasured += part.unmeasured_ms
     return Totals(up, down, maintenance, unmeasured)
 
 
@@ -176,7 +193,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         """Return the tally packed, without the periods that have expired. The copy has no spare room, unlike
         the encoder's result."""
         self.kept = {
-            number: each for number, each in self.kept.items() if not periods.in_order[number].expired_at
+            number: packed for number, packed in self.kept.items() if not periods.in_order[number].expired_at
         }
         return bytes(memoryview(_encode(self)))
 
@@ -193,13 +210,13 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
     def keep(self, period: Period, figures: Figures) -> None:
         """Store the figures of a period."""
         self.kept[period.number] = _encode(
-            (figures.period, figures.gained_before, [each.packed() for each in figures.parts])
+            (figures.period, figures.gained_before, [part.packed() for part in figures.parts])
         )
 
     def join_parts(self, period: Period, terms: Terms) -> bool:
         """Join a period's parts if there are several, and all have one owner. Return whether there were."""
         figures = self.figures(period, terms)
-        if len(figures.parts) < 2 or len({each.owner for each in figures.parts}) > 1:
+        if len(figures.parts) < 2 or len({part.owner for part in figures.parts}) > 1:
             return False
         figures.parts = [reduce(Part.plus, reversed(figures.parts))]
         self.keep(period, figures)
@@ -210,33 +227,30 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
     ) -> Figures:
         """Add what the follower has gained since the latest cut to a period, and return that period's
         figures. at_ms: the moment up to which the timesheet is counted."""
-        figures, last = self.figures(period, terms), self.cut
-        up, down, maintenance, unmeasured = (
-            max(0, now - then) for now, then in zip(timesheet.times, last.times, strict=True)
-        )
-        enrolled, points = up + down + maintenance + unmeasured, follower.balance + follower.claimed
-        if not enrolled and points == last.points:
+        figures = self.figures(period, terms)
+        last_cut = self.cut
+        up_ms = max(0, timesheet.up_ms - last_cut.up_ms)
+        down_ms = max(0, timesheet.down_ms - last_cut.down_ms)
+        maintenance_ms = max(0, timesheet.maintenance_ms - last_cut.maintenance_ms)
+        unmeasured_ms = max(0, timesheet.unmeasured_ms - last_cut.unmeasured_ms)
+        enrolled_ms = up_ms + down_ms + maintenance_ms + unmeasured_ms
+        total_points = follower.balance + follower.claimed
+        if not enrolled_ms and total_points == last_cut.points:
             return figures
-        is_new = not figures.parts or figures.parts[-1].owner != terms.owner
-        if not is_new and rules >= Rules.DRAFT_PERIODS and len(figures.parts) < MAX_STEADY_PARTS:
-            before = figures.parts[-1]
-            was_retired = at_ms - before.until > enrolled
-            if enrolled:
-                is_new = was_retired or before.exact_weight_ms != terms.weight * before.enrolled_ms
-            else:  # only points, such as those of a turn that was open at the retirement
-                is_new = was_retired and before.enrolled_ms > 0
-        if is_new:
+
+        if _needs_new_part(figures.parts, terms, at_ms, enrolled_ms, rules):
             figures.parts.append(Part(terms.owner, at_ms))
         part = figures.parts[-1]
         part.until = max(part.until, at_ms)
-        part.add_weight_ms(terms.weight * enrolled)
+        part.add_weight_ms(terms.weight * enrolled_ms)
         part.group = terms.group if rules >= Rules.BOOKS else None
-        part.up_ms += up
-        part.down_ms += down
-        part.maintenance_ms += maintenance
-        part.unmeasured_ms += unmeasured
-        part.points += points - last.points
-        self.cut = Cut(part.until, *timesheet.times, points, last.gained)
+        part.up_ms += up_ms
+        part.down_ms += down_ms
+        part.maintenance_ms += maintenance_ms
+        part.unmeasured_ms += unmeasured_ms
+        part.points += total_points - last_cut.points
+
+        self.cut = Cut(part.until, *timesheet.times, total_points, last_cut.gained)
         self.keep(period, figures)
         return figures
 
@@ -247,6 +261,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         excused_ms = sign * overlap_ms(spans, self.cut.at)
         self.cut.down_ms -= excused_ms
         self.cut.maintenance_ms += excused_ms
+
         changed = []
         for period in periods:
             figures = self.figures(period, terms)
@@ -254,6 +269,20 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
                 self.keep(period, figures)
                 changed.append(period)
         return changed
+
+
+def _needs_new_part(parts: list[Part], terms: Terms, at_ms: int, enrolled_ms: int, rules: int) -> bool:
+    """Whether the time since the latest cut has another owner or weight, or follows a retirement."""
+    if not parts or parts[-1].owner != terms.owner:
+        return True
+    if rules < Rules.DRAFT_PERIODS or len(parts) >= MAX_STEADY_PARTS:
+        return False
+
+    last_part = parts[-1]
+    was_retired = at_ms - last_part.until > enrolled_ms
+    if not enrolled_ms:  # only points, such as those of a turn that was open at the retirement
+        return was_retired and last_part.enrolled_ms > 0
+    return was_retired or last_part.exact_weight_ms != terms.weight * last_part.enrolled_ms
 
 
 _NO_TALLY = Tally()

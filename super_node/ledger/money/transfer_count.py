@@ -50,7 +50,7 @@ class _DatedReport(NamedTuple):
     booking: Booking
 
 
-class Event(msgspec.Struct, frozen=True, gc=False):
+class PaymentEvent(msgspec.Struct, frozen=True, gc=False):
     """A transaction in a payment's history. One of MONEY RECONCILE, or by hand, has no booking."""
 
     action: JournalAction
@@ -75,8 +75,8 @@ class Difference(NamedTuple):
 class TransferCount:
     """The debits and returns that the books have for one payment."""
 
-    def __init__(self, history: Iterable[Event]) -> None:
-        self.history: list[Event] = []
+    def __init__(self, history: Iterable[PaymentEvent]) -> None:
+        self.history: list[PaymentEvent] = []
         self._booked: dict[JournalAction, list[int]] = {DEBIT: [], RETURN: []}  # dates
         self._anticipated: dict[JournalAction, list[int]] = {DEBIT: [], RETURN: []}
         self._reported = {DEBIT: 0, RETURN: 0}  # the fewest that explain the bank's reports
@@ -101,13 +101,13 @@ class TransferCount:
             return False
         return self.transfers == 1
 
-    def has(self, event: Event) -> bool:
+    def has(self, event: PaymentEvent) -> bool:
         """Whether the history has this very report."""
         return any(
             earlier.action == event.action and earlier.booking == event.booking for earlier in self.history
         )
 
-    def add(self, event: Event, state: PaymentState) -> ReportEffect:
+    def add(self, event: PaymentEvent, state: PaymentState) -> ReportEffect:
         """Add a new report about the payment, which has this state. Return what the report changes."""
         transfers_before = self.transfers
         dates_before = self._by_date()
@@ -170,7 +170,7 @@ class TransferCount:
         transfers.subtract(self._booked[RETURN] + self._anticipated[RETURN])
         return transfers
 
-    def _apply(self, event: Event) -> None:
+    def _apply(self, event: PaymentEvent) -> None:
         self.history.append(event)
         if event.action in (DEBIT, RETURN):
             self._recount(event.date)
@@ -274,7 +274,7 @@ class TransferCount:
             further += max(len(most_complete) - counted[day], 0)
         return further
 
-    def _without_booking(self) -> list[Event]:
+    def _without_booking(self) -> list[PaymentEvent]:
         """Return the debits and returns that MONEY RECONCILE has recorded."""
         reports = [event for event in self.history if event.action in (DEBIT, RETURN)]
         return [report for report in reports if report.booking is None]
@@ -286,6 +286,3 @@ class TransferCount:
         if not earlier or len(debits) != self._reported[DEBIT]:
             return False
         return min(debits) > earlier[0].date + DAY_MS // 2  # a booking counts at noon
-
-
-Cause = str  # TRANSITIONAL

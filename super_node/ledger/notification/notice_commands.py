@@ -26,9 +26,10 @@ from super_node.commands import (
 )
 from super_node.ledger import arguments
 from super_node.ledger.arguments import Cursor, LookupKey, PayoutName, RunId, integer
+from super_node.ledger.enrollment.account_syntax import MAIL, abbreviated
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import MEMBER, Follower
-from super_node.ledger.enrollment.owner_commands import MAIL, abbreviated, email_of
+from super_node.ledger.enrollment.owner_commands import email_of
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement.uptime import Outage
 from super_node.ledger.money.payments import Page
@@ -54,7 +55,7 @@ from super_node.ledger.notification.notice_replies import (
     NotifiedPayment,
     NotifiedPaymentPage,
 )
-from super_node.ledger.notification.notices import MOST_WATCHED, PLACE_MARK, Notice, Notices
+from super_node.ledger.notification.notices import MAX_WATCHED, PLACE_MARK, Notice, Notices
 from super_node.ledger.points.balances import claim_of
 from super_node.ledger.points.claims import key
 from super_node.ledger.sites import site_of
@@ -62,10 +63,10 @@ from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 _URL = re.compile(r"[A-Za-z0-9]{1,32}://[!-~]*")
-LONGEST_ADDRESS = 1024
-MOST_ADDRESSES = 100_000
-MOST_MARKS = 500_000
-LONGEST_MARK = 32 << 10
+MAX_ADDRESS_LENGTH = 1024
+MAX_ADDRESSES = 100_000
+MAX_MARKS = 500_000
+MAX_MARK_BYTES = 32 << 10
 NOTICES_A_PAGE = 200
 FOLLOWERS_A_PAGE = 1000
 MARKS_A_PAGE = 500
@@ -106,8 +107,8 @@ def notify(
 
 def _parse_address(raw: bytes) -> str:
     address = raw.decode("latin-1")
-    if len(address) > LONGEST_ADDRESS or not (MAIL.fullmatch(address) or _URL.fullmatch(address)):
-        wanted = f"a mail address, a URL of at most {LONGEST_ADDRESS} ASCII characters, or OFF wanted"
+    if len(address) > MAX_ADDRESS_LENGTH or not (MAIL.fullmatch(address) or _URL.fullmatch(address)):
+        wanted = f"a mail address, a URL of at most {MAX_ADDRESS_LENGTH} ASCII characters, or OFF wanted"
         raise RefusedError(f"ERR invalid address: {wanted}")
     return address
 
@@ -115,8 +116,8 @@ def _parse_address(raw: bytes) -> str:
 def _set_address(ledger: Ledger, context: Context, follower_id: str, address: str, *, daily: bool) -> None:
     addresses = ledger.notices.addresses
     before = addresses.get(follower_id)
-    if before is None and len(addresses) >= MOST_ADDRESSES:
-        raise RefusedError(f"ERR {MOST_ADDRESSES} followers have an address: write more into notify's file")
+    if before is None and len(addresses) >= MAX_ADDRESSES:
+        raise RefusedError(f"ERR {MAX_ADDRESSES} followers have an address: write more into notify's file")
 
     after = (address, daily)
     if after != before:
@@ -205,7 +206,7 @@ def _explanation(ledger: Ledger, context: Context, follower: Follower, notice: N
     content = notice.content
     if isinstance(content, OutageNotice):
         since = 0 if content.kind == NoticeKind.FLAPPING else content.since
-        return str(Outage(since, notice.at, content.reason).shown(trail)["reason"])
+        return Outage(since, notice.at, content.reason).as_reply(trail).reason
 
     is_probed = follower.id in ledger.terms.checked or follower.kind == MEMBER
     if trail is None or not is_probed:
@@ -258,7 +259,7 @@ def list_failing(ledger: Ledger, _context: Context, cursor: Cursor) -> FailingPa
     policy = ledger.policy_in_force()
     turn_ms = policy.interval_ms * policy.turn_every
     watched = ledger.notices.watched
-    total = min(len(watched), MOST_WATCHED)
+    total = min(len(watched), MAX_WATCHED)
     begin = min(cursor, total)
     end = begin + FOLLOWERS_A_PAGE
 
@@ -405,7 +406,7 @@ def mark(ledger: Ledger, context: Context, raw_generation: bytes, *pairs: bytes)
         raise RefusedError(wrong_use(COMMANDS[b"NOTICE MARK"]))
     generation = integer(raw_generation, "turn", low=1)
     changes = {
-        arguments.claim_id(name, "mark"): arguments.line(value, "a mark", LONGEST_MARK)
+        arguments.claim_id(name, "mark"): arguments.line(value, "a mark", MAX_MARK_BYTES)
         for name, value in zip(pairs[::2], pairs[1::2], strict=True)
     }
 
@@ -414,8 +415,8 @@ def mark(ledger: Ledger, context: Context, raw_generation: bytes, *pairs: bytes)
         return False
     replaced = [name for name in changes if name in notices.marks]
     stored = [name for name, value in changes.items() if value]
-    if len(notices.marks) - len(replaced) + len(stored) > MOST_MARKS:
-        raise RefusedError(f"ERR the ledger keeps at most {MOST_MARKS} marks")
+    if len(notices.marks) - len(replaced) + len(stored) > MAX_MARKS:
+        raise RefusedError(f"ERR the ledger keeps at most {MAX_MARKS} marks")
 
     if changes.get(PLACE_MARK) and PLACE_MARK not in notices.marks:
         notices.repeat_all(context, ledger.terms)  # the first start skips all earlier notices

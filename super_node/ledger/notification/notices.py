@@ -14,15 +14,13 @@ from typing import Annotated, Protocol
 
 import msgspec
 
-from super_node.commands import Words
-from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import HIT, Follower
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import unmeasured, uptime
 from super_node.ledger.measurement.interruptions import health_since
 from super_node.ledger.measurement.intervals import OpenInterval
-from super_node.ledger.notification import leases, notice_kinds
+from super_node.ledger.notification import notice_kinds
 from super_node.ledger.notification.leases import Lease as Lease
 from super_node.ledger.notification.notice_format import from_columns, to_columns
 from super_node.ledger.notification.notice_kinds import (
@@ -49,8 +47,8 @@ from super_node.ledger.notification.watch import (
 )
 from super_node.runtime.rules import Rules
 
-MOST_NOTICES = 50_000  # the oldest go
-MOST_WATCHED = 25_000  # followers that one command looks at; those with the latest outages
+MAX_NOTICES = 50_000  # the oldest go
+MAX_WATCHED = 25_000  # followers that one command looks at; those with the latest outages
 PLACE_MARK = "place"  # see notify/marks.py
 DOWN_AFTER_MARK = "down after"  # likewise
 LINKS_MARK = "mails links"  # likewise
@@ -68,45 +66,7 @@ _SINCE_0_11 = frozenset(
     }
 )
 
-WARNING = NoticeKind.WARNING.value  # TRANSITIONAL
-BAN = NoticeKind.BAN.value  # TRANSITIONAL
-BAN_OVER = NoticeKind.BAN_OVER.value  # TRANSITIONAL
-PARDON = NoticeKind.PARDON.value  # TRANSITIONAL
-PAYOUT = NoticeKind.PAYOUT.value  # TRANSITIONAL
-PAID = NoticeKind.PAID.value  # TRANSITIONAL
-UNDONE = NoticeKind.UNDONE.value  # TRANSITIONAL
-EXCUSED = NoticeKind.EXCUSED.value  # TRANSITIONAL
-COUNTED = NoticeKind.COUNTED.value  # TRANSITIONAL
-OUTBOX = NoticeKind.OUTBOX.value  # TRANSITIONAL
-SENT = NoticeKind.SENT.value  # TRANSITIONAL
-RETURNED = NoticeKind.RETURNED.value  # TRANSITIONAL
-REOPENED = NoticeKind.REOPENED.value  # TRANSITIONAL
-ERASED = NoticeKind.ERASED.value  # TRANSITIONAL
-EXPIRING = NoticeKind.EXPIRING.value  # TRANSITIONAL
-EXPIRED = NoticeKind.EXPIRED.value  # TRANSITIONAL
-LOGIN = NoticeKind.LOGIN.value  # TRANSITIONAL
-INVITED = NoticeKind.INVITED.value  # TRANSITIONAL
-ACCOUNT = NoticeKind.ACCOUNT.value  # TRANSITIONAL
-EMAIL = NoticeKind.EMAIL.value  # TRANSITIONAL
-REQUEST = NoticeKind.REQUEST.value  # TRANSITIONAL
-STAFF = NoticeKind.STAFF.value  # TRANSITIONAL
-UNMEASURED = NoticeKind.UNMEASURED.value  # TRANSITIONAL
-MEASURED = NoticeKind.MEASURED.value  # TRANSITIONAL
-RETIRED = NoticeKind.RETIRED.value  # TRANSITIONAL
-TRANSFERRED = NoticeKind.TRANSFERRED.value  # TRANSITIONAL
-RECEIVED = NoticeKind.RECEIVED.value  # TRANSITIONAL
-CORRECTED = NoticeKind.CORRECTED.value  # TRANSITIONAL
-PAY_AT_RISK = NoticeKind.PAY_AT_RISK.value  # TRANSITIONAL
-MOVED = NoticeKind.MOVED.value  # TRANSITIONAL
-OF_LOGIN = notice_kinds.OF_LOGIN  # TRANSITIONAL
-OF_ENROLLMENT = notice_kinds.OF_ENROLLMENT  # TRANSITIONAL
-OF_HEALTH = notice_kinds.OF_HEALTH  # TRANSITIONAL
-OF_FOLLOWER = notice_kinds.OF_FOLLOWER  # TRANSITIONAL
-OF_PAYOUT = notice_kinds.OF_PAYOUT  # TRANSITIONAL
-StaffNews = notice_kinds.StaffNews  # TRANSITIONAL
 IN_OUTAGE = "outage"  # TRANSITIONAL
-REPEATED_BAN = 2  # TRANSITIONAL
-PUSHING = 2  # TRANSITIONAL
 NO_PERIOD = "none"  # TRANSITIONAL
 DEDUCTED = 1  # TRANSITIONAL
 SET_OFF = 1  # TRANSITIONAL
@@ -147,20 +107,13 @@ class Notice(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return from_columns(self.kind, self.about, self.number, self.of, self.text)
 
 
-def request_lease(last: Lease | None, at_ms: int, words: Words) -> tuple[Lease, bool]:  # TRANSITIONAL
-    """Use leases.acquire_lease."""
-    run = arguments.claim_id(words[2], "run")
-    lease = leases.acquire_lease(last, at_ms, run, leases.parse_lease_length(words[3]))
-    return lease or last or Lease("", 0, 0), lease is not None
-
-
 class Notices:
     """kept: the latest, in order. ban_ends: (end, follower) of bans whose end is not noted yet, sorted.
     excused: intervals in a row that too many have missed. outbox_at: when a full outbox was last noted.
     addresses: (address, whether it wants a daily summary) by follower. marks: what `notify` remembers."""
 
     def __init__(self) -> None:
-        self.kept: deque[Notice] = deque(maxlen=MOST_NOTICES)
+        self.kept: deque[Notice] = deque(maxlen=MAX_NOTICES)
         self.ban_ends: list[tuple[int, str]] = []
         self.excused = 0
         self.watched: dict[str, Watch] = {}  # by follower; the one whose outage began last is at the end
@@ -200,20 +153,6 @@ class Notices:
         if notice.kind in _SINCE_0_11 and self.has_old_sender:
             return
         self.kept.append(notice)
-
-    def add(  # TRANSITIONAL
-        self,
-        when: When,
-        kind: str,
-        about: str = "",
-        number: int = 0,
-        of: int = 0,
-        text: str = "",
-        to: str = "",
-    ) -> None:
-        """Use announce."""
-        if when.rules >= Rules.NOTICES and not (kind in _SINCE_0_11 and self.has_old_sender):
-            self.kept.append(Notice(self.newest + 1, when.at_ms, str(kind), about, number, of, text, to))
 
     @property
     def down_after(self) -> int:
@@ -417,7 +356,7 @@ class Notices:
 
     def repeat_all(self, when: When, terms: AllTerms) -> None:
         """Announce again all that still lasts, because nobody has received the earlier notices."""
-        for name in islice(reversed(self.watched), MOST_WATCHED):
+        for name in islice(reversed(self.watched), MAX_WATCHED):
             self.repeat(when, name, terms)
         for cause in self.unmeasured:
             self._announce_unmeasured(when, cause)

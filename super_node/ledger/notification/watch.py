@@ -14,12 +14,6 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.runtime.rules import Rules
 
-DOWN = NoticeKind.DOWN.value  # TRANSITIONAL
-UP = NoticeKind.UP.value  # TRANSITIONAL
-FLAPPING = NoticeKind.FLAPPING.value  # TRANSITIONAL
-STABLE = NoticeKind.STABLE.value  # TRANSITIONAL
-CERTIFICATE = NoticeKind.CERTIFICATE.value  # TRANSITIONAL
-STILL_DOWN = NoticeKind.STILL_DOWN.value  # TRANSITIONAL
 # The values of Watch.announced.
 _DOWN = NoticeKind.DOWN.value
 _FLAPPING = NoticeKind.FLAPPING.value

@@ -12,6 +12,7 @@ from super_node.ledger.enrollment.logins import OWNER_PREFIX, PROPOSAL_MS
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import approval, journal
 from super_node.ledger.money.books import PayoutBook
+from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.money.shares import payouts_by_period
 from super_node.ledger.notification.work_replies import (
     MAX_LISTED_OWNERS,
@@ -28,10 +29,6 @@ from super_node.runtime.rules import Rules
 MAX_PERIODS = 12  # the latest
 MAX_PAYOUTS = 100  # likewise
 _MAX_HASHED = 20_000  # payments, after which an older payout's approval is assumed to be current
-
-
-Payout = PayoutInForce  # TRANSITIONAL
-MOST_OWNERS = MAX_LISTED_OWNERS  # TRANSITIONAL
 
 
 @handler(
@@ -133,7 +130,7 @@ def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Itera
     for book in books:
         lacks_approval = False
         is_approved = book.approved and (changed < book.approved.applied_index or hashed >= _MAX_HASHED)
-        if book.states[journal.DUE] and not is_approved:
+        if book.states[PaymentState.DUE] and not is_approved:
             lacks_approval = approval.lacks_approval(ledger, context, book)
             if book.approvals:
                 hashed += len(book.payments)
@@ -142,7 +139,7 @@ def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Itera
         yield PayoutInForce(
             name=book.opened.payout,
             since=max(step.at for step in steps),
-            states={state: book.states[state] for state in journal.OPEN_STATES},
+            states={state: book.states[state] for state in OPEN_STATES},
             approvals=len(book.approvals) + len(book.tokens),
             lacks_approval=lacks_approval,
             excluded=_excluded(ledger, context, book) if lacks_approval else "",
@@ -164,7 +161,7 @@ def _returned(ledger: Ledger, books: list[PayoutBook]) -> Iterator[OwedOwner]:
     for payment in reversed(ledger.books.returned.values()):
         owner = ledger.owners.get(payment.owner)
         change = payment.changed
-        if payment.state != journal.RETURNED or change.serial < swept or not (owner and owner.account):
+        if payment.state != PaymentState.RETURNED or change.serial < swept or not (owner and owner.account):
             continue
         if ledger.books.owed(owner.id, change.currency) >= journal.exact(payment.amount):
             is_new = owner.account != payment.account

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
+from super_node.ledger.money.payment_states import PaymentState
+
 MAX_LISTED_OWNERS = 5  # in each list; the others follow once these are settled
 
 
@@ -21,7 +23,7 @@ class PayoutInForce(msgspec.Struct, frozen=True):
 
     name: str
     since: int
-    states: dict[str, int]
+    states: dict[PaymentState, int]
     approvals: int
     lacks_approval: bool
     excluded: str

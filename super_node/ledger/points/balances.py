@@ -7,7 +7,7 @@ from __future__ import annotations
 from typing import Annotated, Any
 
 from super_node.commands import WRITE, Reach, RefusedError
-from super_node.ledger import arguments
+from super_node.ledger import arguments, timekeeping
 from super_node.ledger.arguments import FollowerId
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import Follower
@@ -16,9 +16,9 @@ from super_node.ledger.points.claims import Adjustment, Claim, OwnClaim, PayoutC
 from super_node.ledger.state import Context, Ledger
 
 # How the ids of a payout's claims end where its name alone would be mistaken for another claim.
-OF_PAYOUT = " (payout)"
-UNDONE = " (undone)"
-PAYOUTS_OWN = (OF_PAYOUT, UNDONE)
+PAYOUT_SUFFIX = " (payout)"
+REFUND_SUFFIX = " (undone)"
+RESERVED_SUFFIXES = (PAYOUT_SUFFIX, REFUND_SUFFIX)
 
 
 def make_claim(
@@ -36,7 +36,7 @@ def make_claim(
 
     payout: the payout that makes the claim, which is always accepted. A refund has a negative amount.
     owed_to: the owner ("": none) of an own claim, which waits until REWARD SETTLE marks it as paid."""
-    ledger.begin_day(follower, context)
+    timekeeping.pass_boundaries(ledger, context, follower)
     accepted = payout is not None or amount <= follower.balance
     if accepted:
         follower.claimed += amount
@@ -71,7 +71,7 @@ def make_claim(
     else:
         ledger.refused_claims[follower.id] = claim
     ledger.for_mongodb(claim)
-    ledger.changed(follower, context)
+    timekeeping.note_change(ledger, context, follower)
     return claim
 
 
@@ -116,7 +116,7 @@ def adjust(
     if abs(follower.adjusted + amount) > limit:
         raise RefusedError(f"ERR all adjustments of {follower_id} together would pass {limit}")
 
-    ledger.begin_day(follower, context)
+    timekeeping.pass_boundaries(ledger, context, follower)
     ledger.followers.idle.pop(follower.ordinal, None)
     follower.adjusted += amount
     follower.balance += amount
@@ -135,7 +135,7 @@ def adjust(
     new = {"balance": adjustment.balance, "id": adjust_id, "reason": reason}
     ledger.audit(context, AuditAction.POINTS_ADJUST, old, new, follower=follower_id)
     ledger.for_mongodb(adjustment)
-    ledger.changed(follower, context)
+    timekeeping.note_change(ledger, context, follower)
     ledger.events.cluster(f"adjusted {follower_id} by {amount}: {reason}")
     return adjustment.balance
 
@@ -150,7 +150,7 @@ def claim_of(ledger: Ledger, follower: Follower, name: str) -> Claim | None:
     return claim
 
 
-def free_id(ledger: Ledger, follower: Follower, claim_id: str, suffix: str = OF_PAYOUT) -> str:
+def free_id(ledger: Ledger, follower: Follower, claim_id: str, suffix: str = PAYOUT_SUFFIX) -> str:
     """Return an id for a payout's claim that no claim of the follower's own has."""
     while ledger.claims.is_own(follower.id, claim_id):
         claim_id += suffix

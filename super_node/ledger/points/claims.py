@@ -25,10 +25,6 @@ class ClaimState(OpenEnum):
     UNDONE = "undone"
 
 
-WAITING = ClaimState.WAITING  # TRANSITIONAL
-PAID = ClaimState.PAID  # TRANSITIONAL
-
-
 class AuditedPayoutState(OpenEnum):
     """A payout's state in the audit trail. The values are stored, so they never change."""
 
@@ -127,7 +123,7 @@ def _age(claim: OwnClaim) -> tuple[int, str, str]:
     return claim.applied_index, claim.node, claim.id
 
 
-def payment_state(amount: int, paid_at: int | None, undone_at: int | None) -> ClaimState:
+def claim_state(amount: int, paid_at: int | None, undone_at: int | None) -> ClaimState:
     """Return the state of an OwnClaim or a PayoutClaim."""
     if amount < 0 or undone_at is not None:
         return ClaimState.UNDONE

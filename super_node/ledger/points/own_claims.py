@@ -14,9 +14,9 @@ from super_node.ledger import arguments
 from super_node.ledger.arguments import FollowerId
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import Follower
-from super_node.ledger.enrollment.tenure import Tenure
+from super_node.ledger.enrollment.tenure_spans import Tenure
 from super_node.ledger.handlers import WithLedger, handler
-from super_node.ledger.points.balances import PAYOUTS_OWN, make_claim
+from super_node.ledger.points.balances import RESERVED_SUFFIXES, make_claim
 from super_node.ledger.points.claims import Claim, ClaimState, OwnClaim, PaidClaim, PayoutClaim
 from super_node.ledger.points.former_owners import claimant, is_admin
 from super_node.ledger.points.payout_replies import WaitingClaim
@@ -68,7 +68,7 @@ def claim_points(
         if not may_retry:
             return refused.answer()
 
-    is_reserved = context.rules >= Rules.PAYOUT_RECORDS and claim_id.endswith(PAYOUTS_OWN)
+    is_reserved = context.rules >= Rules.PAYOUT_RECORDS and claim_id.endswith(RESERVED_SUFFIXES)
     if accepted is not None or is_reserved or claim_id in ledger.payouts:  # a payout's list never changes
         raise RefusedError(f"ERR claim-id '{claim_id}' belongs to a payout: take another")
     ledger.lineage.require_not_superseded()

@@ -17,17 +17,24 @@ from typing import Annotated, Any
 
 import msgspec
 
-from super_node.commands import OK, READ, WRITE, RefusedError, Reply, Words
-from super_node.ledger import arguments
+from super_node.commands import OK, READ, WRITE, RefusedError, Reply
+from super_node.ledger import arguments, timekeeping
 from super_node.ledger.arguments import PayoutName, RunId
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import MEMBER, Follower
-from super_node.ledger.handlers import WithLedger, as_reply, handler
+from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.money import back_pay, booking
-from super_node.ledger.money.periods import MOST_LISTED
+from super_node.ledger.money.periods import MAX_LISTED
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification import payout_notices
-from super_node.ledger.points.balances import OF_PAYOUT, PAYOUTS_OWN, UNDONE, claim_of, free_id, make_claim
+from super_node.ledger.points.balances import (
+    PAYOUT_SUFFIX,
+    REFUND_SUFFIX,
+    RESERVED_SUFFIXES,
+    claim_of,
+    free_id,
+    make_claim,
+)
 from super_node.ledger.points.claims import Claim, OfPeriod, Payout, PayoutRecord, key
 from super_node.ledger.points.payout_replies import (
     ClaimBatch,
@@ -173,24 +180,19 @@ def undo_batch(ledger: Ledger, context: Context, name: PayoutName, begin: BatchS
         claim = claim_of(ledger, follower, name)
         if claim is None:
             continue
-        refund_id = free_id(ledger, follower, claim.id + UNDONE, UNDONE)
+        refund_id = free_id(ledger, follower, claim.id + REFUND_SUFFIX, REFUND_SUFFIX)
         if key(follower.id, refund_id) not in ledger.claims:  # a restore may begin an undo again
             make_claim(ledger, context, follower, refund_id, -claim.amount, payout=name)
 
     is_first_batch = record.undone is None
     if is_first_batch or end > undone:
         undone_at = context.at_ms if end == total else None
-        keep(ledger, context, record, undone=end, undone_at=undone_at)
+        store_record(ledger, context, record, undone=end, undone_at=undone_at)
         if is_first_batch and record.of_period:
             booking.payout_changed(ledger, context, name)
         if undone_at is not None:
             payout_notices.undone(ledger, context, record)
     return ClaimBatch(done=end, total=total, claims=_claimed_points(ledger, name, begin, end))
-
-
-def undo(ledger: Ledger, context: Context, words: Words) -> None:  # TRANSITIONAL
-    """Use undo_batch."""
-    undo_batch(ledger, context, arguments.claim_id(words[2], "payout"), int(words[3]))
 
 
 def _check_may_undo(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
@@ -230,7 +232,7 @@ def paid(ledger: Ledger, context: Context, name: PayoutName) -> Reply:
 
 def mark_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     """Record that a payout's money is sent, and notify the owners."""
-    keep(ledger, context, record, paid_at=context.at_ms)
+    store_record(ledger, context, record, paid_at=context.at_ms)
     payout_notices.paid(ledger, context, record)
     if record.of_period:
         booking.payout_changed(ledger, context, record.name)
@@ -245,7 +247,7 @@ def mark_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
 )
 def latest_payouts(ledger: Ledger, _context: Context, name: PayoutName | None = None) -> list[PayoutSummary]:
     if name is None:
-        return [describe_payout(ledger, listed) for listed in islice(reversed(ledger.payouts), MOST_LISTED)]
+        return [describe_payout(ledger, listed) for listed in islice(reversed(ledger.payouts), MAX_LISTED)]
     if name not in ledger.payouts:
         return []
     return [describe_payout(ledger, name)]
@@ -262,13 +264,7 @@ def latest_payouts(ledger: Ledger, _context: Context, name: PayoutName | None = 
 )
 def earlier_payouts(ledger: Ledger, _context: Context, last_listed: PayoutName) -> list[PayoutSummary]:
     names = dropwhile(lambda name: name != last_listed, reversed(ledger.payouts))
-    return [describe_payout(ledger, name) for name in islice(names, 1, MOST_LISTED + 1)]
-
-
-def describe(ledger: Ledger, _context: Context, name: str) -> Reply:  # TRANSITIONAL
-    """Use describe_payout."""
-    reply: Reply = as_reply(describe_payout(ledger, name))
-    return reply
+    return [describe_payout(ledger, name) for name in islice(names, 1, MAX_LISTED + 1)]
 
 
 def describe_payout(ledger: Ledger, name: str) -> PayoutSummary:
@@ -350,7 +346,7 @@ def _require_record(ledger: Ledger, name: str) -> PayoutRecord:
     )
 
 
-def keep(ledger: Ledger, context: Context, record: PayoutRecord, **changes: Any) -> None:
+def store_record(ledger: Ledger, context: Context, record: PayoutRecord, **changes: Any) -> None:
     """Store a payout's record with these changes, here and in MongoDB. A new state gets an audit entry."""
     record = msgspec.structs.replace(record, applied_index=context.index, **changes)
     previous = ledger.payout_records.get(record.name)
@@ -400,8 +396,10 @@ def begin_payout(
     ledger.lineage.require_not_superseded()
     if context.rules < Rules.PAYOUT_RECORDS:
         return _add_progress(ledger, name, minimum, of_period)
-    if name.endswith(PAYOUTS_OWN):
-        raise RefusedError(f"ERR invalid payout id '{name}': it must not end with{OF_PAYOUT} or{UNDONE}")
+    if name.endswith(RESERVED_SUFFIXES):
+        raise RefusedError(
+            f"ERR invalid payout id '{name}': it must not end with{PAYOUT_SUFFIX} or{REFUND_SUFFIX}"
+        )
 
     if of_period and context.rules >= Rules.PAYOUT_RULES:
         of_period = msgspec.structs.replace(of_period, rules=int(context.rules))
@@ -414,7 +412,7 @@ def begin_payout(
         begun_at=context.at_ms,
         applied_index=context.index,
     )
-    keep(ledger, context, record)
+    store_record(ledger, context, record)
     return _add_progress(ledger, name, minimum, of_period)
 
 
@@ -475,7 +473,7 @@ def claim_until(ledger: Ledger, context: Context, name: str, payout: Payout, end
     if payout.done == payout.total and record.of_period is None:
         complete(ledger, context, record)
     else:
-        keep(ledger, context, record)
+        store_record(ledger, context, record)
 
 
 def _claim_without_record(ledger: Ledger, context: Context, name: str, payout: Payout, end: int) -> None:
@@ -490,7 +488,7 @@ def _claim_without_record(ledger: Ledger, context: Context, name: str, payout: P
 
 def complete(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     """Record that a payout is ready to be paid, and notify the owners."""
-    keep(ledger, context, record, complete_at=context.at_ms)
+    store_record(ledger, context, record, complete_at=context.at_ms)
     payout_notices.completed(ledger, context, record)
     if record.of_period:
         booking.payout_changed(ledger, context, record.name)
@@ -538,7 +536,7 @@ def add_from_list(
     payout.total = len(ledger.followers.in_order)
     payout.done = payout.total
     if record is not None and record.paid_at is None:
-        keep(
+        store_record(
             ledger,
             context,
             record,
@@ -553,7 +551,7 @@ def add_from_list(
 def _restore_claim(ledger: Ledger, context: Context, name: str, follower: Follower, amount: int) -> Claim:
     """Claim a listed amount. The payout took the whole balance, so any difference from the restored balance
     was earned or lost after the backup."""
-    ledger.begin_day(follower, context)
+    timekeeping.pass_boundaries(ledger, context, follower)
     ledger.followers.idle.pop(follower.ordinal, None)
     follower.earned += max(0, amount - follower.balance)
     follower.penalties += max(0, follower.balance - amount)

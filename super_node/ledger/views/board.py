@@ -14,6 +14,7 @@ import msgspec
 from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower
 from super_node.ledger.enrollment.roster import why_not_up
 from super_node.ledger.enrollment.terms import Away, Terms, Window
+from super_node.ledger.measurement import counting
 from super_node.ledger.measurement.interruptions import health_since
 from super_node.ledger.measurement.response_times import recent_ms
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, UP, Timesheet, Totals
@@ -137,7 +138,7 @@ def rows_of(
 
 
 def _absent_turns(ledger: Ledger, follower: Follower, timesheet: Timesheet, at_ms: int) -> int:
-    if ledger.policy is None or ledger.absence(follower) is None:
+    if ledger.policy is None or counting.absence_of(ledger, follower) is None:
         return 0
     turn_ms = ledger.policy.interval_ms * ledger.policy.turn_every
     return 1 + max(0, at_ms - max(follower.judged_at, timesheet.since)) // turn_ms

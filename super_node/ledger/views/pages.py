@@ -17,18 +17,20 @@ from super_node.ledger.arguments import (
 )
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.parameters import KnownFollower
-from super_node.ledger.enrollment.tenure import ALWAYS, Tenure, readable
+from super_node.ledger.enrollment.tenure import readable
+from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import handler
-from super_node.ledger.measurement import response_times
+from super_node.ledger.measurement import counting, response_times
 from super_node.ledger.measurement.daily import DAYS, DailyTotals, first_day, sum_of
 from super_node.ledger.measurement.evidence_replies import node_findings
 from super_node.ledger.measurement.interruptions import health_since, interruptions_of
 from super_node.ledger.measurement.intervals import ClosedInterval
+from super_node.ledger.measurement.next_turn import ms_until
 from super_node.ledger.measurement.uptime import HEALTH_BY_NUMBER, percent
 from super_node.ledger.measurement.why import Trail
 from super_node.ledger.money.tally import period_times
-from super_node.ledger.points.claims import Claim, OwnClaim, PayoutClaim, payment_state
+from super_node.ledger.points.claims import Claim, OwnClaim, PayoutClaim, claim_state
 from super_node.ledger.sites import site_of
 from super_node.ledger.state import Context, Ledger
 from super_node.ledger.views.follower_replies import (
@@ -101,7 +103,7 @@ def follower_page(ledger: Ledger, context: Context, follower: KnownFollower) -> 
     details = follower_status(FollowerDetails, ledger, context, follower, tenure)
     details.departed = follower.departed
     if details.next_turn is not None:
-        details.next_turn_at = context.at_ms + ledger.ms_until(details.next_turn, context)
+        details.next_turn_at = context.at_ms + ms_until(ledger, context, details.next_turn)
     if site := site_of(ledger, follower.id):
         details.name = site
 
@@ -122,7 +124,7 @@ def follower_page(ledger: Ledger, context: Context, follower: KnownFollower) -> 
         _add_daily_totals(details, ledger, context, follower, tenure)
 
     details.history = _explained_turns(ledger, context, follower, tenure)
-    timings = response_times.last_day(ledger.response_points(follower), context.at_ms)
+    timings = response_times.last_day(counting.response_points(ledger, follower), context.at_ms)
     details.response_times = msgspec.convert(timings, list[ResponseTiming])
     return details
 
@@ -190,7 +192,7 @@ def _add_daily_totals(
 ) -> None:
     """Add the days that lie wholly in the tenure, and the uptime of the recent spans that are complete."""
     daily = DailyTotals.decode(follower.daily)
-    by_day = daily.by_day(ledger.timesheet_of(follower), ledger.response_points(follower))
+    by_day = daily.by_day(ledger.timesheet_of(follower), counting.response_points(ledger, follower))
 
     details.days = []
     for start in range(first_day(context.at_ms), context.at_ms + 1, DAY_MS):
@@ -289,9 +291,9 @@ def _claim_summary(ledger: Ledger, claim: Claim) -> ClaimSummary:
     if isinstance(claim, PayoutClaim):
         record = ledger.payout_records[claim.payout]
         row.paid_at = record.paid_at
-        row.state = payment_state(claim.amount, record.paid_at, record.undone_at)
+        row.state = claim_state(claim.amount, record.paid_at, record.undone_at)
     elif isinstance(claim, OwnClaim):
         mark = ledger.own_claims.mark_of(claim)
         row.paid_at = mark.at if mark else None
-        row.state = payment_state(claim.amount, row.paid_at, None)
+        row.state = claim_state(claim.amount, row.paid_at, None)
     return row

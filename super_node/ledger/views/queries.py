@@ -21,7 +21,8 @@ from super_node.ledger.enrollment.followers import (
     PastOutcome,
 )
 from super_node.ledger.enrollment.parameters import KnownFollower
-from super_node.ledger.enrollment.tenure import ALWAYS, Tenure, readable, restricted_owner
+from super_node.ledger.enrollment.tenure import readable, restricted_owner
+from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure
 from super_node.ledger.enrollment.terms import FormerOwner
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import away

@@ -12,7 +12,7 @@ from functools import partial
 
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
-from super_node.ledger.enrollment.terms import MOST_POINTS
+from super_node.ledger.enrollment.terms import MAX_POINTS
 from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.fleet.conflicts import Overwrite, keep_all
 from super_node.operations.fleet.lease import Lease, RejectedError
@@ -151,8 +151,8 @@ def _highest_uncapped_weight(cluster: BatchAsker, settings: Settings) -> int:
     commands = [("FOLLOWER", "INFO", member_name(each.id)) for each in settings.cluster.nodes]
     for info in cluster.ask_all(commands):
         if policy := fields(fields(info).get("policy")):
-            return MOST_POINTS // max(1, int(policy["reward"]), int(policy["penalty"]))
-    return MOST_POINTS
+            return MAX_POINTS // max(1, int(policy["reward"]), int(policy["penalty"]))
+    return MAX_POINTS
 
 
 def _pays_points(cluster: BatchAsker, payouts: PayoutSettings) -> bool:
@@ -166,7 +166,7 @@ def _pays_points(cluster: BatchAsker, payouts: PayoutSettings) -> bool:
 def _warn_of_capped_points(plan: Plan, sheet: Sheet, uncapped: int) -> None:
     rows = [each.row for each in sheet.entries if (each.weight or 0) > uncapped]
     message = (
-        f"exceeds {uncapped:,} in {counted(len(rows), 'row')}. A turn is worth at most {MOST_POINTS:,} "
+        f"exceeds {uncapped:,} in {counted(len(rows), 'row')}. A turn is worth at most {MAX_POINTS:,} "
         "points, so pay by points is not proportional to these weights: use a pay plan with "
         "`basis: time`, or smaller weights"
     )

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from super_node.ledger.enrollment.edits import FOLLOWER, OWNER, Edit
+from super_node.ledger.enrollment.edit_record import Edit
+from super_node.ledger.enrollment.edits import EditSubject
 from super_node.operations.fleet.check_change import Fields
 from super_node.operations.fleet.roster import Follower, Owner
 
@@ -50,7 +51,7 @@ class Conflicts:
         edit = next((each for each in current.edits if each.field == field), None)
         if edit is None or not fields:
             return False
-        kind = OWNER if isinstance(current, Owner) else FOLLOWER
+        kind = EditSubject.OWNER if isinstance(current, Owner) else EditSubject.FOLLOWER
         conflict = Conflict(kind, current.id, current.name, row, edit, fields)
         self._found.append(conflict._replace(is_kept=not self._overwrite(conflict)))
         return self._found[-1].is_kept

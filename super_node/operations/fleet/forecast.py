@@ -16,9 +16,9 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.payments import Share
 from super_node.operations.effects import Basis, Preview, Pricing, compared, earned
 from super_node.operations.fleet.roster import Follower, Roster
-from super_node.pay.books import read_period_plan
+from super_node.operations.payouts.lookups import list_periods, read_shares
+from super_node.operations.payouts.old_books import read_period_plan
 from super_node.pay.compute import PlanError
-from super_node.pay.reading import list_periods, read_shares
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 

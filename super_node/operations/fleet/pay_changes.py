@@ -6,16 +6,17 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.money.corrections import Values
 from super_node.operations.corrections import CorrectionRequest, preview_correction, span_of
 from super_node.operations.effects import Basis
 from super_node.operations.fleet.forecast import SAME_TERMS, forecast
-from super_node.operations.fleet.plan import ADD, OWNER, RETIRE, Plan
+from super_node.operations.fleet.plan import ADD, RETIRE, Plan
 from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Owner, Roster
 from super_node.operations.fleet.sheet import Problem
 from super_node.operations.payouts.money_list import some
-from super_node.pay.facts import read_audit
+from super_node.operations.payouts.statement_facts import read_audit
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, quiet
@@ -25,7 +26,7 @@ from super_node.runtime.wording import worded
 
 def add_previews(cluster: Asker, roster: Roster, plan: Plan, progress: Progress = quiet) -> None:
     """Set the plan's `previews`, and warn of what they cannot show. Raises ClusterError."""
-    owners = {each.id: Owner(each.id, each.name) for each in plan.changes if each.kind == OWNER}
+    owners = {each.id: Owner(each.id, each.name) for each in plan.changes if each.kind == EditSubject.OWNER}
     changes = {each.id: each.terms for each in plan.changes if each.terms != SAME_TERMS}
     plan.previews = forecast(cluster, replace(roster, owners=roster.owners | owners), changes, progress)
     groups = {its_id: each.group for its_id, each in changes.items()}

@@ -12,8 +12,7 @@ import msgspec
 
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.edits import ADDRESS, ENROLLED, RETIRED
-from super_node.ledger.enrollment.edits import FOLLOWER as FOLLOWER
-from super_node.ledger.enrollment.edits import OWNER as OWNER
+from super_node.ledger.enrollment.edits import EditSubject as EditSubject
 from super_node.ledger.enrollment.followers import LEFT
 from super_node.ledger.enrollment.owner_commands import MAX_OWNERS
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
@@ -60,8 +59,8 @@ from super_node.runtime.wording import worded
 from super_node.tables.encodings import SAVE_AS_UTF_8, depends_on_guess
 
 ADD, CHANGE, ENROLL, RETIRE, FREE = "add", "change", "enroll", "retire", "remove_check"
-_FOLLOWERS = Kind(FOLLOWER, "name", "id", "URL", arguments.outside_id)
-_OWNERS = Kind(OWNER, "owner", "owner id", "e-mail address", arguments.owner_id)
+_FOLLOWERS = Kind(EditSubject.FOLLOWER, "name", "id", "URL", arguments.outside_id)
+_OWNERS = Kind(EditSubject.OWNER, "owner", "owner id", "e-mail address", arguments.owner_id)
 
 
 class Change(msgspec.Struct, gc=False):
@@ -219,14 +218,14 @@ def _without_other_data(plan: Plan, sheet: Sheet, entries: list[Entry], roster: 
 
 def _compared(plan: Plan, rows: list[_Row], roster: Roster) -> Iterator[Compared]:
     """Yield the services that may have FRESH after the plan, including those that the file lacks."""
-    changes = {each.id: each for each in plan.changes if each.kind == FOLLOWER}
+    changes = {each.id: each for each in plan.changes if each.kind == EditSubject.FOLLOWER}
     lines = {each.id: each.entry.row for each in rows}
     for its_id in roster.followers | changes:
         old = roster.followers.get(its_id) or Follower(its_id)
         had_fresh = any(each["fresh"] for each in old.checks)
         if not had_fresh and its_id not in changes:
             continue
-        change = changes.get(its_id) or Change(FOLLOWER, CHANGE, its_id, old.name, [])
+        change = changes.get(its_id) or Change(EditSubject.FOLLOWER, CHANGE, its_id, old.name, [])
         if change.action in (RETIRE, FREE) or (
             change.action == CHANGE and (old.retired or old.state == LEFT)
         ):
@@ -437,7 +436,9 @@ def plan_owners(
         action = CHANGE if owner_id in roster.owners else ADD
         if fields or action == ADD:
             command = ["OWNER", "SET", owner_id, *_words(fields)]
-            plan.changes.append(Change(OWNER, action, owner_id, new.name, command, fields, each.row))
+            plan.changes.append(
+                Change(EditSubject.OWNER, action, owner_id, new.name, command, fields, each.row)
+            )
             plan.warnings += _returning(each.row, new, roster)
     return [owners.get(identity(each)) for each in entries]
 
@@ -508,7 +509,7 @@ def _plan_follower(plan: Plan, row: _Row, roster: Roster, is_upgraded: bool = Tr
     new = {"name": name, "group": cells.get("group"), "owner": owner_id, "weight": entry.weight}
     fields = _differences(old, new)
     command = ["FOLLOWER", "SET", follower_id, *["ENROLL"] * (action != CHANGE), *_words(fields)]
-    change = Change(FOLLOWER, action, follower_id, name, command, fields, entry.row)
+    change = Change(EditSubject.FOLLOWER, action, follower_id, name, command, fields, entry.row)
     change.terms = NewTerms(
         entry.weight if "weight" in fields else None,
         cells["group"] if "group" in fields else None,
@@ -581,10 +582,10 @@ def _order(
     for each in plan.missing if prune else ():
         command = ["FOLLOWER", "RETIRE", each.id]
         plan.changes.append(
-            Change(FOLLOWER, RETIRE, each.id, each.name, command, terms=NewTerms(enrolled=False))
+            Change(EditSubject.FOLLOWER, RETIRE, each.id, each.name, command, terms=NewTerms(enrolled=False))
         )
     for each in spare[: max(0, excess)]:
         command = ["FOLLOWER", "SET", each.id, "CHECK", "OFF"]
-        plan.changes.append(Change(FOLLOWER, FREE, each.id, each.name, command))
+        plan.changes.append(Change(EditSubject.FOLLOWER, FREE, each.id, each.name, command))
     plan.changes += [changes.pop(at) for at in losing]
     plan.changes += changes.values()

@@ -6,11 +6,11 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from super_node.ledger.money.corrections import EXCUSED_AGAIN, WITHDRAWN
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.operations.fleet.maintenance import list_windows
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import some
-from super_node.pay.facts import read_audit
+from super_node.operations.payouts.statement_facts import read_audit
 from super_node.pay.history import Entry
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.threads import free_in_steps
@@ -39,8 +39,10 @@ def mismatched_excuses(
     """Yield the excuses that would have covered other services with the corrected groups.
 
     entries: the audit trail since the start of `span`. groups: as for `lost_maintenance`."""
-    covered = {(it.new["id"], it.follower) for it in entries if it.action in ("excuse", EXCUSED_AGAIN)}
-    withdrawn = {it.new["id"] for it in entries if it.action == WITHDRAWN}
+    covered = {
+        (it.new["id"], it.follower) for it in entries if it.action in ("excuse", AuditAction.EXCUSE_AGAIN)
+    }
+    withdrawn = {it.new["id"] for it in entries if it.action == AuditAction.WITHDRAW}
     for excuse in (it.new for it in entries if it.action == "correction"):
         its_id, group = excuse["id"], excuse["group"]
         if not group or its_id in withdrawn or excuse["until"] <= span[0] or span[1] <= excuse["from"]:

@@ -7,29 +7,33 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from super_node.ledger.enrollment.edits import EditSubject
 from super_node.operations.fleet.check_change import COUNT, Fields
 from super_node.operations.fleet.export import as_csv
-from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FOLLOWER, FREE, OWNER, RETIRE, Change, Plan
+from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FREE, RETIRE, Change, Plan
 from super_node.operations.fleet.sheet import follower_noun
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import moment_label
 
 _MISSING = "missing"
 # By the kind of the subject, and the action or the changed field.
-_TITLES = {
-    (OWNER, "account"): "Changed payment accounts",
-    (FOLLOWER, RETIRE): "Services to retire",
-    (FOLLOWER, "owner"): "Transfers to another owner",
-    (OWNER, "email"): "Changed email addresses",
-    (OWNER, "name"): "Renamed owners",
-    (FOLLOWER, COUNT): "Number of checks: rows with the same name are one service, which is paid once",
-    (OWNER, ADD): "New owners",
-    (FOLLOWER, ADD): "New services",
-    (FOLLOWER, ENROLL): "Retired services to enroll again",
-    (FOLLOWER, CHANGE): "Changed services",
-    (OWNER, CHANGE): "Changed owners",
-    (FOLLOWER, FREE): "Retired services that lose their check, to make room for new checks",
-    (FOLLOWER, _MISSING): "Services that are missing from the sheet and stay enrolled",
+_TITLES: dict[tuple[str, str], str] = {
+    (EditSubject.OWNER, "account"): "Changed payment accounts",
+    (EditSubject.FOLLOWER, RETIRE): "Services to retire",
+    (EditSubject.FOLLOWER, "owner"): "Transfers to another owner",
+    (EditSubject.OWNER, "email"): "Changed email addresses",
+    (EditSubject.OWNER, "name"): "Renamed owners",
+    (
+        EditSubject.FOLLOWER,
+        COUNT,
+    ): "Number of checks: rows with the same name are one service, which is paid once",
+    (EditSubject.OWNER, ADD): "New owners",
+    (EditSubject.FOLLOWER, ADD): "New services",
+    (EditSubject.FOLLOWER, ENROLL): "Retired services to enroll again",
+    (EditSubject.FOLLOWER, CHANGE): "Changed services",
+    (EditSubject.OWNER, CHANGE): "Changed owners",
+    (EditSubject.FOLLOWER, FREE): "Retired services that lose their check, to make room for new checks",
+    (EditSubject.FOLLOWER, _MISSING): "Services that are missing from the sheet and stay enrolled",
 }
 
 
@@ -49,7 +53,7 @@ def sections_of(plan: Plan, *, prune: bool) -> dict[str, list[Line]]:
         for key, fields in _parts(change):
             sections[change.kind, key].append(Line(change.name, change.row, fields, key == ADD))
     if not prune:
-        sections[FOLLOWER, _MISSING] = [Line(each.name, None, {}) for each in plan.missing]
+        sections[EditSubject.FOLLOWER, _MISSING] = [Line(each.name, None, {}) for each in plan.missing]
     return {_TITLES[key]: lines for key, lines in sections.items() if lines}
 
 
@@ -76,7 +80,7 @@ def summary(plan: Plan, *, prune: bool) -> str:
     verbs = {ADD: "added", CHANGE: "changed", ENROLL: "enrolled again", RETIRE: "retired"}
     parts = [
         f"{counted(counts[kind, action], noun)} {verb}"
-        for kind, noun in ((FOLLOWER, follower_noun()), (OWNER, OWNER))
+        for kind, noun in ((EditSubject.FOLLOWER, follower_noun()), (EditSubject.OWNER, EditSubject.OWNER))
         for action, verb in verbs.items()
         if counts[kind, action]
     ]

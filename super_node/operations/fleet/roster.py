@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from super_node.ledger.enrollment.edits import Edit
+from super_node.ledger.enrollment.edit_record import Edit
 from super_node.runtime.asking import Asker, ClusterError, Paged, ask_pages
 from super_node.runtime.wording import worded
 

@@ -22,7 +22,8 @@ from super_node.checks.jsonpath import compile_path
 from super_node.clients.accounts import email_warning, verify
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.owner_commands import parse_account, parse_email, parse_payee_field
+from super_node.ledger.enrollment.account_syntax import parse_account, parse_email
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_parser import parse_check
@@ -361,7 +362,7 @@ class _RowReader:
                 raise ValueError(_NOT_TEXT)
             if cell and not row.cells.get("owner") and not row.cells.get("owner id"):
                 raise ValueError("belongs to an owner: enter the row's owner, or clear this cell")
-            entry.fields[column] = parse_payee_field(PAYEE_COLUMNS[column], as_bytes(decode(column, cell)))
+            entry.fields[column] = OwnerField(PAYEE_COLUMNS[column]).parse(as_bytes(decode(column, cell)))
         except (RefusedError, ValueError) as error:
             entry.ignored += (column,)
             kept = "postal address" if column in ADDRESS_COLUMNS else column

@@ -7,11 +7,13 @@ import hashlib
 import msgspec
 
 from super_node.ledger.money.approval import fingerprint_of
+from super_node.ledger.money.book_replies import BookedPayout
+from super_node.operations.payouts import recompute
+from super_node.operations.payouts.old_books import read_payout_state
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.pay import recompute, safe
-from super_node.pay.books import PayoutState, read_payout_state
-from super_node.pay.settlement import Settlement
+from super_node.operations.payouts.settlement import Settlement
+from super_node.pay import safe
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import worded
@@ -37,7 +39,7 @@ def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, to
     return f"nobody else has seen the latest change yet, so {after.next_approver} must approve too"
 
 
-def approve_token(cluster: Asker, books: PayoutState, token: str) -> None:
+def approve_token(cluster: Asker, books: BookedPayout, token: str) -> None:
     """Record that the user has seen this token, if the payout requires approval. Raises ClusterError."""
     if books.approval and books.approval.is_required:
         cluster.ask("MONEY", "TOKEN", books.opened.payout, token)
@@ -67,7 +69,7 @@ def check_amounts(cluster: Asker, payout: PeriodPayout, progress: Progress) -> N
         )
 
 
-def require_approval(books: PayoutState) -> None:
+def require_approval(books: BookedPayout) -> None:
     """Raise PaymentFileError if the payout needs an approval that it does not have."""
     if not books.lacks_approval:
         return

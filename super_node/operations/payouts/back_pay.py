@@ -8,12 +8,14 @@ from msgspec.structs import replace
 
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.payments import BackPay
-from super_node.pay.books import PeriodPlan, read_period_plan
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.money.plan_replies import PeriodPlan
+from super_node.operations.payouts.lookups import list_periods
+from super_node.operations.payouts.old_books import read_period_plan
+from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import charged, payee_of
 from super_node.pay.money import display, to_money
 from super_node.pay.plan import Plan
-from super_node.pay.reading import Period, list_periods
-from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress
 from super_node.runtime.wording import worded
@@ -28,7 +30,7 @@ def _running_plan(cluster: Asker) -> PeriodPlan | None:
 
 def waiting_back_pay(cluster: Asker, progress: Progress, owner: str = "") -> dict[str, str]:
     """Return the back pay that a payout of what is owed can pay to one owner or to all, by currency."""
-    settlement = Settlement(cluster, Period.unknown("", None), progress)
+    settlement = Settlement(cluster, ListedPeriod.unknown("", None), progress)
     try:
         payouts = settlement.earlier_payouts() if _running_plan(cluster) else []
         currencies = sorted({totals.currency for _, totals in payouts})
@@ -50,7 +52,7 @@ def back_pay_as_owed(
     """Return the back pay of these owners, or else of all, for a payout of what is owed, with warnings.
 
     Unless it is requested, back pay in the running plan's currency is left to the next period's pool."""
-    settlement = Settlement(cluster, Period.unknown("", None))
+    settlement = Settlement(cluster, ListedPeriod.unknown("", None))
     try:
         running = _running_plan(cluster)
         due = settlement.back_pay(plan, settlement.earlier_payouts()) if running else []

@@ -14,7 +14,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.database.xlsx import XLSX, Cell, to_xlsx
-from super_node.ledger.money.journal import DUE
+from super_node.ledger.money.book_replies import BookedPayout, ListedTransaction
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.operations.books import Totals, amount_columns
 from super_node.operations.payouts import approvals, money_list
 from super_node.operations.payouts.exports import (
@@ -24,6 +25,8 @@ from super_node.operations.payouts.exports import (
     recorded_details,
     setting_keys,
 )
+from super_node.operations.payouts.lookups import list_payouts, totals_of
+from super_node.operations.payouts.old_books import read_payout_state
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
@@ -34,8 +37,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import total
 from super_node.operations.payouts.runs import ChangedError
 from super_node.operations.payouts.statements import Statements
-from super_node.pay.books import PayoutState, Transaction, read_payout_state
-from super_node.pay.reading import list_payouts, totals_of
+from super_node.pay.period_text import period_span
 from super_node.pay.statement import ANONYMOUS_FILE
 from super_node.pay.transfers import PayerError, Transfer
 from super_node.runtime.asking import Asker
@@ -58,7 +60,7 @@ def file_name(payout: PeriodPayout, ending: str) -> str:
     return f"payout-{re.sub('[^A-Za-z0-9]+', '-', payout.name).strip('-')}-{ending}"
 
 
-def latest_export(books: PayoutState | None, form: str) -> Transaction | None:
+def latest_export(books: BookedPayout | None, form: str) -> ListedTransaction | None:
     """Return a payout's latest export in a format."""
     exports = reversed(books.exports) if books else ()
     return next((each for each in exports if each.file and each.file.format == form), None)
@@ -70,18 +72,20 @@ class PlannedFile(NamedTuple):
     format: str
     payments: int
     total: str
-    export: Transaction | None
+    export: ListedTransaction | None
 
 
 def planned_files(payout: PeriodPayout) -> list[PlannedFile]:
     """Return how a payout's payments are sent."""
     exports = {form: latest_export(payout.books, form) for form in (*FORMATS, "")}
     amounts: dict[str, list[str]] = {form: [] for form in exports}
-    for each in (each for each in payout.payments if each.file or each.recipient or each.state == DUE):
+    for each in (
+        each for each in payout.payments if each.file or each.recipient or each.state == PaymentState.DUE
+    ):
         form = _format_for(Transfer(each.owner, "", each.account, each.amount), each.currency)
         if each.file is None and exports[form]:  # the file was made without it
             form = ""
-        if form or each.state == DUE:
+        if form or each.state == PaymentState.DUE:
             amounts[form].append(each.amount)
     return [PlannedFile(form, len(its), total(its), exports[form]) for form, its in amounts.items() if its]
 
@@ -169,7 +173,7 @@ def list_notes(kind: str, payout: PeriodPayout) -> list[tuple[str, Cell]]:
     return [
         (kind, payout.name),
         ("state", payout.run.note),
-        ("period", payout.period.span() if payout.period.name else "none"),
+        ("period", period_span(payout.period) if payout.period.name else "none"),
         *msgspec.structs.asdict(payout.result.totals).items(),
     ]
 

@@ -15,10 +15,20 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger import lineage
-from super_node.ledger.money.book_commands import Recipient
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, EXPORTED, PAID, RETURNED, SETTLE, PaymentFile
+from super_node.ledger.money.book_replies import (
+    BookedPayout,
+    ListedBalance,
+    ListedPayment,
+    ListedTransaction,
+    Recipient,
+)
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, PaymentFile
+from super_node.ledger.money.journal_kinds import JournalAction
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.operations.payouts import approvals, money_list, payment_files
 from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.lookups import read_owners
+from super_node.operations.payouts.old_books import read_balances, read_exported
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
@@ -28,8 +38,6 @@ from super_node.operations.payouts.payment_files import (
 )
 from super_node.operations.payouts.period_payout import PeriodPayout, with_books
 from super_node.pay import safe, sepa
-from super_node.pay.books import Balance, PaymentState, PayoutState, Transaction, read_balances, read_exported
-from super_node.pay.reading import read_owners
 from super_node.pay.transfers import Order, Transfer
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
@@ -117,8 +125,8 @@ def _earlier_files(
     payout: PeriodPayout,
     request: FileRequest,
     order: Order,
-    latest: dict[str, Transaction],
-    repeated: dict[str, Transaction],
+    latest: dict[str, ListedTransaction],
+    repeated: dict[str, ListedTransaction],
 ) -> Iterator[str]:
     """Warn of the formats that were exported before. Both tables are by format."""
     for name, each in (latest | repeated).items():
@@ -150,14 +158,16 @@ def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Or
     return latest.issue if is_retry else latest.issue + 1
 
 
-def _left_out(payment: PaymentState) -> LeftOut:
+def _left_out(payment: ListedPayment) -> LeftOut:
     why = f"it is {payment.state}"
-    if payment.state == RETURNED:
+    if payment.state == PaymentState.RETURNED:
         why += worded("; `payout NAME --owed` pays it", page=", and owed again")
     return LeftOut(payment.owner, payment.amount, why)
 
 
-def overdrawn(balances: Iterable[Balance], payout: PeriodPayout, owners: Container[str]) -> Iterator[Concern]:
+def overdrawn(
+    balances: Iterable[ListedBalance], payout: PeriodPayout, owners: Container[str]
+) -> Iterator[Concern]:
     """Warn of owners who are no longer owed their payment, as after a deduction or a confirmed earlier
     transfer."""
     in_currency = (each for each in balances if each.currency == payout.plan.currency)
@@ -174,13 +184,14 @@ def overdrawn(balances: Iterable[Balance], payout: PeriodPayout, owners: Contain
         yield warning(Code.OVERDRAWN, text, (each.owner for each in payments))
 
 
-def _check_reissue(file: str, reissued: Sequence[PaymentState]) -> None:
+def _check_reissue(file: str, reissued: Sequence[ListedPayment]) -> None:
     """A new file must not have a replaced account, and without that payment, --paid would mark what was never
     sent."""
     replaced = [
         f"{owner_label(each.owner)} ({each.id})"
         for each in reissued
-        if each.recipient is None and (each.state == EXPORTED or each.action == SETTLE)
+        if each.recipient is None
+        and (each.state == PaymentState.EXPORTED or each.action == JournalAction.SETTLE)
     ]
     if replaced:
         raise PaymentFileError(
@@ -200,8 +211,8 @@ def _check_reissue(file: str, reissued: Sequence[PaymentState]) -> None:
 
 
 def _to_repeat(
-    payout: PeriodPayout, request: FileRequest, order: Order, latest: Transaction
-) -> Transaction | None:
+    payout: PeriodPayout, request: FileRequest, order: Order, latest: ListedTransaction
+) -> ListedTransaction | None:
     """Return the export that the request asks for again; None if it asks for a new file in this format."""
     assert payout.books is not None and latest.file is not None
     wanted = _file(request, order, latest.file.format)
@@ -219,7 +230,7 @@ def _to_repeat(
     if wanted.name == latest.file.name and wanted.settings in used_settings:
         return latest  # these settings are its own, or the outdated ones that it has corrected
     payments = (each for each in payout.payments if _is_in(wanted.format, each))
-    if all(each.state == PAID and each.action != SETTLE for each in payments):
+    if all(each.state == PaymentState.PAID and each.action != JournalAction.SETTLE for each in payments):
         return latest  # each transfer is confirmed, so the file can only be a copy for the archive
     return None if _has_other_payer(order, wanted.format, recorded_details(latest)) else latest
 
@@ -237,7 +248,7 @@ def _has_other_payer(order: Order, form: str, recorded: PayoutSettings | None) -
     return any(getattr(settings, key) != getattr(recorded, key) for key in setting_keys(form))
 
 
-def recorded_details(export: Transaction) -> PayoutSettings | None:
+def recorded_details(export: ListedTransaction) -> PayoutSettings | None:
     """Return the settings that an export was made with, if they are valid."""
     try:
         return msgspec.json.decode(export.file.settings, type=PayoutSettings) if export.file else None
@@ -245,11 +256,11 @@ def recorded_details(export: Transaction) -> PayoutSettings | None:
         return None
 
 
-def _is_in(form: str, payment: PaymentState) -> bool:
+def _is_in(form: str, payment: ListedPayment) -> bool:
     return payment.file is not None and bool(FORMATS[form].ACCOUNT.fullmatch(payment.account))
 
 
-def _transfers(payments: Iterable[PaymentState]) -> list[Transfer]:
+def _transfers(payments: Iterable[ListedPayment]) -> list[Transfer]:
     """Return those of the payments that a new file may have."""
     return [
         Transfer(it.owner, to.name, to.account, it.amount, to.address)
@@ -269,7 +280,7 @@ def _file(request: FileRequest, order: Order, form: str) -> PaymentFile:
     return PaymentFile(form, name, order.execute_on.isoformat(), msgspec.json.encode(settings).decode())
 
 
-def _as_recorded(cluster: Asker, order: Order, export: Transaction) -> tuple[Order, Sequence[Transfer]]:
+def _as_recorded(cluster: Asker, order: Order, export: ListedTransaction) -> tuple[Order, Sequence[Transfer]]:
     assert export.file is not None
     try:
         settings = msgspec.json.decode(export.file.settings, type=PayoutSettings)
@@ -286,7 +297,7 @@ def _as_recorded(cluster: Asker, order: Order, export: Transaction) -> tuple[Ord
 
 
 def _repeat_warnings(
-    payout: PeriodPayout, file: PaymentFile, earlier: Transaction, *, is_same: bool
+    payout: PeriodPayout, file: PaymentFile, earlier: ListedTransaction, *, is_same: bool
 ) -> Iterator[str]:
     assert earlier.file is not None
     first = f"the export that {earlier.user} made on {moment_label(earlier.at)} ({earlier.file.name})"
@@ -299,8 +310,9 @@ def _repeat_warnings(
         yield f"{file.name} keeps the payer's details of that export" + worded(
             ": --reissue takes those of the settings", page=""
         )
+    settled = (PaymentState.PAID, PaymentState.RETURNED)
     changed = [
-        f"{owner_label(each.owner)} ({each.state if each.state in (PAID, RETURNED) else 'account replaced'})"
+        f"{owner_label(each.owner)} ({each.state if each.state in settled else 'account replaced'})"
         for each in payout.payments
         if _is_in(file.format, each) and each.recipient is None
     ]
@@ -334,7 +346,7 @@ def _draft_as_0_9(
             "wrote it. If it was never uploaded, undo the payout and make it again"
         )
         files.risks.append(warning(Code.REPLACED_ACCOUNT, text, replaced))
-    if returned := [each.owner for each in payout.payments if each.state == RETURNED]:
+    if returned := [each.owner for each in payout.payments if each.state == PaymentState.RETURNED]:
         text = f"do not upload a file with these returned payments: {money_list.some(returned, owner_label)}"
         files.risks.append(warning(Code.IMPORTED, text, returned))
     known = [
@@ -385,7 +397,7 @@ def record_files(
 
 def _export(
     cluster: Asker,
-    books: PayoutState,
+    books: BookedPayout,
     done: int,
     file: PaymentFile,
     draft: Draft,

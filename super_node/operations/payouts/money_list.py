@@ -13,9 +13,9 @@ from super_node.database.xlsx import Cell
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.payments import UNOWNED, Payment
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.pay.compute import Result
 from super_node.pay.plan import Plan, thresholds
-from super_node.pay.reading import Period
 from super_node.runtime.wording import worded
 
 HEAD = (
@@ -37,7 +37,7 @@ _MOST_NAMED = 20  # in one warning
 
 def rows(
     name: str,
-    period: Period,
+    period: ListedPeriod,
     result: Result,
     serial: int,
     states: Mapping[str, str],
@@ -79,7 +79,7 @@ def note_of(payment: Payment) -> str:
     return ", ".join(filter(None, (held, "account changed" if payment.account_changed_at else "")))
 
 
-def for_programs(period: Period, plan: Plan, result: Result) -> dict[str, Any]:
+def for_programs(period: ListedPeriod, plan: Plan, result: Result) -> dict[str, Any]:
     """Return the fields that --period adds to --json."""
     asdict, steps = msgspec.structs.asdict, thresholds(plan)
     return {

@@ -5,32 +5,25 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import NamedTuple
 
+from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.points.payout_replies import PayoutDescription, WaitingClaim
+from super_node.operations.payouts.lookups import list_payouts, list_periods
+from super_node.operations.payouts.old_books import read_balances, read_payments, read_payout_state
 from super_node.operations.payouts.review import next_step
 from super_node.operations.payouts.runs import all_claims, decode_reply
-from super_node.pay.books import Balance, PaymentState, read_balances, read_payments, read_payout_state
-from super_node.pay.reading import Payout, Period, list_payouts, list_periods
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
-
-
-class WaitingClaim(NamedTuple):
-    """An own claim that is not marked as paid. owner: the follower's owner at the time of the claim."""
-
-    follower: str
-    owner: str | None
-    id: str
-    points: int
-    at: int
 
 
 class Overview(NamedTuple):
     """Payouts and periods are newest first, and claims oldest first."""
 
-    payouts: list[Payout]
-    unpaid_periods: list[Period]
+    payouts: list[PayoutDescription]
+    unpaid_periods: list[ListedPeriod]
     own_claims: list[WaitingClaim]
-    left_due: list[PaymentState]  # payments that are not paid although their payout is marked as paid
-    owed: list[Balance]
+    left_due: list[ListedPayment]  # payments that are not paid although their payout is marked as paid
+    owed: list[ListedBalance]
 
 
 def read_overview(cluster: Asker, progress: Progress = quiet) -> Overview:
@@ -46,7 +39,7 @@ def read_overview(cluster: Asker, progress: Progress = quiet) -> Overview:
     )
 
 
-def open_steps(cluster: Asker, payouts: list[Payout]) -> dict[str, str]:
+def open_steps(cluster: Asker, payouts: list[PayoutDescription]) -> dict[str, str]:
     """Return the next_step of each unpaid payout that has payments, if the user may read the books."""
     steps = {}
     with suppress(NoPermissionError):
@@ -62,7 +55,9 @@ def mark_claim_paid(cluster: Asker, follower: str, claim_id: str) -> int:
     return decode_reply(cluster.ask("REWARD", "SETTLE", follower, claim_id), int, "SETTLE")
 
 
-def _open_money(cluster: Asker, payouts: list[Payout]) -> tuple[list[PaymentState], list[Balance]]:
+def _open_money(
+    cluster: Asker, payouts: list[PayoutDescription]
+) -> tuple[list[ListedPayment], list[ListedBalance]]:
     paid = {each.name for each in payouts if each.paid_at}
     try:
         return [each for each in read_payments(cluster, "OPEN") if each.payout in paid], read_balances(
@@ -72,7 +67,7 @@ def _open_money(cluster: Asker, payouts: list[Payout]) -> tuple[list[PaymentStat
         return [], []
 
 
-def _unpaid_periods(cluster: Asker) -> list[Period]:
+def _unpaid_periods(cluster: Asker) -> list[ListedPeriod]:
     try:
         return [each for each in list_periods(cluster) if each.payout is None]
     except OldRulesError:

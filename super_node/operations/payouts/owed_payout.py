@@ -6,26 +6,29 @@ from collections.abc import Collection
 
 import msgspec
 
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.journal import decimals_of, exact, is_zero, rounded_down
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.books import choose_currency, owner_id
 from super_node.operations.payouts import money_list, payment_files, runs
 from super_node.operations.payouts.back_pay import back_pay_as_owed
 from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.lookups import find_payout, frozen_plan, list_periods, read_owners
+from super_node.operations.payouts.old_books import read_balances
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
 from super_node.operations.payouts.period_payout import PeriodPayout, record_result, with_books
-from super_node.pay.books import read_balances
+from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import Payee, Result, compute, payee_of
 from super_node.pay.money import display, to_money
 from super_node.pay.plan import Plan
-from super_node.pay.reading import Owner, Payout, Period, find_payout, frozen_plan, list_periods, read_owners
 from super_node.pay.record import sha256_of
-from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
 from super_node.settings import PayoutSettings
 
-_NO_PERIOD = Period.unknown("", None)
+_NO_PERIOD = ListedPeriod.unknown("", None)
 
 
 def pay_owed(
@@ -78,7 +81,7 @@ def pay_owed(
     )
 
 
-def _existing(cluster: Asker, name: str, *, mark_paid: bool) -> Payout | None:
+def _existing(cluster: Asker, name: str, *, mark_paid: bool) -> PayoutDescription | None:
     """Return the payout with this name. Raises ClusterError if it cannot be used."""
     known = find_payout(cluster, name)
     if mark_paid:
@@ -139,7 +142,7 @@ def _payments(
     since = next((each.begins_at for each in list_periods(cluster) if each.payout), 0)  # as in that payout
     owners, payees, stuck = {each.id: each for each in read_owners(cluster)}, {}, {}
     for payee, units in owed.items():
-        owner = owners.get(payee) or Owner(payee, payee, "", None)
+        owner = owners.get(payee) or ListedOwner(id=payee, name=payee)
         amount, debt = to_money(max(units, 0), plan.decimals), to_money(max(-units, 0), plan.decimals)
         if owner.account or payee in with_back_pay:
             changed_at = owner.account_changed_at if (owner.account_changed_at or 0) >= since else None

@@ -11,7 +11,7 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.clients import accounts
-from super_node.ledger.enrollment.owner_commands import OTHER
+from super_node.ledger.enrollment.account_syntax import OTHER
 from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.plan import Plan

@@ -7,28 +7,27 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.ledger.money.journal import DUE, OPEN_STATES, is_zero
+from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
+from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.money.payments import ROWS_A_PAGE, Page
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.points.payout_replies import ClaimedPoints, PayoutDescription
+from super_node.ledger_client.reward import decode_payout
 from super_node.operations.payouts import payment_files, runs
 from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.lookups import find_payout, frozen_plan, list_payouts, list_periods
+from super_node.operations.payouts.old_books import finish_booking, read_payments, read_payout_state
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
 from super_node.operations.payouts.periods import find_period
-from super_node.operations.payouts.runs import Claim, Run
+from super_node.operations.payouts.runs import Run
+from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.plans import choose_plan, effective_variables
 from super_node.pay import record
-from super_node.pay.books import PaymentState, PayoutState, finish_booking, read_payments, read_payout_state
 from super_node.pay.compute import PlanError, Result
+from super_node.pay.period_text import local_time
 from super_node.pay.plan import Plan, in_words
-from super_node.pay.reading import (
-    Payout,
-    Period,
-    as_payout,
-    find_payout,
-    frozen_plan,
-    list_payouts,
-    list_periods,
-)
-from super_node.pay.settlement import Settlement
+from super_node.pay.record import PeriodInfo
 from super_node.pay.variables import NO_VARIABLES, PlanVariables
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
@@ -43,15 +42,15 @@ class PeriodPayout(NamedTuple):
 
     name: str
     run: Run
-    period: Period
+    period: ListedPeriod
     plan: Plan
     result: Result
     noted: list[Concern]  # what only this run can know; `concerns` returns the whole list
     unit: str = ""
-    recorded: Payout | None = None  # None for a dry run
+    recorded: PayoutDescription | None = None  # None for a dry run
     is_checked: bool = False
-    books: PayoutState | None = None  # None for a dry run, or while the cluster has no books
-    payments: list[PaymentState] = []  # noqa: RUF012  # never changed
+    books: BookedPayout | None = None  # None for a dry run, or while the cluster has no books
+    payments: list[ListedPayment] = []  # noqa: RUF012  # never changed
 
     @property
     def serial(self) -> int:
@@ -66,8 +65,8 @@ class PeriodPayout(NamedTuple):
     @property
     def states(self) -> dict[str, str]:
         """The payments' states by owner. It is empty until any of them has left the state due."""
-        states = {each.owner: each.state for each in self.payments}
-        return states if set(states.values()) - {DUE} else {}
+        states: dict[str, str] = {each.owner: each.state for each in self.payments}
+        return states if set(states.values()) - {PaymentState.DUE} else {}
 
     @property
     def holders(self) -> dict[str, str]:
@@ -150,7 +149,7 @@ def pay_period(
     return with_books(cluster, PeriodPayout(name, run, period, plan, result, noted, "", payout, is_checked))
 
 
-def _finished(run: Run, result: Result, known: Payout | None, plan_note: str) -> Run:
+def _finished(run: Run, result: Result, known: PayoutDescription | None, plan_note: str) -> Run:
     note = run.note
     if run.state == "continued":
         note += runs.PAY_ONCE
@@ -177,7 +176,7 @@ def _begin(
     plan: Plan,
     variables: PlanVariables,
     reviewed: str | None,
-) -> tuple[Payout, Run, _Computed]:
+) -> tuple[PayoutDescription, Run, _Computed]:
     """Begin a payout. Compute it first, so that a faulty plan or a missing permission claims nothing."""
     first = _Computed(_inputs(cluster, name), plan, settlement.compute(plan))
     runs.check_reviewed(first.result, reviewed)
@@ -192,11 +191,11 @@ def _begin(
 def _complete(
     cluster: Asker,
     settlement: Settlement,
-    payout: Payout,
+    payout: PayoutDescription,
     first: _Computed | None,
     reviewed: str | None,
     progress: Progress,
-) -> tuple[Payout, Result | None]:
+) -> tuple[PayoutDescription, Result | None]:
     """Return the complete payout, and its result unless another run has recorded another one."""
     name, plan = payout.name, frozen_plan(payout)
     claims = dict(runs.all_claims(cluster, "PAYOUT", name, progress=progress))
@@ -207,7 +206,7 @@ def _complete(
         else settlement.compute(plan)
     )
     runs.check_reviewed(result, reviewed)
-    sha256 = record.sha256_of(record.encode(name, settlement.period.info, plan, result))
+    sha256 = record.sha256_of(record.encode(name, PeriodInfo.of(settlement.period), plan, result))
     payout = record_result(cluster, name, sha256, result, progress)
     return payout, result if payout.sha256 == sha256 else None
 
@@ -249,7 +248,7 @@ def _preview(
     pool: str | None,
     variables: PlanVariables,
     files: FileRequest,
-    known: Payout | None,
+    known: PayoutDescription | None,
 ) -> PeriodPayout:
     """A period that has a payout cannot be paid again, so its dry run shows what the settings' plan would
     do."""
@@ -267,12 +266,12 @@ def _preview(
 
 
 def _payable_period(
-    cluster: Asker, name: str, typed: str | None, known: Payout | None, progress: Progress
-) -> Period:
+    cluster: Asker, name: str, typed: str | None, known: PayoutDescription | None, progress: Progress
+) -> ListedPeriod:
     """Return the period, unless it is still running, or it or the name belongs to another payout."""
     if known and known.paid_at and not known.sha256 and not typed:
         # Restored from its list, perhaps into a backup that does not have the period.
-        unknown = Period.unknown(known.period, known.name)
+        unknown = ListedPeriod.unknown(known.period, known.name)
         return next((each for each in list_periods(cluster) if each.name == known.period), unknown)
     period = find_period(cluster, typed or (known.period if known else ""), progress)
     if known and known.undone is not None:
@@ -287,13 +286,13 @@ def _payable_period(
         )
     if period.state == "running" and not known:
         raise ClusterError(
-            f"period {period.name} runs until {period.local(period.until)} ({period.zone}): "
+            f"period {period.name} runs until {local_time(period, period.until)} ({period.zone}): "
             + worded("pay it then, or add --dry-run to preview the amounts so far", page="pay it then")
         )
     return period
 
 
-def _wrong_length(unit: str, pool: str | None, period: Period, plan: Plan) -> list[str]:
+def _wrong_length(unit: str, pool: str | None, period: ListedPeriod, plan: Plan) -> list[str]:
     """Return the problem if, for example, a day would be paid with a month's pool or rate."""
     has_rate_by_time = plan.rate is not None and plan.basis == "time"
     if period.kind == unit or not (has_rate_by_time or plan.budgets or (plan.pool and pool is None)):
@@ -308,7 +307,7 @@ def _wrong_length(unit: str, pool: str | None, period: Period, plan: Plan) -> li
     return [problem]
 
 
-def _dry_run(period: Period) -> Run:
+def _dry_run(period: ListedPeriod) -> Run:
     note = runs.DRY_RUN.note
     if period.state == "running":
         note += "; the period so far"
@@ -322,7 +321,7 @@ def _refuse_other_plan(
     settings: PayoutSettings,
     pool: str | None,
     variables: PlanVariables,
-    payout: Payout,
+    payout: PayoutDescription,
 ) -> None:
     """Raise PlanError if --pool or a variable contradicts the plan that the payout has frozen."""
     planned, frozen = settlement.period_plan, frozen_plan(payout)
@@ -350,13 +349,17 @@ def _plan_note(
     return "" if is_same else ". The plan is that of the first run, not the one given now"
 
 
-def record_result(cluster: Asker, name: str, sha256: str, result: Result, progress: Progress) -> Payout:
+def record_result(
+    cluster: Asker, name: str, sha256: str, result: Result, progress: Progress
+) -> PayoutDescription:
     """Store the amounts in the ledger, have it book them, and return the complete payout."""
     pages = list(_pages(result))
     for number, page in enumerate(pages):
         cluster.ask("PERIOD", "RECORD", name, sha256, str(number), _json(page))
         progress("recording the amounts", number + 1, len(pages))
-    payout = as_payout(cluster.ask("PERIOD", "COMMIT", name, sha256, str(len(pages)), _json(result.totals)))
+    payout = decode_payout(
+        cluster.ask("PERIOD", "COMMIT", name, sha256, str(len(pages)), _json(result.totals))
+    )
     finish_booking(cluster, progress)
     return payout
 
@@ -372,7 +375,7 @@ def _json(value: msgspec.Struct) -> str:
     return msgspec.json.encode(value).decode()
 
 
-def _claims(result: Result) -> list[Claim]:
+def _claims(result: Result) -> list[ClaimedPoints]:
     points: dict[str, int] = {}
     for line in result.lines:
         points[line.follower] = points.get(line.follower, 0) + line.payable_points

@@ -10,9 +10,10 @@ from typing import Any
 
 from super_node.ledger.measurement.uptime import Totals
 from super_node.ledger.money.payments import Share
-from super_node.pay.books import read_period_plan
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.operations.payouts.lookups import find_payout, frozen_plan, list_periods, read_shares
+from super_node.operations.payouts.old_books import read_period_plan
 from super_node.pay.plan import thresholds
-from super_node.pay.reading import Period, find_payout, frozen_plan, list_periods, read_shares
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.settings import PayoutSettings
@@ -32,7 +33,7 @@ def period_name(typed: str) -> str:
     return f"{year}-{week.upper()}{number:0>2}" + (f"-{day:0>2}" if day else "") + repeat
 
 
-def find_period(cluster: Asker, typed: str, progress: Progress = quiet) -> Period:
+def find_period(cluster: Asker, typed: str, progress: Progress = quiet) -> ListedPeriod:
     """Return the period with this name, or the running one for `current`. Wait for a period that has ended
     and is not closed yet."""
     name, deadline = period_name(typed), time.monotonic() + CLOSING_WAIT_S
@@ -58,7 +59,7 @@ def find_period(cluster: Asker, typed: str, progress: Progress = quiet) -> Perio
 
 def report_period(
     cluster: Asker, settings: PayoutSettings, typed: str, progress: Progress = quiet
-) -> tuple[Period, list[dict[str, Any]]]:
+) -> tuple[ListedPeriod, list[dict[str, Any]]]:
     """Return the period, and the fields of REPORT_HEAD for each follower."""
     period = find_period(cluster, typed, progress)
     by_follower: dict[str, list[Share]] = {}

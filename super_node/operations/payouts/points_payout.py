@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from super_node.ledger.points.payout_replies import ClaimedPoints
 from super_node.operations.payouts import runs
-from super_node.operations.payouts.runs import Claim, Run, sum_in_words
-from super_node.pay.reading import find_payout
+from super_node.operations.payouts.lookups import find_payout
+from super_node.operations.payouts.runs import Run, sum_in_words
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 
@@ -16,7 +17,7 @@ def pay_points(
 
     least: skip the followers with fewer points. members: include the cluster's own nodes."""
     first, run = runs.start(cluster, "REWARD", "START", name, *_selection(least, members))
-    claims: list[Claim] = []
+    claims: list[ClaimedPoints] = []
     before = 0
     for begin, batch in runs.claim_batches(cluster, "PAYOUT", name, progress=progress):
         claims += batch

@@ -9,22 +9,16 @@ from typing import NamedTuple
 
 import msgspec
 
+from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts import runs
+from super_node.operations.payouts.lookups import find_payout, frozen_plan, list_periods, read_page, totals_of
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, noted_by, pay_period
+from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.work import payout_step
-from super_node.pay.books import PayoutState
-from super_node.pay.reading import (
-    Payout,
-    Period,
-    find_payout,
-    frozen_plan,
-    list_periods,
-    read_page,
-    totals_of,
-)
-from super_node.pay.settlement import Settlement
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import worded
@@ -43,7 +37,11 @@ def owed_name(cluster: Asker) -> str:
 
 
 def preview_period(
-    cluster: Asker, settings: PayoutSettings, period: Period, pool: str | None, progress: Progress = quiet
+    cluster: Asker,
+    settings: PayoutSettings,
+    period: ListedPeriod,
+    pool: str | None,
+    progress: Progress = quiet,
 ) -> PeriodPayout:
     """Return what a new payout of the period would pay, or its interrupted payout once that is finished.
 
@@ -56,13 +54,13 @@ def preview_period(
     return pay_period(cluster, settings, name, period.name, pool=pool, dry_run=True, progress=progress)
 
 
-def is_in_force(payout: Payout) -> bool:
+def is_in_force(payout: PayoutDescription) -> bool:
     """Return whether this is a complete payout of money that is not undone."""
     return payout.totals is not None and payout.undone is None
 
 
 def read_payout(
-    cluster: Asker, settings: PayoutSettings, known: Payout, progress: Progress = quiet
+    cluster: Asker, settings: PayoutSettings, known: PayoutDescription, progress: Progress = quiet
 ) -> PeriodPayout:
     """Return a payout that is in force, with its payments."""
     if not is_in_force(known):
@@ -78,7 +76,7 @@ class Earlier(NamedTuple):
     earned: dict[str, str]
 
 
-def read_earlier(cluster: Asker, period: Period, currency: str) -> Earlier | None:
+def read_earlier(cluster: Asker, period: ListedPeriod, currency: str) -> Earlier | None:
     """Return the earnings of the latest earlier period that was paid in this currency."""
     for each in list_periods(cluster):
         payout = find_payout(cluster, each.payout) if each.payout and each.until <= period.begins_at else None
@@ -102,7 +100,7 @@ def difference(before: str, after: str) -> str:
     return as_decimal(exact(after) - exact(before), decimals_of(after))
 
 
-def next_step(payout: Payout, books: PayoutState | None) -> str:
+def next_step(payout: PayoutDescription, books: BookedPayout | None) -> str:
     """Return what a payout of money waits for: finish, finish undo, approve, export or confirm; else ""."""
     if not is_in_force(payout):
         return {"broken off": "finish", "half undone": "finish undo"}.get(payout.state, "")
@@ -111,7 +109,7 @@ def next_step(payout: Payout, books: PayoutState | None) -> str:
     return payout_step(books.states, books.lacks_approval) or ""
 
 
-def version_of(books: PayoutState | None) -> str:
+def version_of(books: BookedPayout | None) -> str:
     """Return a hash that changes with a payout's accounts, its exports and the states of its payments."""
     seen = books and (books.fingerprint, books.states, len(books.exports))
     return hashlib.sha256(msgspec.json.encode(seen)).hexdigest()

@@ -10,20 +10,24 @@ from typing import NamedTuple, TypeVar
 
 import msgspec
 
-from super_node.ledger.enrollment.owner_commands import OTHER
-from super_node.ledger.money.journal import CANCELLED, DUE, EXPORTED
+from super_node.ledger.enrollment.account_syntax import OTHER
+from super_node.ledger.money.book_replies import BookedPayout
+from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger.points.payout_replies import ClaimedPoints, PayoutDescription
+from super_node.ledger_client import LedgerClient
+from super_node.ledger_client.reward import decode_payout
+from super_node.operations.payouts.lookups import find_payout, list_payouts, totals_of
 from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.old_books import finish_booking, read_payments, read_payout_state
 from super_node.operations.payouts.periods import period_name
-from super_node.pay.books import PayoutState, finish_booking, read_payments, read_payout_state
 from super_node.pay.compute import Result
 from super_node.pay.money import display
-from super_node.pay.reading import Payout, as_payout, find_payout, list_payouts, totals_of
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted, utc_minute
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import moment_label, owner_label, worded
 
-Claim = tuple[str, int]  # follower, points
+# follower, points
 _Decoded = TypeVar("_Decoded")
 
 PAY_ONCE = ". If the other run prints this list too, pay it once"
@@ -35,7 +39,7 @@ class Run(NamedTuple):
     state: str  # new, continued, complete, paid, undone or dry run
     since_ms: int | None  # when the payout entered this state
     note: str  # the state for people
-    claims: Sequence[Claim] = ()
+    claims: Sequence[ClaimedPoints] = ()
     claimed_before: int = 0  # how many of the claims, the first ones, were made before this run
     to_pay: bool = False
     repeated: bool = False  # another run may have returned this list, so somebody could pay it twice
@@ -62,17 +66,17 @@ def check_reviewed(result: Result, reviewed: str | None) -> None:
         raise ChangedError("the amounts or accounts have changed since your review: check them again")
 
 
-def start(cluster: Asker, *command: str) -> tuple[Payout, Run]:
+def start(cluster: Asker, *command: str) -> tuple[PayoutDescription, Run]:
     """Send REWARD START, PERIOD START or MONEY OWED, which begins a payout unless its name exists."""
     token = secrets.token_hex(8)
-    payout = as_payout(cluster.ask(*command, token))
+    payout = decode_payout(cluster.ask(*command, token))
     run = standing(payout)
     if run.state == "continued" and payout.run == token:
         run = Run("new", run.since_ms, f"new, claimed {utc_minute(run.since_ms)}")
     return payout, run
 
 
-def standing(payout: Payout) -> Run:
+def standing(payout: PayoutDescription) -> Run:
     """Return the state in which a run finds an existing payout."""
     if payout.state == "paid":
         state, since_ms, note = "paid", payout.paid_at, "paid since {}, nothing taken now"
@@ -91,7 +95,7 @@ def undo(cluster: Asker, name: str, period: str | None = None, progress: Progres
     claims = all_claims(cluster, "UNDO", name, progress=progress)
     if known and known.pays_money:
         finish_booking(cluster, progress)
-    since_ms = list_payouts(cluster, name)[0].undone_at
+    since_ms = LedgerClient(cluster).reward.payouts(name)[0].undone_at
     if known and known.state == "undone":
         note = f"undone since {utc_minute(since_ms)}, nothing given back now"
         return Run("undone", since_ms, note, claims, repeated=True)
@@ -105,7 +109,7 @@ def undo(cluster: Asker, name: str, period: str | None = None, progress: Progres
     return Run("undone", since_ms, ", ".join(["undone", *done]), claims)
 
 
-def undone_payouts(cluster: Asker, period: str, name: str) -> list[Payout]:
+def undone_payouts(cluster: Asker, period: str, name: str) -> list[PayoutDescription]:
     """Return the undone payouts that the payout with this name replaces. period: "" for a payout of what is
     owed, which replaces those since the latest payout in force."""
     payouts = [each for each in list_payouts(cluster) if each.pays_money]
@@ -116,15 +120,19 @@ def undone_payouts(cluster: Asker, period: str, name: str) -> list[Payout]:
     return [each for each in payouts if each.period == period and each.undone is not None]
 
 
-def _payable_by_hand(cluster: Asker, books: PayoutState) -> list[str]:
+def _payable_by_hand(cluster: Asker, books: BookedPayout) -> list[str]:
     """Return the owners of the unconfirmed payments to `other:` accounts, which no export records."""
     if books.lacks_approval and not books.approved:
         return []
     payments = read_payments(cluster, "PAYOUT", books.opened.payout)
-    return [it.owner for it in payments if it.account.startswith(OTHER) and it.state in (DUE, CANCELLED)]
+    return [
+        it.owner
+        for it in payments
+        if it.account.startswith(OTHER) and it.state in (PaymentState.DUE, PaymentState.CANCELLED)
+    ]
 
 
-def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
+def uploaded_files(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list[str]:
     """Return a warning for each file of these payouts that a bank may execute although the payout is
     undone."""
     warnings = []
@@ -137,7 +145,12 @@ def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
                 "uploaded, a new payout pays its owners twice"
             )
             continue
-        if books is None or not books.states[DUE] + books.states[EXPORTED] + books.states[CANCELLED]:
+        if (
+            books is None
+            or not books.states[PaymentState.DUE]
+            + books.states[PaymentState.EXPORTED]
+            + books.states[PaymentState.CANCELLED]
+        ):
             continue
         if by_hand := _payable_by_hand(cluster, books):
             warnings.append(
@@ -166,35 +179,35 @@ def uploaded_files(cluster: Asker, payouts: Iterable[Payout]) -> list[str]:
     return warnings
 
 
-def settle_payments(cluster: Asker, name: str, progress: Progress) -> Payout:
+def settle_payments(cluster: Asker, name: str, progress: Progress) -> PayoutDescription:
     """Mark a payout of money as paid, and return it."""
     cluster.ask("REWARD", "PAID", name)
     finish_booking(cluster, progress)
-    return list_payouts(cluster, name)[0]
+    return LedgerClient(cluster).reward.payouts(name)[0]
 
 
 def mark_paid(cluster: Asker, name: str, period: str | None = None, progress: Progress = quiet) -> Run:
     """Record that the money is sent. period: refuse if the payout is for another."""
     check_period(find_payout(cluster, name), period)
     cluster.ask("REWARD", "PAID", name)
-    since_ms = list_payouts(cluster, name)[0].paid_at
+    since_ms = LedgerClient(cluster).reward.payouts(name)[0].paid_at
     claims = all_claims(cluster, "DUE", name, progress=progress)
     return Run("paid", since_ms, f"paid since {utc_minute(since_ms)}, cannot be undone any more", claims)
 
 
-def check_exists(known: Payout | None, name: str) -> None:
+def check_exists(known: PayoutDescription | None, name: str) -> None:
     """Raise ClusterError unless there is a complete payout to mark as paid."""
     if known is None or known.complete_at is None:
         raise ClusterError(f"payout '{name}' {'is not complete' if known else 'was never begun'}")
 
 
-def check_period(known: Payout | None, period: str | None) -> None:
+def check_period(known: PayoutDescription | None, period: str | None) -> None:
     """Raise ClusterError if the user has named a period that the payout does not pay."""
     if known and period and period_name(period) != known.period:
         raise ClusterError(f"payout '{known.name}' does not pay that period: see `payouts`")
 
 
-def similar_payouts(cluster: Asker, name: str) -> list[Payout]:
+def similar_payouts(cluster: Asker, name: str) -> list[PayoutDescription]:
     """Return the payouts whose names differ from a new name only in case or spacing."""
 
     def folded(text: str) -> str:
@@ -204,7 +217,9 @@ def similar_payouts(cluster: Asker, name: str) -> list[Payout]:
     return similar if similar and not find_payout(cluster, name) else []
 
 
-def all_claims(cluster: Asker, command: str, name: str, *more: str, progress: Progress) -> list[Claim]:
+def all_claims(
+    cluster: Asker, command: str, name: str, *more: str, progress: Progress
+) -> list[ClaimedPoints]:
     """Run REWARD PAYOUT, DUE or UNDO for all followers, and return the claims."""
     batches = claim_batches(cluster, command, name, *more, progress=progress)
     return [claim for _, batch in batches for claim in batch]
@@ -212,12 +227,12 @@ def all_claims(cluster: Asker, command: str, name: str, *more: str, progress: Pr
 
 def claim_batches(
     cluster: Asker, command: str, name: str, *more: str, progress: Progress
-) -> Iterator[tuple[int, list[Claim]]]:
+) -> Iterator[tuple[int, list[ClaimedPoints]]]:
     """Like all_claims, but yield each batch with the position of its first follower."""
     done, total = 0, 1
     while done < total:
         begin, reply = done, cluster.ask("REWARD", command, name, str(done), *more)
-        done, total, claims = decode_reply(reply, tuple[int, int, list[Claim]], command)
+        done, total, claims = decode_reply(reply, tuple[int, int, list[ClaimedPoints]], command)
         progress(f"payout {name}", done, total)
         yield begin, claims
 
@@ -230,6 +245,6 @@ def decode_reply(reply: object, kind: type[_Decoded], command: str) -> _Decoded:
         raise ClusterError(f"unexpected reply to REWARD {command}: {str(reply)[:100]!r}") from problem
 
 
-def sum_in_words(claims: Sequence[Claim]) -> str:
+def sum_in_words(claims: Sequence[ClaimedPoints]) -> str:
     """Return, for example, "1,200 points of 3 followers"."""
     return f"{sum(points for _, points in claims):,} points of {counted(len(claims), 'follower')}"

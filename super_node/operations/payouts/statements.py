@@ -11,8 +11,9 @@ from typing import NamedTuple
 from super_node.database.report import DisabledError, Records, ReportError
 from super_node.ledger.money.payments import UNOWNED
 from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.statement_facts import Facts
 from super_node.pay import record
-from super_node.pay.facts import Facts
+from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import PREVIEW_FILE, RECORD_FILE
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted
@@ -53,7 +54,10 @@ def assemble_statements(
     """Return the statements of a payout or a dry run. Raises StatementError and ClusterError.
 
     open_records: connects to MongoDB. It is called only if the ledger has dropped some outages."""
-    figures, recorded = (payout.name, payout.period.info, payout.plan, payout.result), payout.recorded
+    figures, recorded = (
+        (payout.name, PeriodInfo.of(payout.period), payout.plan, payout.result),
+        payout.recorded,
+    )
     content = record.encode(*figures)
     sha256 = record.sha256_of(content)
     if recorded and sha256 != recorded.sha256:

@@ -12,24 +12,22 @@ from wtforms import FileField, HiddenField, RadioField, SelectChoice, SelectFiel
 from wtforms.validators import DataRequired, InputRequired, Regexp
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
-from super_node.ledger.money.journal import (
-    CANCELLED,
-    DEBIT,
-    DUE,
-    OPEN_STATES,
-    PAID,
-    PENDING,
-    RETURNED,
-    SETTLE,
-)
+from super_node.ledger.money.book_replies import ListedPayment
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction
+from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.operations import books
 from super_node.operations.payouts import downloads
+from super_node.operations.payouts.lookups import read_owners
+from super_node.operations.payouts.old_books import (
+    find_payments,
+    read_currencies,
+    read_entries,
+    read_payout_state,
+)
 from super_node.operations.reconcile import reconcile
 from super_node.pay.bank_archives import MOST_BYTES_IN_NODE
 from super_node.pay.bank_replies import BankReplyError
-from super_node.pay.books import PaymentState, find_payments, read_currencies, read_entries, read_payout_state
 from super_node.pay.money import display
-from super_node.pay.reading import read_owners
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import owner_label
 from super_node.web.forms import (
@@ -148,7 +146,9 @@ def payment() -> Response:
     form = PaymentForm()
     form.outcome.choices = [SelectChoice(*each) for each in _outcomes(found).items()]
     if form.confirms(f"{found.state} {found.at} {found.account} {found.overpaid}"):
-        if not form.reason.data and not (form.outcome.data == PAID and found.state in OPEN_STATES):
+        if not form.reason.data and not (
+            form.outcome.data == PaymentState.PAID and found.state in OPEN_STATES
+        ):
             refuse(form, form.reason, "Enter a reason.")
         else:
             with refusals(form):
@@ -158,33 +158,35 @@ def payment() -> Response:
     return show("money/payment.html", form=form, payment=found, name=owner_label(found.owner))
 
 
-def _outcomes(found: PaymentState) -> dict[str, str]:
-    state = read_payout_state(visit.cluster, found.payout) if found.state == DUE else None
-    choices = {}
-    if found.state != PAID and not (state and state.lacks_approval):
-        choices[PAID] = "Paid: the owner has the money"
+def _outcomes(found: ListedPayment) -> dict[str, str]:
+    state = read_payout_state(visit.cluster, found.payout) if found.state == PaymentState.DUE else None
+    choices: dict[str, str] = {}
+    if found.state != PaymentState.PAID and not (state and state.lacks_approval):
+        choices[PaymentState.PAID] = "Paid: the owner has the money"
     if books.can_reopen(found):
-        choices[PENDING] = "Pending: it was marked as paid by mistake"
-        if found.action == SETTLE:
+        choices[BookAccount.PENDING] = "Pending: it was marked as paid by mistake"
+        if found.action == JournalAction.SETTLE:
             choices[_ALL_PENDING] = "All pending: the whole payout was marked as paid by mistake"
     if found.overpaid:
-        choices[RETURNED] = "Returned: one overpayment came back, and the payment stays paid"
-    elif found.state not in (RETURNED, CANCELLED):
-        choices[RETURNED] = "Returned: the money came back, or will not be sent"
+        choices[PaymentState.RETURNED] = "Returned: one overpayment came back, and the payment stays paid"
+    elif found.state not in (PaymentState.RETURNED, PaymentState.CANCELLED):
+        choices[PaymentState.RETURNED] = "Returned: the money came back, or will not be sent"
     return choices
 
 
-def _change(found: PaymentState, outcome: str, reason: str) -> str:
+def _change(found: ListedPayment, outcome: str, reason: str) -> str:
     """Record the outcome, and return the message for the user."""
-    if outcome in (PENDING, _ALL_PENDING):
+    if outcome in (BookAccount.PENDING, _ALL_PENDING):
         reopened = books.reopen(
             visit.cluster, found.id, reason, whole_payout=outcome == _ALL_PENDING, progress=visit.progress
         )
         return f"Put {counted(len(reopened), 'payment')} back to pending."
-    after, _ = books.settle(visit.cluster, found.id, is_paid=outcome == PAID, reason=reason or None)
-    if outcome == RETURNED and after.state == PAID:
+    after, _ = books.settle(
+        visit.cluster, found.id, is_paid=outcome == PaymentState.PAID, reason=reason or None
+    )
+    if outcome == PaymentState.RETURNED and after.state == PaymentState.PAID:
         return "The overpayment is returned. The payment stays paid."
-    state = "paid" if outcome == PAID else "returned, and is owed again"
+    state = "paid" if outcome == PaymentState.PAID else "returned, and is owed again"
     return f"The payment to {owner_label(found.owner)} is marked as {state}."
 
 
@@ -219,9 +221,13 @@ def _reconcile(form: BankForm, name: str, content: bytes) -> Response:
         with refusals(form):
             found = read(reviewed=form.seen.data or "")
             states = Counter(
-                {it.id: PAID if it.action == DEBIT else RETURNED for it in found.changes}.values()
+                {
+                    it.id: PaymentState.PAID if it.action == JournalAction.DEBIT else PaymentState.RETURNED
+                    for it in found.changes
+                }.values()
             )
-            recorded = f"{counted(states[PAID], 'payment')} paid, {states[RETURNED]:,} returned"
+            paid = counted(states[PaymentState.PAID], "payment")
+            recorded = f"{paid} paid, {states[PaymentState.RETURNED]:,} returned"
             return done(
                 f"The bank's reply is recorded: {recorded if states else 'nothing was new'}.",
                 url_for("payouts.index"),
@@ -229,7 +235,9 @@ def _reconcile(form: BankForm, name: str, content: bytes) -> Response:
     found = read(dry_run=True)
     form.carried.put(name, content)
     form.seen.data = found.fingerprint
-    changes = sorted({each.id: each for each in found.changes}.values(), key=lambda each: each.kind == PAID)
+    changes = sorted(
+        {each.id: each for each in found.changes}.values(), key=lambda each: each.kind == PaymentState.PAID
+    )
     return show(
         "money/bank.html",
         form=form,

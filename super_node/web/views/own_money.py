@@ -12,11 +12,11 @@ from werkzeug import Response
 
 from super_node.ledger.arguments import MAX_NAME_BYTES
 from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
-from super_node.ledger.enrollment.requests import ACCOUNT
+from super_node.ledger.enrollment.requests import RequestKind
 from super_node.operations import requests
 from super_node.operations.fleet.roster import Owner
+from super_node.operations.payouts.old_books import read_balances, read_payments
 from super_node.operations.yearly_statement import read_year
-from super_node.pay.books import read_balances, read_payments
 from super_node.web.forms import Form, Paged, done, one_line, refusals, show
 from super_node.web.owners import is_id
 from super_node.web.pages import NOT_FOUND, PageError, number
@@ -52,7 +52,7 @@ def payments(owner: str) -> Response:
         owner=_find(owner),
         balances=read_balances(visit.site.reader, "OWNER", owner),
         payments=Paged(read_payments(visit.site.reader, "OWNER", owner)[::-1]),
-        waiting=requests.open_requests(visit.cluster, owner, ACCOUNT),
+        waiting=requests.open_requests(visit.cluster, owner, RequestKind.ACCOUNT),
     )
 
 
@@ -75,7 +75,7 @@ def account(owner: str) -> Response:
             requests.propose_account(visit.cluster, visit.key, owner, **form.data)
             message = "Your proposal was sent. The account changes when an operator accepts it."
             return done(message, url_for("requests.one", request_id=visit.key))
-    waiting = requests.open_requests(visit.cluster, owner, ACCOUNT)
+    waiting = requests.open_requests(visit.cluster, owner, RequestKind.ACCOUNT)
     return show("own/account.html", owner=found, form=form, waiting=waiting)
 
 

@@ -14,8 +14,9 @@ from wtforms.widgets import HiddenInput
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
-from super_node.ledger.enrollment.requests import DISPUTE, URL
+from super_node.ledger.enrollment.requests import RequestKind
 from super_node.ledger.measurement.check_parser import MAX_URL_BYTES
+from super_node.ledger.measurement.evidence_replies import ListedOutage
 from super_node.ledger.measurement.interruptions import joined
 from super_node.ledger.times import YEAR_S
 from super_node.operations import own_maintenance, requests
@@ -93,7 +94,7 @@ def end_maintenance(follower: str) -> Response:
 @pages.get("/f/<follower>/outages", Needs(*_DISPUTE, owner=_DISPUTE))
 def outages(follower: str) -> Response:
     service = _service(follower)
-    waiting = requests.open_requests(visit.cluster, service["owner"], DISPUTE, follower)
+    waiting = requests.open_requests(visit.cluster, service["owner"], RequestKind.DISPUTE, follower)
     found = _outages(service)
     return show("own/outages.html", service=service, outages=found, waiting=waiting)
 
@@ -123,11 +124,11 @@ def url(follower: str) -> Response:
             requests.propose_url(visit.cluster, visit.key, follower, networks=networks, **form.data)
             message = "Your proposal was sent. The URL changes when an operator accepts it."
             return done(message, url_for("requests.one", request_id=visit.key))
-    waiting = requests.open_requests(visit.cluster, service["owner"], URL, follower)
+    waiting = requests.open_requests(visit.cluster, service["owner"], RequestKind.URL, follower)
     return show("own/url.html", service=service, form=form, waiting=waiting)
 
 
-def _outages(service: dict[str, Any]) -> list[requests.Outage]:
+def _outages(service: dict[str, Any]) -> list[ListedOutage]:
     """Return the outages that can be disputed, newest first. One dispute covers all parts of an outage."""
     found = requests.read_outages(visit.cluster, service["id"])
     interruptions = {(begin, end) for begin, end in service.get("interruptions", ())}

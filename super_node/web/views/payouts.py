@@ -10,20 +10,23 @@ from flask import abort, redirect, request, url_for
 from werkzeug import Response
 from wtforms import HiddenField
 
-from super_node.ledger.money.journal import DUE, EXPORTED, PAID, RETURNED, exact
+from super_node.ledger.money.journal import exact
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import Payment
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts import approvals, downloads, runs
 from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.back_pay import waiting_back_pay
 from super_node.operations.payouts.concerns import concerns, of_undoing
+from super_node.operations.payouts.lookups import find_payout, list_periods, read_owners, totals_of
+from super_node.operations.payouts.old_books import read_payments, read_payout_state
 from super_node.operations.payouts.overview import read_overview
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.operations.people import read_proposals
-from super_node.pay.books import read_payments, read_payout_state
 from super_node.pay.compute import PlanError
 from super_node.pay.plan import in_words
-from super_node.pay.reading import Payout, Period, find_payout, list_periods, read_owners, totals_of
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.wording import owner_label
 from super_node.settings import ConfigError
@@ -43,7 +46,11 @@ from super_node.web.visit import visit
 
 _LISTED = 24  # periods and payouts on a page
 _FINISHED = {"paid": 1, "undone": 1, "complete": 1, "expired": 2}  # these states are listed last
-_URGENT = {RETURNED: 0, DUE: 1, EXPORTED: 2}  # payments in these states are listed first
+_URGENT: dict[str, int] = {
+    PaymentState.RETURNED: 0,
+    PaymentState.DUE: 1,
+    PaymentState.EXPORTED: 2,
+}  # payments in these states are listed first
 _MADE = "The payout is made. No money has been sent yet."
 _EXISTS = "Nothing was added, because this payout already exists. Check that it pays what you intended."
 _RECORD = ("PERIOD RECORD", "PERIOD COMMIT")
@@ -74,16 +81,16 @@ class ApprovalForm(Reviewed):
 @pages.get("/payouts", Needs(*READ), slow=True, menu="Payouts")
 def index() -> Response:
     overview = read_overview(visit.cluster, visit.progress)
-    rows: list[Period | Payout] = [*overview.payouts, *overview.unpaid_periods]
+    rows: list[ListedPeriod | PayoutDescription] = [*overview.payouts, *overview.unpaid_periods]
     paged = Paged(sorted(rows, key=lambda each: _FINISHED.get(each.state, 0)), _LISTED)
     payouts = []
-    for each in (each for each in paged.rows if isinstance(each, Payout)):
+    for each in (each for each in paged.rows if isinstance(each, PayoutDescription)):
         books = read_payout_state(visit.cluster, each.name) if reviews.is_in_force(each) else None
         payouts.append((each, totals_of(each), books, reviews.next_step(each, books)))
     return show(
         "money/index.html",
         paged=paged,
-        periods=[each for each in paged.rows if isinstance(each, Period)],
+        periods=[each for each in paged.rows if isinstance(each, ListedPeriod)],
         payouts=payouts,
         proposals=read_proposals(visit.cluster),
         back_pay=waiting_back_pay(visit.cluster, visit.progress),
@@ -172,7 +179,7 @@ def _page(form: Reviewed, found: PeriodPayout | None, **more: object) -> Respons
     )
 
 
-def _existing(known: Payout) -> Response:
+def _existing(known: PayoutDescription) -> Response:
     url = payout_url(known.name)
     return done(_EXISTS, url) if request.method == "POST" else redirect(url)
 
@@ -235,7 +242,7 @@ def approve() -> Response:
     return _made(named_payout())
 
 
-def _made(known: Payout) -> Response:
+def _made(known: PayoutDescription) -> Response:
     form = ApprovalForm()
     found, books = booked(known)
     step = reviews.next_step(known, books)
@@ -259,7 +266,7 @@ def _made(known: Payout) -> Response:
 def mark_paid() -> Response:
     known, form = named_payout(), Reviewed()
     found, books = booked(known)
-    states = (EXPORTED, DUE) if books.marks_due else (EXPORTED,)
+    states = (PaymentState.EXPORTED, PaymentState.DUE) if books.marks_due else (PaymentState.EXPORTED,)
     covered = [each.amount for each in found.payments if each.state in states]
     lacks_approval = books.lacks_approval and not books.exports
     if covered and not lacks_approval and form.confirms(reviews.version_of(books)):
@@ -283,7 +290,7 @@ def undo() -> Response:
     if known.state == "undone":
         return redirect(payout_url(known.name), 303)
     books = read_payout_state(visit.cluster, known.name)
-    is_paid = known.undone is None and bool(known.paid_at or (books and books.states[PAID]))
+    is_paid = known.undone is None and bool(known.paid_at or (books and books.states[PaymentState.PAID]))
     if not is_paid and form.confirms(reviews.version_of(books), of_undoing(visit.cluster, [known])):
         with money_refusals(form):
             runs.undo(visit.cluster, known.name, progress=visit.progress)

@@ -9,8 +9,9 @@ from wtforms.validators import DataRequired
 
 from super_node.clients.accounts import email_warning
 from super_node.commands import RefusedError
-from super_node.ledger.enrollment.logins import AUDITOR, OPERATOR, OWNER, OWNER_PREFIX, TREASURER
-from super_node.ledger.enrollment.owner_commands import parse_email
+from super_node.ledger.enrollment.account_syntax import parse_email
+from super_node.ledger.enrollment.login_replies import LoginRow
+from super_node.ledger.enrollment.logins import OWNER_PREFIX, LoginRole
 from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.operations import people
 from super_node.runtime.formatting import counted
@@ -38,9 +39,9 @@ class StaffForm(Form):
     role = SelectField(
         "Role",
         choices=[
-            SelectChoice(TREASURER, "Treasurer: reviews and pays"),
-            SelectChoice(OPERATOR, "Operator: may change everything"),
-            SelectChoice(AUDITOR, "Auditor: reads, and changes nothing"),
+            SelectChoice(LoginRole.TREASURER, "Treasurer: reviews and pays"),
+            SelectChoice(LoginRole.OPERATOR, "Operator: may change everything"),
+            SelectChoice(LoginRole.AUDITOR, "Auditor: reads, and changes nothing"),
             SelectChoice("", "An existing user, whose permissions stay"),
         ],
     )
@@ -147,14 +148,14 @@ def restore(user: str) -> Response:
     return _done(f"{person.name} can be invited again.")
 
 
-def _find(user: str) -> people.Person:
+def _find(user: str) -> LoginRow:
     persons = people.read_people(visit.cluster, owners=user.startswith(OWNER_PREFIX)).persons
     return next((each for each in persons if each.user == user), None) or abort(404)
 
 
-def _admitted(user: str) -> people.Person:
+def _admitted(user: str) -> LoginRow:
     person = _find(user)
-    if person.role == OWNER:
+    if person.role == LoginRole.OWNER:
         people.add_owner(visit.cluster, user.removeprefix(OWNER_PREFIX))
     return person
 

@@ -25,10 +25,10 @@ from wtforms.validators import DataRequired, ValidationError
 
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.periods import unit_of
+from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import Budget, Plan, read_plan
 from super_node.operations.payouts.review import total
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
-from super_node.pay.books import PeriodPlan
 from super_node.pay.plan import in_words
 from super_node.runtime.numbers import has_two_readings
 from super_node.settings import ConfigError, iso_currency, settings_from

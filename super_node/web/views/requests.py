@@ -12,12 +12,12 @@ from werkzeug import Response
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.enrollment.request_commands import excuse_id
-from super_node.ledger.enrollment.requests import ACCOUNT, DISPUTE, OPEN, URL
+from super_node.ledger.enrollment.request_replies import ListedRequest
+from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.measurement.check_types import Check
 from super_node.operations import requests
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.operations.request_costs import account_effect, dispute_costs
-from super_node.operations.requests import Request
 from super_node.web.evidence import evidence
 from super_node.web.forms import Form, done, one_line, refusals, refuse, show
 from super_node.web.pages import PageError, number, refusal
@@ -79,9 +79,11 @@ def _page(request_id: str, form: Decision) -> Response:
     it = requests.find_request(visit.cluster, request_id)
     if it is None:
         raise PageError(refusal("ERR there is no such request, or it is no longer kept", 404))
-    probes = evidence(it.follower, it.begins_at, it.until, it.probes) if it.kind == DISPUTE else []
+    probes = (
+        evidence(it.follower, it.begins_at, it.until, it.probes) if it.kind == RequestKind.DISPUTE else []
+    )
     warnings = []
-    if it.kind == URL and it.state == OPEN and not visit.user.owner:
+    if it.kind == RequestKind.URL and it.state == RequestState.OPEN and not visit.user.owner:
         warnings = address_warnings({it.name: Check(it.value)}, visit.settings.checks.networks)
     return show(
         "requests/one.html",
@@ -94,13 +96,19 @@ def _page(request_id: str, form: Decision) -> Response:
     )
 
 
-def _effects(shown: Sequence[Request]) -> dict[str, Any]:
+def _effects(shown: Sequence[ListedRequest]) -> dict[str, Any]:
     """Return what each open request means in money. An owner must not cause work on the whole fleet."""
-    waiting = [each for each in shown if each.state == OPEN and not each.obstacle and not visit.user.owner]
+    waiting = [
+        each
+        for each in shown
+        if each.state == RequestState.OPEN and not each.obstacle and not visit.user.owner
+    ]
     effects: dict[str, Any] = {
-        each.id: account_effect(visit.cluster, each.owner) for each in waiting if each.kind == ACCOUNT
+        each.id: account_effect(visit.cluster, each.owner)
+        for each in waiting
+        if each.kind == RequestKind.ACCOUNT
     }
-    if disputes := [each for each in waiting if each.kind == DISPUTE]:
+    if disputes := [each for each in waiting if each.kind == RequestKind.DISPUTE]:
         with visit.site.lanes.slow():
             effects |= dispute_costs(visit.cluster, disputes, visit.progress)
     return effects

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from super_node.cli.backup.paid_lists import PaidList, PaidListError, read_paid_list
 from super_node.cli.payouts.spreadsheet import write_xlsx
+from super_node.restore.from_lists.paid_lists import PaidList, PaidListError, read_paid_list
 
 KNOWN = ("w-1", "w-2", "0042", "1e5", "Mar-1", "12")
 CLAIMS = [("w-1", 43_320), ("w-2", 500), ("late", 7)]  # `late` joined after the backup

@@ -13,15 +13,16 @@ from unittest import mock
 import msgspec
 import pytest
 
-from super_node.cli.backup.paid_lists import Known, PaidListError, read_paid_list
 from super_node.cli.backup.report import recovered_changes
-from super_node.cli.backup.roll_forward import _add_lists, roll_forward
 from super_node.cli.payouts import payout
 from super_node.commands import Error, RefusedError
-from super_node.ledger.restore.listed_payouts import PeriodList
+from super_node.ledger.invariants import check_ledger
+from super_node.operations.payouts.old_books import read_doubts
 from super_node.operations.reconcile import reconcile
-from super_node.pay.books import read_doubts
 from super_node.remote.cluster import ClusterError
+from super_node.restore.from_lists.listed_payouts import PeriodList
+from super_node.restore.from_lists.paid_lists import ListReference, PaidListError, read_paid_list
+from super_node.restore.roll_forward import _add_lists, roll_forward
 from super_node.runtime.rules import Rules
 from super_node.settings import PayoutSettings, load_settings
 from tests.ledger.ledger_driver import Driver
@@ -30,7 +31,7 @@ from tests.support.cluster import ROOT
 
 PLAN = PayoutSettings(currency="EUR", pool="3000.30")
 SETTINGS = msgspec.structs.replace(load_settings(ROOT / "config.yaml"), payouts=PLAN)
-KNOWN = Known(("ann", "0042"), ("2026-11", "2026-12"), PLAN)
+KNOWN = ListReference(("ann", "0042"), ("2026-11", "2026-12"), PLAN)
 CSV = """payout,period,owner,name,account,amount,currency,carried,note
 nov,2026-11,0042,Bob,,0.00,EUR,1000.10,no account
 nov,2026-11,ann,'=Ann,DE89370400440532013000,1000.10,EUR,0.00,
@@ -100,7 +101,7 @@ class Book(Driver):
         """Add the lists, and return the points that they have claimed."""
         self.index += 1
         context, taken = _add_lists(self.ledger, self.context, SETTINGS, lists)
-        self.ledger.check()
+        check_ledger(self.ledger)
         assert context.rules >= Rules.PERIODS
         return sum(each.amount for each in taken.claims)
 
@@ -179,7 +180,7 @@ def test_a_listed_payout_without_claims_is_named(tmp_path: Path, suffix: str) ->
     machine = mock.Mock(
         ledger=restored.ledger, applied_index=restored.index, applied_term=1, at_ms=0, rules=max(Rules)
     )
-    with mock.patch("super_node.cli.backup.roll_forward._ask_mongodb", return_value=(None, "disabled", "")):
+    with mock.patch("super_node.restore.roll_forward._ask_mongodb", return_value=(None, "disabled", "")):
         later = roll_forward(mock.Mock(machine=machine), SETTINGS, [listed], mock.Mock(), mock.Mock())
     assert recovered_changes(later) == ["Payout late: 1,000.10 EUR"]
 

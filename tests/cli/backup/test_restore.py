@@ -16,8 +16,7 @@ import msgspec
 import pytest
 
 import super_node
-import super_node.cli.backup.restore
-from super_node.cli.backup.restore import Restored, RestoreError, restore
+from super_node.ledger.invariants import check_ledger
 from super_node.ledger.lineage import Lineage
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import decode_configuration
@@ -26,6 +25,10 @@ from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.storage.snapshot_format import SnapshotEncoder, SnapshotHeader
 from super_node.raft.storage.snapshots import SnapshotFile, SnapshotStore
+from super_node.restore import directories
+from super_node.restore.errors import RestoreError
+from super_node.restore.new_cluster import restore
+from super_node.restore.restored import Restored
 from super_node.runtime.rules import NEWEST
 from super_node.settings import Settings, settings_from
 from tests.cli.backup.backup_support import TERM, FilledMachine, write_snapshot
@@ -93,7 +96,7 @@ def test_every_node_has_the_whole_state(file: Path, settings: Settings, data: Fi
         storage, machine = opened(settings, node.id)
         try:
             assert machine.digest() == data.machine.digest()
-            machine.ledger.check()
+            check_ledger(machine.ledger)
             assert storage.hard_state == HardState(TERM, None)
             assert (storage.log.first_index, storage.log.last_index) == (restored.index + 1, restored.index)
             assert storage.log.term(restored.index) == TERM
@@ -226,7 +229,7 @@ def test_a_failure_at_any_rename_leaves_nothing(
             raise error
         real(old, new)
 
-    monkeypatch.setattr(super_node.cli.backup.restore.os, "rename", rename)
+    monkeypatch.setattr(directories.os, "rename", rename)
     with pytest.raises((RestoreError, KeyboardInterrupt)):
         run(file, settings)
     assert left_in(settings) == []
@@ -235,7 +238,7 @@ def test_a_failure_at_any_rename_leaves_nothing(
 def test_a_node_that_was_started_meanwhile_is_not_replaced(
     file: Path, settings: Settings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    checked = super_node.cli.backup.restore._check_built
+    checked = directories.check_built
 
     def check_built(*arguments: Any) -> None:
         checked(*arguments)
@@ -243,7 +246,7 @@ def test_a_node_that_was_started_meanwhile_is_not_replaced(
         directory.mkdir()
         (directory / "identity.json").write_text("mine")
 
-    monkeypatch.setattr(super_node.cli.backup.restore, "_check_built", check_built)
+    monkeypatch.setattr(directories, "check_built", check_built)
     with pytest.raises(RestoreError, match="node-2: cannot be created"):
         run(file, settings)
     assert tree(Path(settings.storage.data_dir)) == {"node-2": b"/", "node-2/identity.json": b"mine"}
@@ -266,7 +269,7 @@ def test_a_disk_that_is_full_is_told_and_leaves_nothing(
 def test_what_does_not_read_back_is_not_restored(
     file: Path, settings: Settings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    build = super_node.cli.backup.restore._build
+    build = directories.build
 
     def build_and_damage(built: dict[int, Path], *others: Any) -> None:
         build(built, *others)
@@ -275,7 +278,7 @@ def test_what_does_not_read_back_is_not_restored(
         content[len(content) // 2] ^= 1
         path.write_bytes(content)
 
-    monkeypatch.setattr(super_node.cli.backup.restore, "_build", build_and_damage)
+    monkeypatch.setattr(directories, "build", build_and_damage)
     with pytest.raises(RestoreError, match="fails verification"):
         run(file, settings)
     assert left_in(settings) == []
@@ -316,8 +319,8 @@ def test_everything_is_durable_before_it_has_its_name(
             events.append(f"rename {Path(new).name}")
         real(old, new)
 
-    monkeypatch.setattr(super_node.cli.backup.restore, "Disk", Watching)
-    monkeypatch.setattr(super_node.cli.backup.restore.os, "rename", rename)
+    monkeypatch.setattr(directories, "Disk", Watching)
+    monkeypatch.setattr(directories.os, "rename", rename)
     run(file, settings)
     assert events[-4:] == ["rename node-1", "rename node-2", "rename node-3", "fsync data"]
 

@@ -11,11 +11,15 @@ import pytest
 
 import super_node
 from super_node.cli.backup.report import lost_secrets, recovered_changes, what_is_back
-from super_node.cli.backup.restore import Restored, RestoreError, restore
 from super_node.database.client import new_client
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
+from super_node.ledger.invariants import check_ledger
+from super_node.ledger.projection import next_batch
 from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.restore.errors import RestoreError
+from super_node.restore.new_cluster import restore
+from super_node.restore.restored import Restored
 from super_node.runtime.rules import NEWEST
 from super_node.settings import Settings
 from super_node.settings.shared import with_values
@@ -40,7 +44,7 @@ class Lost:
 
     def project(self) -> None:
         """MongoDB gets everything."""
-        batch = self.data.machine.ledger.pull(10**6)
+        batch = next_batch(self.data.machine.ledger, 10**6)
         assert batch is not None
         with new_client(self.settings.database.uri) as client:
             writer = LedgerWriter(client, self.settings.database.name, "old", 1)
@@ -70,7 +74,7 @@ def pay(lost: Lost, name: str) -> list[Any]:
     storage.close()
     words = [b"REWARD", b"PAYOUT", name.encode(), b"0"]
     (answer,) = machine.apply_commands(machine.applied_index + 1, 9, machine.at_ms, [words])
-    machine.ledger.check()
+    check_ledger(machine.ledger)
     return sorted(answer[2])  # type: ignore[index, arg-type]
 
 

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from super_node.cli.backup.restore import RestoreError
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.machine.machine import Machine
 from super_node.machine.prerelease import NAME as PRERELEASE
@@ -17,6 +16,7 @@ from super_node.raft.core.effects import HardState
 from super_node.raft.core.messages import Entry, EntryKind
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.worker.startup import servers_of
+from super_node.restore.errors import RestoreError
 from super_node.settings import Settings
 from tests.cli.backup.backup_support import POLICY, TERM, FilledMachine, write_snapshot
 from tests.cli.backup.test_restore import opened, run, settings_of, tree

@@ -9,11 +9,10 @@ from unittest import mock
 import pytest
 from msgspec.structs import replace
 
-from super_node.cli.backup.roll_forward import _add_lists
 from super_node.machine.machine import Machine
-from super_node.operations.payouts import owed_payout
-from super_node.pay import settlement
+from super_node.operations.payouts import owed_payout, settlement
 from super_node.pay.record import verify
+from super_node.restore.roll_forward import _add_lists
 from super_node.runtime.rules import Rules
 from super_node.settings import Settings
 from tests.cli.payouts.test_books import adjust, balances, set_plan, shown, transfers

@@ -15,6 +15,7 @@ from xml.etree import ElementTree
 import pytest
 
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.invariants import check_ledger
 from super_node.ledger.money import booking
 from super_node.operations.payouts import period_payout
 from super_node.pay.record import verify
@@ -491,7 +492,7 @@ def test_odd_results_of_0_9_0_migrate_without_harm(office: Office) -> None:
         office.cluster.ok("PERIOD", "COMMIT", name, "a" * 64, 2, json.dumps(zero | {"currency": "EUR"}))
     office.cluster.ok("~RULES", int(Rules.BOOKS))
     office.cluster.ok("REWARD", "PAID", "empty")
-    office.ledger.check()
+    check_ledger(office.ledger)
     assert [each[1:3] for each in balances(office).values()] == [
         ("0.00", "75.00"),
         ("0.00", "150.00"),

@@ -11,9 +11,12 @@ import pytest
 from super_node.ledger.money import period_commands
 from super_node.ledger.money.payments import PageRow
 from super_node.ledger.points import payouts
+from super_node.ledger.projection import rewrite_batch
+from super_node.ledger_client import period as period_client
+from super_node.ledger_client import reward as reward_client
 from super_node.machine import snapshot
 from super_node.machine.machine import Machine
-from super_node.pay import reading
+from super_node.operations.payouts import lookups
 from super_node.runtime import page_file
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office
@@ -26,8 +29,8 @@ def statements(office: Office, name: str, folder: Path) -> dict[str, bytes]:
 
 
 def test_an_old_payout_has_the_same_statements(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
-    for module in (period_commands, payouts, reading):
-        monkeypatch.setattr(module, "MOST_LISTED", 3)
+    for module in (period_commands, payouts, period_client, reward_client):
+        monkeypatch.setattr(module, "MAX_LISTED", 3)
     monkeypatch.setattr(period_commands, "MAX_KEPT", 2)
     office.pay("0", "--period", office.day())
     assert office.run("money", "adjust", "ann", "5", "--reason", "spare disk", "--id", "1").code == 0
@@ -36,15 +39,15 @@ def test_an_old_payout_has_the_same_statements(office: Office, monkeypatch: pyte
     for number in range(2, 9):
         office.pay(str(number), "--period", office.day())
     assert b"spare disk" in then["ann.html"] and statements(office, "1", office.folder / "now") == then
-    assert [each.name for each in reading.list_payouts(office.cluster)] == list("876543210")
+    assert [each.name for each in lookups.list_payouts(office.cluster)] == list("876543210")
 
 
 def test_a_wiped_mongodb_gets_the_results_a_few_pages_at_a_time(office: Office) -> None:
     for name in "xyz":
         office.pay(name, "--period", office.day())
-    batches = [office.ledger.pull(70, 0)]
+    batches = [rewrite_batch(office.ledger, 70, 0)]
     while batches[-1].next_ordinal:
-        batches.append(office.ledger.pull(70, batches[-1].next_ordinal))
+        batches.append(rewrite_batch(office.ledger, 70, batches[-1].next_ordinal))
     pages = [[row for row in each.rows if isinstance(row, PageRow)] for each in batches]
     assert [row for some in pages for row in some] == [*office.ledger.pay_pages.values()]
     assert max(map(len, pages)) == 2

@@ -8,7 +8,7 @@ import pytest
 
 from super_node.clients.accounts import verify
 from super_node.commands import RefusedError
-from super_node.ledger.enrollment.owner_commands import abbreviated, parse_account
+from super_node.ledger.enrollment.account_syntax import abbreviated, parse_account
 from super_node.runtime.rules import Rules
 from tests.cli.payouts.test_books import in_the_folder as in_the_folder
 from tests.cli.payouts.test_books import logged_in, payments, set_plan, shown, transfers

@@ -13,13 +13,13 @@ import pytest
 from msgspec.json import encode
 from msgspec.structs import replace
 
-from super_node.ledger.money.bank_commands import BankLine
+from super_node.ledger.money.bank_lines import BankLine
 from super_node.ledger.money.journal import ID_LENGTH, Booking, identifier
 from super_node.ledger.money.transfer_count import TransferCount
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.concerns.bank import overpayments, unsettled
+from super_node.operations.payouts.old_books import read_journal
 from super_node.pay.bank_replies import BankReply, Report
-from super_node.pay.books import read_journal
 from tests.cli.payouts.test_books import balances, payments, shown
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office

@@ -19,12 +19,12 @@ from super_node.cli.payouts.statements import Written
 from super_node.commands import Error
 from super_node.database.report import Records, ReportError
 from super_node.ledger.money.payments import Share
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.runs import DRY_RUN
 from super_node.operations.payouts.statements import StatementError, assemble_statements, file_names
 from super_node.pay.compute import Payee, compute
 from super_node.pay.plan import Plan
-from super_node.pay.reading import Period
 from super_node.pay.record import PeriodInfo, encode, sha256_of, verify
 from super_node.settings import DatabaseSettings, settings_from
 from tests.database.conftest import client, name  # noqa: F401 - fixtures
@@ -85,7 +85,7 @@ class Month:
         self.book.at_ms += 1
 
     def write(self, payout: str = "dec", *, dry_run: bool = False) -> Written:
-        period = Period("2026-12", BEGIN, PERIOD.until, "UTC", PERIOD.length_ms, "closed", None, None)
+        period = ListedPeriod("2026-12", BEGIN, PERIOD.until, "UTC", PERIOD.length_ms, "closed", None, None)
         sha256 = sha256_of(encode(payout, PERIOD, PLAN, self.result))
         recorded = None if dry_run else mock.Mock(complete_at=self.complete_at, sha256=sha256)
         paid = PeriodPayout(payout, DRY_RUN, period, PLAN, self.result, [], recorded=recorded)

@@ -15,7 +15,6 @@ from urllib.parse import urlsplit
 import pytest
 import yaml
 
-from super_node.cli.backup.verify import load_file
 from super_node.cli.setup.answers import Answers
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.from_backup import name_unknown_keys, read_backup
@@ -24,6 +23,7 @@ from super_node.database.documents import retention_days
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.restore.verification import load_file
 from super_node.runtime.program import ROOT, START
 from super_node.settings import Settings
 from tests.cli.backup.backup_support import FilledMachine, write_snapshot

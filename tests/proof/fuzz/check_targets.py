@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from super_node.checks.content import Body, Conditions
 from super_node.commands import RefusedError
-from super_node.ledger.enrollment.roster import split_settings
+from super_node.ledger.enrollment.roster import parse_settings
 from super_node.ledger.measurement.check_parser import parse_change, words_keeping_secrets
 from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
 from super_node.ledger.measurement.check_types import Check
@@ -33,7 +33,7 @@ def arguments(data: bytes) -> None:
     check(Check.from_shown(shown).shown(NEWEST) == shown, f"{shown} is read back changed")
     check(all(each.dialed.host for each in parsed.endpoints), "nothing to dial")
     if not any(each.url.endswith(" ") for each in parsed.endpoints):  # only a fragment preserves such a space
-        again, keeping = split_settings([b""] * 3 + words_keeping_secrets(parsed)).parse_check()
+        again, keeping = parse_settings(words_keeping_secrets(parsed)).parse_check()
         kept = again.keeping_secrets(parsed, keeping)
         check(kept == parsed, f"{shown} is set again as {kept.shown(NEWEST)}")
 

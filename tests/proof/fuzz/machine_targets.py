@@ -13,6 +13,7 @@ from super_node.clients.resp import encode_reply
 from super_node.commands import INTERNAL, Reply
 from super_node.database.documents import row_document
 from super_node.ledger.points.policy import Policy
+from super_node.ledger.projection import next_batch
 from super_node.machine import prerelease
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import (
@@ -154,7 +155,7 @@ def commands(data: bytes) -> None:
 
 def _project(machine: Machine) -> None:
     """All that waits for MongoDB becomes documents."""
-    if waiting := machine.ledger.pull(1000):
+    if waiting := next_batch(machine.ledger, 1000):
         for document in (
             *map(interval_document, waiting.intervals),
             *(row_document(row)[1] for row in waiting.rows),

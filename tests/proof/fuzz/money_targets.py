@@ -11,8 +11,8 @@ import msgspec
 
 from super_node.commands import INTERNAL, READ, Command, Error, lookup
 from super_node.ledger.money import journal
-from super_node.ledger.money.bank_commands import BankLine
-from super_node.ledger.money.book_commands import Recipient
+from super_node.ledger.money.bank_lines import BankLine
+from super_node.ledger.money.book_replies import Recipient
 from super_node.ledger.money.payments import Page, Share
 from super_node.ledger.money.plans import Plan, PlanFile
 from super_node.ledger.settings_commands import Update

@@ -15,9 +15,7 @@ from unittest.mock import patch
 import msgspec
 from rich.console import Console
 
-from super_node.cli.backup.restore import RestoreError, load_state
-from super_node.cli.backup.verify import DirectoryReport, verify, verify_backup
-from super_node.cli.backup.verify import to_table as to_verify_table
+from super_node.cli.backup.verify_data import to_table as to_verify_table
 from super_node.cli.output import styled
 from super_node.cli.status import to_table, to_tree
 from super_node.machine.machine import Machine
@@ -28,6 +26,9 @@ from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.hard_state import encode_hard_state
 from super_node.remote.link import Link, LinkLost
 from super_node.remote.reports import NodeReport, judge
+from super_node.restore.errors import RestoreError
+from super_node.restore.saved_state import load_state
+from super_node.restore.verification import DirectoryReport, verify, verify_backup
 from super_node.runtime.asking import parse_info
 from super_node.settings import Member, redact_uri
 from tests.proof.fuzz import samples

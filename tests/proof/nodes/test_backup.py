@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 import redis
 
+from super_node.ledger.invariants import check_ledger
 from super_node.machine.machine import Machine
 from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.storage.disk import Disk
@@ -112,7 +113,7 @@ def test_a_backup_under_load_is_a_consistent_prefix(old: Cluster, tmp_path: Path
         assert counter >= before[node], "acknowledged before the backup began"
         fillers = sum(key.startswith(b"filler:%d:" % node) for key in machine.kv.values)
         assert fillers == counter
-    machine.ledger.check()  # balance = earned − penalties − claimed, for everyone
+    check_ledger(machine.ledger)  # balance = earned − penalties − claimed, for everyone
     assert sum(machine.ledger.followers.counts.values()) == 5
 
 

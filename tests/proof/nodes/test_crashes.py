@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from super_node.ledger.projection import rewrite_batch
 from tests.support.cluster import Cluster, running
 from tests.support.ledger import check_balances, replay
 from tests.support.load import Load
@@ -35,7 +36,7 @@ def check_ledger(cluster: Cluster, scratch: Path) -> None:
     for row in said.outcomes.values():
         earned[row.node] += row.delta
         assert row.delta == {"hit": 10, "missed": -5, "excused": 0}[row.outcome], row
-    for row in said.machine.ledger.pull(1_000_000, 0).rewards:  # type: ignore[union-attr]
+    for row in rewrite_batch(said.machine.ledger, 1_000_000, 0).rewards:  # type: ignore[union-attr]
         assert row.balance == earned[row.id] == row.earned - row.penalties - row.claimed, row
     numbers = sorted({number for number, _ in said.outcomes})
     assert numbers == list(range(1, len(numbers) + 1)), "an interval was skipped"

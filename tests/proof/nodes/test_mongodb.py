@@ -16,6 +16,7 @@ import redis
 from super_node.database.client import new_client
 from super_node.database.documents import row_document
 from super_node.demo.mongodb import EmbeddedServer
+from super_node.ledger.projection import rewrite_batch
 from tests.support.cluster import Cluster, running
 from tests.support.documents import interval_document, reward_document, through_bson
 from tests.support.ledger import check_balances, interval, replay
@@ -133,7 +134,7 @@ def check_equal(cluster: Cluster, mongo: EmbeddedServer, scratch: Path) -> None:
         assert not set(stored) - set(told), f"{name} holds what the ledger never said"
         for key, document in stored.items():
             assert document == through_bson(told[key]), name
-    everyone = said.machine.ledger.pull(1_000_000, 0)
+    everyone = rewrite_batch(said.machine.ledger, 1_000_000, 0)
     assert everyone is not None
     told = {row.id: reward_document(row) for row in everyone.rewards}
     stored = documents(mongo, "rewards")

@@ -7,6 +7,7 @@ from functools import lru_cache
 from itertools import pairwise
 from math import inf
 
+from super_node.ledger.invariants import check_ledger
 from super_node.raft.core.state import CoreOptions, Role
 from tests.proof.simulation import sites
 from tests.proof.simulation.cashier import Cashier
@@ -195,7 +196,7 @@ class Aftermath(Turns):
             (node.process.machine for node in self.nodes.values() if node.process is not None),
             key=lambda machine: machine.applied_index,
         )
-        newest.ledger.check()
+        check_ledger(newest.ledger)
         if newest.applied_index == self.machines.last_index:
             self.machines.books.periods.compare(newest.ledger, newest.applied_index)
         if self.mongo is not None:

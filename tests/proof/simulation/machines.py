@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from super_node.ledger.invariants import check_ledger
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import decode_batch
 from super_node.raft.core.configuration import decode_configuration
@@ -82,7 +83,7 @@ class Machines:
 
     def dumped(self, node: SimulatedNode, machine: Machine, dump: bytes) -> None:
         """What the snapshot is of. A dump ends with the digest."""
-        machine.ledger.check()
+        check_ledger(machine.ledger)
         self._compare(node, machine.applied_index, dump[-32:].hex())
         self.backup = self.backup or dump
 

@@ -7,10 +7,11 @@ from unittest.mock import patch
 
 import mongomock
 
-from super_node.database import later
-from super_node.ledger.restore.roll_forward import apply_history
+from super_node.ledger.invariants import check_ledger
 from super_node.ledger.state import Context, Ledger
 from super_node.machine.machine import Machine
+from super_node.restore.from_mongodb import reading
+from super_node.restore.from_mongodb.history import apply_history
 from super_node.runtime.rules import NEWEST
 from super_node.settings import DatabaseSettings
 from tests.proof.simulation.projector import Mongo
@@ -24,11 +25,11 @@ def restored(dump: bytes, mongo: Mongo, at_ms: int) -> Ledger:
     for name, table in mongo.tables.items():
         if table.documents:
             client[settings.name][name].insert_many(table.documents.values())
-    backup = later.Backup(machine.ledger, machine.applied_index, machine.at_ms, CLUSTER, "")
-    with patch.multiple(later, new_client=lambda _uri: client, run_together=_one_by_one):
-        found = later.read_later(settings, backup)
+    backup = reading.BackupLedger(machine.ledger, machine.applied_index, machine.at_ms, CLUSTER, "")
+    with patch.multiple(reading, new_client=lambda _uri: client, run_together=_one_by_one):
+        found = reading.read_later(settings, backup)
     apply_history(machine.ledger, found, Context(found.last_index + 1, machine.applied_term, at_ms, NEWEST))
-    machine.ledger.check()
+    check_ledger(machine.ledger)
     return machine.ledger
 
 

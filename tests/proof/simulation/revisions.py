@@ -13,7 +13,7 @@ from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
 
 from super_node.commands import Words
-from super_node.ledger.enrollment.audit import ERASE
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.money.shares import PeriodReader
 from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
@@ -59,7 +59,7 @@ class Revisions:
         trail = machine.ledger.audit_trail
         for entry in trail.entries[self.audited :]:
             new = json.loads(entry.new)
-            if entry.action == ERASE:
+            if entry.action == AuditAction.OWNER_ERASE:
                 self._erase(machine, entry.owner or "")
             elif entry.action in ("correct", "withdraw") and new["id"] in self.sent:
                 self._change(entry.action, new["id"])

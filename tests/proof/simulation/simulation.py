@@ -17,8 +17,8 @@ from unittest.mock import patch
 
 from super_node.fleet import calendar
 from super_node.ledger.money import booking, period_commands
-from super_node.ledger.money.period_commands import Planned
-from super_node.ledger.points import rewards
+from super_node.ledger.money.period_commands import PlannedPeriod
+from super_node.ledger.turns import interval_commands
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.core.state import Role
 from super_node.raft.worker import link_history, pings, placement
@@ -222,7 +222,7 @@ class Simulation(FaultEvents, Aftermath):
         piece = TURNS_A_PIECE[self.seed % len(TURNS_A_PIECE)]
         # A follower yields the processor after each write, which is of no use to a simulated leader.
         with (
-            patch.object(rewards, "PIECE", piece),
+            patch.object(interval_commands, "PIECE", piece),
             patch.object(booking, "_WORK", self.plan.stream("booking").choice(BOOKED_A_COMMAND)),
             patch("os.sched_yield", lambda: None),
             patch.multiple(calendar, PLANNED=FEW_PERIODS, period_at=self._calendar()),
@@ -236,7 +236,7 @@ class Simulation(FaultEvents, Aftermath):
                 self.step()
             self.expect_progress()
 
-    def _calendar(self) -> Callable[..., Planned]:
+    def _calendar(self) -> Callable[..., PlannedPeriod]:
         """Return the real calendar, whose day ends at midnight, or one whose days last a few intervals."""
         intervals = self.plan.stream("calendar").choice((0, 2.3, 4.1))
         length_ms = int(intervals * self.scenario.service.policy.interval_ms)

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from super_node.fleet import shared_settings
+from super_node.ledger import timekeeping
 from super_node.ledger.enrollment import erasure
 from super_node.ledger.money import (
     approval,
@@ -15,12 +16,12 @@ from super_node.ledger.money import (
     booking,
     budget,
     correction_commands,
+    cuts,
     period_payouts,
 )
 from super_node.ledger.money.books import Books
 from super_node.ledger.money.corrections import Correction
 from super_node.ledger.settings import SettingsFile, SharedSettings, Values
-from super_node.ledger.state import Ledger
 from super_node.raft.worker import placement
 from super_node.raft.worker.member_clocks import MemberClocks
 from tests.proof.simulation.cold_starts import has_cold_starts
@@ -33,8 +34,8 @@ def _any_file(_before: Values, files: dict[str, SettingsFile], _members: int) ->
 
 
 BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
-    "in period": (is_for_checks, Ledger, "cut_running", lambda *_: None),
-    "its outages are": (is_for_checks, Ledger, "correct_periods", lambda *_: None),
+    "in period": (is_for_checks, timekeeping, "cut_running", lambda *_: None),
+    "its outages are": (is_for_checks, cuts, "excuse_in_periods", lambda *_: None),
     "pays period": (is_for_checks, period_payouts, "_require_unpaid", lambda *_: None),
     "more than its pool": (is_for_checks, budget, "check_totals", lambda *_: None),
     "in two live payments": (is_for_checks, Books, "owed", lambda *_: 10**40),

@@ -16,6 +16,7 @@ from super_node.ledger.enrollment import audit
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
 from super_node.ledger.money.periods import MAX_KEPT
 from super_node.ledger.notification import notices
+from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.machine import snapshot
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.period_payout import pay_period
@@ -31,7 +32,7 @@ def test_five_years(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for module, name, value in (
         (audit, "MAX_AUDIT_ENTRIES", 500),
         (audit, "_DROPPED_AT_ONCE", 50),
-        (notices, "MOST_NOTICES", 500),
+        (notices, "MAX_NOTICES", 500),
         (outbox, "MOST_ROWS", 8000),
         (outbox, "MOST_RECORDS", 1000),
         (paged_list, "new_pages", partial(PageFile, tmp_path)),
@@ -63,7 +64,9 @@ def test_five_years(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         ledger.outbox.dropped_rows
         and ledger.audit_trail.entries[0].serial > 1 < ledger.notices.kept[0].serial
     )
-    assert {notices.OUTBOX, notices.EXPIRING, notices.EXPIRED} <= {each.kind for each in ledger.notices.kept}
+    assert {NoticeKind.OUTBOX, NoticeKind.EXPIRING, NoticeKind.EXPIRED} <= {
+        each.kind for each in ledger.notices.kept
+    }
     assert len(ledger.timesheet_of(ledger.known("a")).past_outages()) == MAX_OUTAGES
     assert sum(each.state(machine.at_ms) == "closed" for each in ledger.periods.in_order) == MAX_KEPT
     assert len(machine.sessions.by_name) <= 1 and len(machine.sessions.tombstones) <= 31

@@ -145,7 +145,7 @@ LAYERS = (
     ("raft.node",),
     ("raft",),
     ("remote",),
-    ("follower", "notify"),
+    ("follower", "notify", "restore"),
     ("cli",),
     ("demo",),
 )

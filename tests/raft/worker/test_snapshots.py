@@ -16,6 +16,7 @@ from typing import Any
 
 import pytest
 
+from super_node.ledger.invariants import check_ledger
 from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import (
     Configuration,
@@ -589,7 +590,7 @@ def test_a_restart_goes_on_from_the_snapshot(tmp_path: Path, more: int) -> None:
     again.turn(after_ms=60_000)
     until(again, lambda: b"fleeting" not in again.machine.kv.values)
     assert again.machine.kv.values[b"kept"] == b"yes"
-    again.machine.ledger.check()
+    check_ledger(again.machine.ledger)
     assert again.machine.ledger.followers.in_order
 
 

@@ -14,16 +14,17 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import date, datetime
 
-from super_node.ledger.money.journal import PAID
+from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.concerns import amounts, bank, changes, payees
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
+from super_node.operations.payouts.lookups import list_periods
 from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.old_books import read_period_plan
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.pay.books import read_period_plan
-from super_node.pay.reading import Payout, list_periods
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
@@ -95,7 +96,9 @@ def _of_files(draft: Draft, today: date) -> Iterator[Concern]:
         text = "this payout was restored or made by an earlier release, so it may have been sent already"
         yield Concern(Code.IMPORTED, text)
     in_files = {each.owner for transfers in draft.files.transfers.values() for each in transfers}
-    if paid := [each.owner for each in payout.payments if each.state == PAID and each.owner in in_files]:
+    if paid := [
+        each.owner for each in payout.payments if each.state == PaymentState.PAID and each.owner in in_files
+    ]:
         text = f"the file has transfers that are already marked as paid: {some(paid, owner_label)}"
         if not payout.period.name:
             text += worded(". To pay what is owed now, give --owed a new name", page="")
@@ -112,7 +115,7 @@ def before_paying(cluster: Asker, period: str, name: str) -> list[Concern]:
     return of_undoing(cluster, runs.undone_payouts(cluster, period, name))
 
 
-def of_undoing(cluster: Asker, payouts: Iterable[Payout]) -> list[Concern]:
+def of_undoing(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list[Concern]:
     """Return the concerns about payouts that are undone, or are about to be."""
     return [warning(Code.UNDONE_EXPORT, text) for text in runs.uploaded_files(cluster, payouts)]
 

@@ -7,7 +7,8 @@ from collections.abc import Iterable, Iterator
 from decimal import Decimal
 
 from super_node.ledger.measurement.uptime import percent
-from super_node.ledger.money.journal import DUE, is_zero
+from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import BackPay, Line
 from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.concerns.scope import Scope
@@ -106,7 +107,7 @@ def corrections(payout: PeriodPayout) -> Iterator[Concern]:
         yield Concern(Code.BACK_PAY, text, owners)
     if payout.recorded is None or payout.books is None or payout.books.is_imported:
         return
-    is_unsent = all(each.state == DUE for each in payout.payments)
+    is_unsent = all(each.state == PaymentState.DUE for each in payout.payments)
     if is_unsent and (payout.period.corrected_at or -1) >= (payout.recorded.begun_at or 0):
         yield Concern(
             Code.LATE_EXCUSE,

@@ -5,25 +5,26 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
-from super_node.ledger.money import journal
+from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
 from super_node.ledger.money.journal import Booking, Entry, hash_in
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction
 from super_node.ledger.money.transfer_count import TransferCount
 from super_node.operations.payouts.concern import Code, Concern
 from super_node.operations.payouts.concerns.lost_payments import in_journal
 from super_node.operations.payouts.concerns.scope import Scope
-from super_node.pay.books import PaymentState, Transaction, find_payments, read_journal, read_payments
+from super_node.operations.payouts.old_books import find_payments, read_journal, read_payments
 from super_node.pay.money import display
 from super_node.runtime.asking import Asker
 from super_node.runtime.wording import owner_label
 
 _ACTIONS = (
-    journal.DEBIT,
-    journal.RETURN,
-    journal.UNMATCHED,
-    journal.ADJUST,
-    journal.CONFIRM,
-    journal.TAKE_BACK,
-    journal.REVIVE,
+    JournalAction.DEBIT,
+    JournalAction.RETURN,
+    JournalAction.UNMATCHED,
+    JournalAction.ADJUST,
+    JournalAction.CONFIRM,
+    JournalAction.TAKE_BACK,
+    JournalAction.REVIVE,
 )
 
 
@@ -48,7 +49,9 @@ def in_books(scope: Scope) -> Iterator[Concern]:
     yield from in_journal(read, currency)
 
 
-def _not_withheld(scope: Scope, found: list[tuple[Transaction, Entry]]) -> list[tuple[Transaction, Entry]]:
+def _not_withheld(
+    scope: Scope, found: list[tuple[ListedTransaction, Entry]]
+) -> list[tuple[ListedTransaction, Entry]]:
     """Return the overpayments that concern this payout, unless a sent payout has paid their owner since."""
     paid_up_to: dict[str, int] = {}  # a serial number for each owner
     for payout, books in reversed(scope.sent) if found else ():
@@ -62,31 +65,33 @@ def _not_withheld(scope: Scope, found: list[tuple[Transaction, Entry]]) -> list[
     ]
 
 
-def overpayments(transactions: Iterable[Transaction]) -> list[tuple[Transaction, Entry]]:
+def overpayments(transactions: Iterable[ListedTransaction]) -> list[tuple[ListedTransaction, Entry]]:
     """Return the debits of payments that were already paid, returned or cancelled, unless they came back."""
-    found: dict[str, list[tuple[Transaction, Entry]]] = defaultdict(list)
+    found: dict[str, list[tuple[ListedTransaction, Entry]]] = defaultdict(list)
     for transaction in transactions:
         for entry in transaction.entries:
             if transaction.booking and entry.lowers_owed:
                 found[entry.payment].append((transaction, entry))
-            elif (entry.debit, entry.credit) == (journal.PAID, journal.OWED):
+            elif (entry.debit, entry.credit) == (BookAccount.PAID, BookAccount.OWED):
                 del found[entry.payment][-1:]
     return [each for its in found.values() for each in its]
 
 
-def unsettled(cluster: Asker, transactions: Iterable[Transaction]) -> list[tuple[Transaction, Booking, str]]:
+def unsettled(
+    cluster: Asker, transactions: Iterable[ListedTransaction]
+) -> list[tuple[ListedTransaction, Booking, str]]:
     """Return the listed bookings that no later report or change by hand has settled, each with its owner,
     or with "" for a file. The transaction's reason says why it was listed. Raises ClusterError."""
-    listed: dict[str, dict[str, tuple[Transaction, Booking]]] = defaultdict(dict)  # by subject and day
+    listed: dict[str, dict[str, tuple[ListedTransaction, Booking]]] = defaultdict(dict)  # by subject and day
     for transaction in transactions:
         booking = transaction.booking if transaction.payout else None  # lost_payments.py has the others
-        if booking and transaction.action == journal.UNMATCHED:
+        if booking and transaction.action == JournalAction.UNMATCHED:
             listed[booking.subject][booking.day] = transaction, booking
         elif booking and booking.subject in listed:
             _, earlier = listed[booking.subject].get(booking.day, (None, None))
             if earlier and earlier.amount == booking.amount:
                 del listed[booking.subject][booking.day]
-        elif transaction.action in (journal.CONFIRM, journal.TAKE_BACK, journal.REVIVE):
+        elif transaction.action in (JournalAction.CONFIRM, JournalAction.TAKE_BACK, JournalAction.REVIVE):
             for entry in transaction.entries:
                 listed.pop(entry.payment, None)
     payments = {hash_in(each.id): each for each in find_payments(cluster, [*listed])}
@@ -99,7 +104,7 @@ def unsettled(cluster: Asker, transactions: Iterable[Transaction]) -> list[tuple
     return found
 
 
-def _is_explained(payment: PaymentState, booking: Booking) -> bool:
+def _is_explained(payment: ListedPayment, booking: Booking) -> bool:
     """Whether the payment has the booking, and other bookings have removed the difference."""
     known = {(it.day, it.reference, it.number) for each in payment.events if (it := each.booking)}
     has_it = (booking.day, booking.reference, booking.number) in known and booking.amount == payment.amount

@@ -12,28 +12,38 @@ from itertools import takewhile
 from msgspec.structs import replace
 
 from super_node.commands import MOST
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.money import journal
-from super_node.ledger.money.corrections import WITHDRAWN
+from super_node.ledger.money.book_replies import ListedTransaction
+from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.money.plan_replies import ListedPlanChange
 from super_node.ledger.money.plans import read_plan
 from super_node.operations.payouts.concern import Code, Concern
 from super_node.operations.payouts.concerns.corrections import corrections_in
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import recorded_details
+from super_node.operations.payouts.lookups import frozen_plan, totals_of
 from super_node.operations.payouts.money_list import some
-from super_node.pay.books import Change, Transaction, read_journal, read_payout_state, read_period_plan
-from super_node.pay.facts import read_audit
+from super_node.operations.payouts.old_books import read_journal, read_payout_state, read_period_plan
+from super_node.operations.payouts.statement_facts import read_audit
 from super_node.pay.history import Entry
 from super_node.pay.money import display
 from super_node.pay.plan import Plan, in_words
-from super_node.pay.reading import Period, frozen_plan, totals_of
 from super_node.runtime.formatting import duration
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
-_BY_HAND = journal.ADJUST, journal.MOVE, journal.TAKE_BACK, journal.REVIVE, journal.REOPEN
+_BY_HAND = (
+    JournalAction.ADJUST,
+    JournalAction.MOVE,
+    JournalAction.TAKE_BACK,
+    JournalAction.REVIVE,
+    JournalAction.REOPEN,
+)
 
 
-def _by(change: Transaction | Entry | Change) -> str:
+def _by(change: ListedTransaction | Entry | ListedPlanChange) -> str:
     return f"by {change.user} on {moment_label(change.at)}"
 
 
@@ -48,10 +58,10 @@ def in_books(scope: Scope) -> Iterator[Concern]:
     by_hand = []
     paid_up_to: dict[str, int] = {}  # a serial number for each owner
     for each in read_journal(scope.cluster, after, payout.books.opened.serial if payout.books else MOST):
-        is_automatic = each.action == journal.MOVE and not each.key  # to a service's first owner
+        is_automatic = each.action == JournalAction.MOVE and not each.key  # to a service's first owner
         if each.action in _BY_HAND and each.currency == payout.plan.currency and not is_automatic:
             by_hand.append(each)
-        elif each.action == journal.BOOK and each.payout in sent:
+        elif each.action == JournalAction.BOOK and each.payout in sent:
             paid_up_to.update((entry.owner, each.serial) for entry in each.entries)
     for each in sorted(by_hand, key=lambda each: -journal.exact(each.entries[0].amount)):
         unpaid = {entry.owner for entry in each.entries if paid_up_to.get(entry.owner, 0) < each.serial}
@@ -60,26 +70,26 @@ def in_books(scope: Scope) -> Iterator[Concern]:
             yield Concern(code, f"{what} {_by(each)}: {each.reason}", [it.owner for it in each.entries])
 
 
-def _entered(transaction: Transaction) -> tuple[Code, str]:
+def _entered(transaction: ListedTransaction) -> tuple[Code, str]:
     entry = transaction.entries[0]
     amount = display(entry.amount, transaction.currency)
     owner = owner_label(entry.owner)
-    is_credit = entry.credit == journal.OWED
-    if transaction.action == journal.ADJUST:
+    is_credit = entry.credit == BookAccount.OWED
+    if transaction.action == JournalAction.ADJUST:
         return (
             Code.ADJUSTMENT,
             f"a {'bonus' if is_credit else 'deduction'} of {amount} for {owner} was entered",
         )
-    if transaction.action == journal.MOVE:
+    if transaction.action == JournalAction.MOVE:
         target = owner_label(transaction.entries[1].owner)
         return (
             Code.MOVE,
             f"a {'debt' if is_credit else 'balance'} of {amount} was moved from {owner} to {target}",
         )
-    state = "returned" if transaction.action == journal.TAKE_BACK else "paid after all"
-    if transaction.action == journal.REOPEN:
+    state = "returned" if transaction.action == JournalAction.TAKE_BACK else "paid after all"
+    if transaction.action == JournalAction.REOPEN:
         state = "pending instead of paid"
-    if entry.kind == journal.REFUNDED:
+    if entry.kind == EntryKind.REFUNDED:
         amount = f"overpaid {amount}"
     return (
         Code.SETTLED_BY_HAND,
@@ -142,7 +152,9 @@ def of_plan(scope: Scope) -> Iterator[Concern]:
         yield _changed_plan(planned.change, before, plan, period)
 
 
-def _changed_plan(change: Change | Entry, before: Plan, after: Plan, period: Period) -> Concern:
+def _changed_plan(
+    change: ListedPlanChange | Entry, before: Plan, after: Plan, period: ListedPeriod
+) -> Concern:
     text = f"the plan was changed {_by(change)}: {_difference(before, after, period.kind)}"
     return Concern(Code.CHANGED_PLAN, text)
 
@@ -198,7 +210,7 @@ def in_audit_trail(scope: Scope) -> Iterator[Concern]:
     free_in_steps(entries)
 
 
-def _replaced_plans(period: Period, entries: Sequence[Entry]) -> Iterator[Concern]:
+def _replaced_plans(period: ListedPeriod, entries: Sequence[Entry]) -> Iterator[Concern]:
     for each in entries:
         if each.action == "plan" and each.old and each.new["period"] == period.name:
             before, after = (read_plan(side["plan"] or "") for side in (each.old, each.new))
@@ -253,7 +265,7 @@ def _excuses(scope: Scope, entries: Sequence[Entry], previous_at: int) -> Iterat
     withdrawn = {
         (each.new["id"], each.follower)
         for each in entries
-        if each.action == WITHDRAWN and each.new["from"] < period.until
+        if each.action == AuditAction.WITHDRAW and each.new["from"] < period.until
     }
     with_back_pay = {each.follower for each in scope.payout.result.back_pay}
     excused: dict[str, list[Entry]] = defaultdict(list)

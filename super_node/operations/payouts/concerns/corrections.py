@@ -7,11 +7,13 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from super_node.ledger.money.corrections import CORRECTED, WITHDRAWN, Values
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.money.corrections import Values
 from super_node.operations.payouts.concern import Code, Concern
 from super_node.operations.payouts.money_list import some
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.pay.history import Entry
+from super_node.pay.record import PeriodInfo
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
 _LONG_PERCENT = 10  # of a service's time; less maintenance is routine
@@ -22,7 +24,9 @@ def corrections_in(payout: PeriodPayout, entries: Sequence[Entry]) -> Iterator[C
     period = payout.period
     alike: dict[tuple[str, str], list[Entry]] = defaultdict(list)
     for each in entries:
-        if each.action in (CORRECTED, WITHDRAWN) and each.concerns(period.info):
+        if each.action in (AuditAction.CORRECT, AuditAction.WITHDRAW) and each.concerns(
+            PeriodInfo.of(period)
+        ):
             alike[each.new["id"], _what(each)].append(each)
     for (_, what), parts in alike.items():
         first = parts[0]
@@ -35,7 +39,7 @@ def corrections_in(payout: PeriodPayout, entries: Sequence[Entry]) -> Iterator[C
 
 
 def _what(entry: Entry) -> str:
-    if entry.action == WITHDRAWN:
+    if entry.action == AuditAction.WITHDRAW:
         return f"the {entry.new['kind']} was withdrawn"
     return f"the period was corrected ({msgspec.convert(entry.new['values'], Values).in_words(owner_label)})"
 

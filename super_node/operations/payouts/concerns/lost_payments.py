@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from super_node.ledger.money import journal
+from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.journal import Booking, exact, hash_in
+from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.operations.bank_matching import lost_advice
 from super_node.operations.payouts.concern import Code, Concern
-from super_node.pay.books import Transaction
 from super_node.pay.money import display
 from super_node.runtime.wording import owner_label
 
 
-def in_journal(transactions: Sequence[Transaction], currency: str) -> Iterator[Concern]:
+def in_journal(transactions: Sequence[ListedTransaction], currency: str) -> Iterator[Concern]:
     """Yield a concern for each booking that is not settled. All transactions must have this currency."""
     for owner, bookings in _unsettled(transactions).items():
         recipient = owner_label(owner) if owner else "the recipients in the bank's statement"
@@ -30,7 +30,7 @@ def in_journal(transactions: Sequence[Transaction], currency: str) -> Iterator[C
             yield Concern(Code.UNMATCHED_BOOKING, text, [owner] if owner else [])
 
 
-def _unsettled(transactions: Sequence[Transaction]) -> dict[str, list[Booking]]:
+def _unsettled(transactions: Sequence[ListedTransaction]) -> dict[str, list[Booking]]:
     lost = _by_serial(transactions)
     owners = {hash_in(it.subject): it.owner for each in transactions if (it := each.booking) and it.owner}
     found: dict[str, list[Booking]] = {}
@@ -42,7 +42,7 @@ def _unsettled(transactions: Sequence[Transaction]) -> dict[str, list[Booking]]:
             found.setdefault(owner, []).append(booking)
             paid[owner] += -exact(booking.amount) if booking.is_return else exact(booking.amount)
             is_settled = paid[owner] == deducted[owner]
-        elif transaction.action == journal.ADJUST:
+        elif transaction.action == JournalAction.ADJUST:
             entry = transaction.entries[0]
             owner = entry.owner if entry.owner in found else ""
             units, missing = exact(entry.amount), paid[owner] - deducted[owner]
@@ -57,7 +57,7 @@ def _unsettled(transactions: Sequence[Transaction]) -> dict[str, list[Booking]]:
     return found
 
 
-def _by_serial(transactions: Sequence[Transaction]) -> dict[int, Booking]:
+def _by_serial(transactions: Sequence[ListedTransaction]) -> dict[int, Booking]:
     """Return the first report of each booking, unless a payout that was made again has taken the booking."""
     first: dict[tuple[str, str, bool, int], tuple[int, Booking]] = {}
     taken: set[tuple[str, str]] = set()

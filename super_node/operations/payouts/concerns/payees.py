@@ -5,20 +5,23 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from super_node.ledger.enrollment import requests
-from super_node.ledger.enrollment.owner_commands import OTHER
+from super_node.ledger.enrollment.account_syntax import OTHER
+from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.doubts import EXPLANATIONS
-from super_node.ledger.money.journal import DUE, EXPORTED, PAID, REOPEN, RETURNED, TAKE_BACK, exact, is_zero
-from super_node.ledger.money.payments import UNOWNED
+from super_node.ledger.money.journal import exact, is_zero
+from super_node.ledger.money.journal_kinds import JournalAction
+from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger.money.payments import UNOWNED, HoldReason
 from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import overdrawn
+from super_node.operations.payouts.lookups import read_owners
 from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.old_books import read_balances, read_doubts, read_payments
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.requests import all_open_requests
-from super_node.pay.books import PaymentState, read_balances, read_doubts, read_payments
 from super_node.pay.compute import Result
 from super_node.pay.money import display
-from super_node.pay.reading import read_owners
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import moment_label, owner_label, service_label, worded
 
@@ -31,7 +34,7 @@ def warnings(result: Result) -> Iterator[Concern]:
         if each.account_changed_at and not is_zero(each.amount):
             yield _changed(each.owner, each.name, each.account, each.account_changed_at)
     waits = worded("the money is carried", page="the money stays owed")
-    held = [each.owner for each in result.payments if each.held == "no account"]
+    held = [each.owner for each in result.payments if each.held == HoldReason.NO_ACCOUNT]
     if unowned := [each.removeprefix(UNOWNED) for each in held if each.startswith(UNOWNED)]:
         text = f"{counted(len(unowned), 'service')} without an owner; {waits}: "
         yield warning(Code.NO_OWNER, text + some(unowned, service_label))
@@ -48,7 +51,7 @@ def _changed(owner: str, name: str, account: str, at_ms: int) -> Concern:
 def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
     """Yield what has happened to a complete payout's payments that are still due."""
     rows = {each.owner: each for each in payout.result.payments}
-    due = [each for each in payout.payments if each.state == DUE]
+    due = [each for each in payout.payments if each.state == PaymentState.DUE]
     for each in due:
         if each.account != rows[each.owner].account:
             text = (
@@ -72,7 +75,7 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
 def reopened_payments(payout: PeriodPayout) -> Iterator[Concern]:
     """Yield the open payments that were marked as paid before."""
     for each in payout.payments:
-        if each.action == REOPEN:
+        if each.action == JournalAction.REOPEN:
             amount = display(each.amount, each.currency)
             text = (
                 f"check that {owner_label(each.owner)} has not received {amount}, which {each.user} put back "
@@ -98,7 +101,7 @@ def forgotten_payments(scope: Scope) -> Iterator[Concern]:
     due: dict[str, list[str]] = {each.name: [] for each in scope.earlier}
     for each in read_payments(scope.cluster, "OPEN") if due else ():
         is_relevant = scope.payout.period.name or each.owner in scope.owners
-        if each.state == DUE and each.payout in due and is_relevant:
+        if each.state == PaymentState.DUE and each.payout in due and is_relevant:
             due[each.payout].append(each.owner)
     for name, owners in due.items():
         if owners:
@@ -113,7 +116,7 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
     new = []
     for row in scope.payout.result.payments:
         if payment := latest.get(row.owner):
-            if payment.state == RETURNED:
+            if payment.state == PaymentState.RETURNED:
                 text = "the last payment came back, but the account is still the same"
                 yield Concern(Code.FAILED_ACCOUNT, f"{text}: {row.name} ({payment.reason})", [row.owner])
         elif scope.unsent.get(row.owner) == row.account and not row.account_changed_at:
@@ -131,18 +134,18 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
         yield Concern(Code.NEW_ACCOUNT, text, [row.owner for row in new])
 
 
-def _latest_transfers(scope: Scope) -> dict[str, PaymentState]:
+def _latest_transfers(scope: Scope) -> dict[str, ListedPayment]:
     """Return, by owner, the latest payment that was sent to the account that this payout pays.
 
     The previous payout has nearly all of them, so the cost seldom grows with the age of the books."""
 
-    def transfers(payments: Iterable[PaymentState]) -> dict[str, PaymentState]:
+    def transfers(payments: Iterable[ListedPayment]) -> dict[str, ListedPayment]:
         sent = filter(_was_sent, payments)
         return {each.owner: each for each in sent if scope.unsent.get(each.owner) == each.account}
 
     if not scope.unsent:
         return {}
-    found: dict[str, PaymentState] = {}
+    found: dict[str, ListedPayment] = {}
     for payout in scope.earlier if scope.sent else ():  # `sent` may lack a payout that has come back whole
         found = transfers(read_payments(scope.cluster, "PAYOUT", payout.name)) | found
         if payout is scope.previous:
@@ -155,13 +158,13 @@ def _latest_transfers(scope: Scope) -> dict[str, PaymentState]:
     return found
 
 
-def _was_sent(payment: PaymentState) -> bool:
+def _was_sent(payment: ListedPayment) -> bool:
     """A payment that was set off, or returned by hand before it got into its file, was only held back."""
-    if payment.state == RETURNED:
-        if payment.was_paid or payment.action != TAKE_BACK:
+    if payment.state == PaymentState.RETURNED:
+        if payment.was_paid or payment.action != JournalAction.TAKE_BACK:
             return True
         return not payment.is_set_off and (payment.file is not None or payment.account.startswith(OTHER))
-    return payment.state in (EXPORTED, PAID)
+    return payment.state in (PaymentState.EXPORTED, PaymentState.PAID)
 
 
 def negative_balances(scope: Scope) -> Iterator[Concern]:
@@ -184,16 +187,16 @@ def open_requests(scope: Scope) -> Iterator[Concern]:
     """Yield the undecided requests, except for those that can affect only later periods."""
     until = scope.payout.period.until
     for each in all_open_requests(scope.cluster):
-        if each.kind == requests.ACCOUNT and each.owner in scope.owners:
+        if each.kind == requests.RequestKind.ACCOUNT and each.owner in scope.owners:
             code = Code.PROPOSED_ACCOUNT
             text = f"a new account, {each.value}, was proposed by {each.owner_name}, but is not accepted yet"
-        elif each.kind == requests.DISPUTE and each.begins_at < until:
+        elif each.kind == requests.RequestKind.DISPUTE and each.begins_at < until:
             code = Code.DISPUTE
             text = (
                 f"an open dispute of {each.owner_name} is about {each.name}, {moment_label(each.begins_at)} "
                 f"to {moment_label(each.until)}; if it is accepted after the payout, it gives back pay"
             )
-        elif each.kind == requests.URL and each.at < until:
+        elif each.kind == requests.RequestKind.URL and each.at < until:
             code = Code.PROPOSED_URL
             text = f"a new URL for {each.name} was proposed by {each.owner_name}, but is not accepted yet"
         else:

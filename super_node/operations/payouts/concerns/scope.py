@@ -6,11 +6,15 @@ from collections.abc import Iterator
 from functools import cached_property
 from itertools import dropwhile
 
-from super_node.ledger.money.journal import DEBIT, DUE, PAID, is_zero
+from super_node.ledger.money.book_replies import BookedPayout
+from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.journal_kinds import JournalAction
+from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.operations.payouts.lookups import list_payouts, list_periods, totals_of
+from super_node.operations.payouts.old_books import read_payments, read_payout_state
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import is_in_force
-from super_node.pay.books import PayoutState, read_payments, read_payout_state
-from super_node.pay.reading import Payout, list_payouts, list_periods, totals_of
 from super_node.runtime.asking import Asker
 
 
@@ -31,7 +35,7 @@ class Scope:
         """The account of each owner whose payment is not in a file yet."""
         payout = self.payout
         if payout.books:
-            return {each.owner: each.account for each in payout.payments if each.state == DUE}
+            return {each.owner: each.account for each in payout.payments if each.state == PaymentState.DUE}
         return {each.owner: each.account for each in payout.result.payments if not is_zero(each.amount)}
 
     @cached_property
@@ -40,7 +44,7 @@ class Scope:
         return {each.owner for each in self.payout.result.payments}
 
     @cached_property
-    def earlier(self) -> list[Payout]:
+    def earlier(self) -> list[PayoutDescription]:
         """The payouts in force that were made before this one in its currency, newest first."""
         payouts = list_payouts(self.cluster)
         if own := self.payout.name if self.payout.recorded else self.payout.period.payout:
@@ -51,7 +55,7 @@ class Scope:
         ]
 
     @cached_property
-    def sent(self) -> list[tuple[Payout, PayoutState]]:
+    def sent(self) -> list[tuple[PayoutDescription, BookedPayout]]:
         """The earlier payouts that were sent, back to the latest that paid a period.
 
         A payout that was only made does not count, or its maker could use it to hide a bonus."""
@@ -62,26 +66,30 @@ class Scope:
                 break
         return found
 
-    def _sent_among(self, payouts: list[Payout]) -> Iterator[tuple[Payout, PayoutState]]:
+    def _sent_among(
+        self, payouts: list[PayoutDescription]
+    ) -> Iterator[tuple[PayoutDescription, BookedPayout]]:
         for each in payouts:
             books = read_payout_state(self.cluster, each.name)
             if books and self._was_sent(books):
                 yield each, books
 
-    def _was_sent(self, books: PayoutState) -> bool:
+    def _was_sent(self, books: BookedPayout) -> bool:
         """A debit requires no approval, and one user could invent it. So it alone does not count."""
         if books.exports or books.approved or not books.lacks_approval:
-            return bool(books.exports or books.states[PAID])
+            return bool(books.exports or books.states[PaymentState.PAID])
         payments = read_payments(self.cluster, "PAYOUT", books.opened.payout)
-        return any(each.state == PAID and each.action != DEBIT for each in payments)
+        return any(
+            each.state == PaymentState.PAID and each.action != JournalAction.DEBIT for each in payments
+        )
 
     @property
-    def previous(self) -> Payout | None:
+    def previous(self) -> PayoutDescription | None:
         """The latest of the sent payouts that paid a period."""
         return next((each for each, _ in self.sent if each.period), None)
 
     @cached_property
-    def preceding(self) -> Payout | None:
+    def preceding(self) -> PayoutDescription | None:
         """The sent payout of the nearest earlier period. Periods may be paid in any order."""
         starts = {each.name: each.begins_at for each in list_periods(self.cluster)}
         before = [

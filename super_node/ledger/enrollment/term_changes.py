@@ -1,0 +1,46 @@
+"""Changes a follower's terms, such as its owner, its weight or its health check."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from super_node.ledger import timekeeping
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.followers import (
+    Follower,
+)
+from super_node.ledger.enrollment.terms import audited
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
+
+
+def set_terms(ledger: Ledger, context: Context, follower: Follower, **changes: Any) -> None:
+    """Change these fields of the follower's terms, and record each change in the audit trail."""
+    before = ledger.terms.of(follower.id)
+    for field, new_value in changes.items():
+        old_value = getattr(before, field)
+        if new_value != old_value:
+            unset = follower.id if field == "name" else None
+            old = audited(old_value) or unset
+            new = audited(new_value) or unset
+            ledger.audit(context, AuditAction(field), old, new, follower=follower.id)
+
+    put_terms(ledger, context, follower, **changes)
+
+
+def put_terms(ledger: Ledger, context: Context, follower: Follower, **changes: Any) -> None:
+    """Change these fields of the follower's terms, from the next interval on. The caller records that."""
+    before = ledger.terms.of(follower.id)
+    if all(getattr(before, field) == value for field, value in changes.items()):
+        return
+
+    terms = msgspec.structs.replace(before, node=follower.id, applied_index=context.index, **changes)
+    is_regrouped = terms.group != before.group and context.rules >= Rules.BOOKS
+    affects_pay = is_regrouped or terms.owner != before.owner or terms.weight != before.weight
+    if affects_pay and ledger.periods.in_order:
+        timekeeping.cut_running(ledger, context, follower)
+
+    ledger.terms.put(terms)
+    ledger.outbox.add_terms(terms)

@@ -1,0 +1,216 @@
+"""Decides the turns of a closing interval: which have passed, and whether the misses are excused."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping
+from itertools import compress
+from typing import NamedTuple
+
+from super_node.ledger import arguments
+from super_node.ledger.enrollment.followers import (
+    EXCUSED,
+    HIT,
+    MEMBER,
+    MISSED,
+)
+from super_node.ledger.enrollment.terms import Terms
+from super_node.ledger.measurement import counting, push_commands, pushes, unmeasured
+from super_node.ledger.measurement.findings import Findings
+from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval, Verdict
+from super_node.ledger.measurement.uptime_replies import PushState
+from super_node.ledger.state import Context, Ledger
+from super_node.ledger.turns.pipeline import is_excused
+from super_node.runtime.rules import Rules
+
+FEWEST_TURNS = 10  # in an interval of fewer, nobody is excused because others missed it
+
+
+def decide_turns(
+    ledger: Ledger,
+    context: Context,
+    interval: OpenInterval,
+    all_terms: list[Terms],
+    findings: Findings,
+    answered_members: Collection[str],
+) -> Decided:
+    """Decide the turns of pinged members, and of followers with terms. A report decides any other turn.
+
+    all_terms: those in force for the interval's turns. answered_members: they need no findings."""
+    turns = interval.turns
+    cut_off = findings.cut_off()
+    tested = findings.outcomes(cut_off)
+
+    outcomes = {}
+    for name in compress(findings.names, findings.is_member):
+        if name in turns:
+            outcomes[name] = HIT if name in answered_members else tested[name]
+    if "" in interval.windows:  # a maintenance window for the whole fleet
+        outcomes |= {name: EXCUSED for name in turns if not name.startswith(arguments.MEMBER_PREFIX)}
+
+    probed = 0
+    secrets_lost = []
+    in_maintenance = set()
+    for terms in all_terms:
+        name = terms.node
+        if (terms.away or interval.windows) and terms.excuse_in(interval):
+            outcomes[name] = EXCUSED
+            in_maintenance.add(name)
+        elif terms.check is not None:
+            outcomes[name] = tested.get(name, EXCUSED)
+            probed += 1
+            if terms.check.secrets_lost:
+                secrets_lost.append(name)
+        elif name not in outcomes:
+            has_answered_ping = name in answered_members and name.startswith(arguments.MEMBER_PREFIX)
+            outcomes[name] = HIT if has_answered_ping or turns[name] is not None else MISSED
+
+    push_states = _push_states(ledger, context, interval, outcomes)
+    outcomes |= {name: pushes.OUTCOMES[state] for name, state in push_states.items()}
+
+    if context.rules >= Rules.OUTAGE_NOTICES:
+        without_token = [name for name, state in push_states.items() if state == pushes.NO_TOKEN]
+        blocked = _blocked_jobs(ledger, interval, push_states)
+        probed += len(push_states) if blocked else len(without_token)
+        by_cause = unmeasured.by_cause(findings, cut_off, tested) | {
+            unmeasured.SECRETS: secrets_lost,
+            unmeasured.TOKENS: without_token,
+            unmeasured.INGRESS: blocked,
+        }
+        if context.rules >= Rules.PARTIAL_CHECKS:
+            by_cause |= unmeasured.partly_by_cause(findings, tested)
+        ledger.notices.services_probed(context, interval, by_cause, probed, in_maintenance, tested)
+
+    # A banned service is still measured, but it neither earns nor loses points.
+    banned = {}
+    for name in interval.banned:
+        banned[name] = outcomes.get(name, HIT if name in answered_members else EXCUSED)
+    outcomes |= dict.fromkeys(banned, EXCUSED)
+    return Decided(outcomes, findings, cut_off, banned)
+
+
+def _blocked_jobs(ledger: Ledger, interval: OpenInterval, states: dict[str, PushState]) -> list[str]:
+    """Return the jobs that could not push during the interval, even if their last push is still valid."""
+    if ledger.pushes.blocked_at <= interval.opened_at:
+        return [
+            name
+            for name, state in states.items()
+            if state == pushes.BLOCKED and ledger.pushes.is_blocked_at_former_url(name, interval.opened_at)
+        ]
+    return [name for name, state in states.items() if state != pushes.NO_TOKEN]
+
+
+def _push_states(
+    ledger: Ledger, context: Context, interval: OpenInterval, outcomes: dict[str, int]
+) -> dict[str, PushState]:
+    """Close the jobs' turns that no check, report or maintenance decides, and return the jobs' states."""
+    if context.rules >= Rules.PUSH_OUTAGES:
+        ledger.pushes.judge_former_urls(context.at_ms, interval.policy.interval_ms)
+        ledger.pushes.judge_ingress(context.at_ms, ledger.terms)
+        push_commands.announce_url(ledger, context)
+    if not ledger.pushes.jobs:
+        return {}
+
+    turn_ms = interval.policy.interval_ms * interval.policy.turn_every
+    states = {}
+    for name, report in interval.turns.items():
+        if report is None and counting.is_pushing(ledger, name) and outcomes.get(name) != EXCUSED:
+            states[name] = ledger.pushes.close_turn(name, context.at_ms, turn_ms, ledger.terms, context.rules)
+    return states
+
+
+def decide_interval(
+    ledger: Ledger,
+    context: Context,
+    interval: OpenInterval,
+    all_terms: list[Terms],
+    leader: int,
+    excuse: str | None,
+    answered_members: Collection[str],
+) -> Verdict:
+    """Sum up an interval. excuse: why no miss is penalized. Too many misses at once are excused too."""
+    followers = ledger.followers.by_id
+    policy = interval.policy
+    decided = ledger.intervals.decided.outcomes if ledger.intervals.decided else {}
+
+    pinged = []
+    for name in sorted(answered_members):
+        has_open_turn = name in interval.turns and interval.turns[name] is None
+        if has_open_turn and followers[name].kind == MEMBER and name not in decided:
+            pinged.append(name)
+    counts = _count_turns(ledger, interval, decided | dict.fromkeys(pinged, HIT) if pinged else decided)
+
+    penalized = counts.missed if excuse is None else 0
+    is_mass_miss = False
+    if excuse is None:
+        missed = counts.missed - counts.gone
+        counted = counts.passed + missed
+        is_mass_miss = counted >= FEWEST_TURNS and missed * 100 > policy.excuse_above_percent * counted
+        if is_mass_miss:
+            excuse = f"{missed} of {counted} missed it"
+            penalized = counts.gone
+            ledger.events.cluster(f"excused interval {interval.number}: {excuse}")
+
+    # The sums begin with weight 1 for everybody, because most followers have no terms.
+    earned = counts.passed * policy.reward
+    penalties = penalized * policy.penalty
+    for terms in all_terms:
+        if terms.weight == 1:
+            continue
+        outcome = decided[terms.node]
+        if outcome == HIT:
+            earned += terms.points(policy.reward) - policy.reward
+        elif outcome == MISSED and not is_excused(interval, followers[terms.node], excuse, mass=is_mass_miss):
+            penalties += terms.points(policy.penalty) - policy.penalty
+
+    ledger.notices.interval_decided(context, interval.number, excuse, mass=is_mass_miss)
+    closed = ClosedInterval(
+        number=interval.number,
+        opened_at=interval.opened_at,
+        due_at=interval.due_at,
+        closed_at=context.at_ms,
+        leader=leader,
+        term=context.term,
+        expected=len(interval.turns),
+        answered=counts.passed,
+        missed=penalized,
+        excused=len(interval.turns) - counts.passed - penalized,
+        earned=earned,
+        penalties=penalties,
+        excuse=excuse if counts.missed > penalized else None,
+    )
+    return Verdict(closed, is_mass_miss, pinged)
+
+
+class _TurnCounts(NamedTuple):
+    """An interval's turns, without those in a maintenance. gone: the misses of followers that are gone."""
+
+    passed: int
+    missed: int
+    gone: int
+
+
+def _count_turns(ledger: Ledger, interval: OpenInterval, decided: Mapping[str, int]) -> _TurnCounts:
+    """Begin with the counts of the reports, and correct them for the turns that are decided otherwise."""
+    passed = interval.answered
+    counted = len(interval.turns)
+    gone = ledger.intervals.silent_and_gone
+    if not passed and not gone:  # as in a fleet that is only probed
+        by_outcome = Counter(decided.values())
+        return _TurnCounts(by_outcome[HIT], counted - by_outcome[EXCUSED] - by_outcome[HIT], 0)
+
+    followers = ledger.followers.by_id
+    for name, outcome in decided.items():
+        if outcome == HIT:
+            passed += 1
+        elif outcome == EXCUSED:
+            counted -= 1
+
+        has_reported = interval.turns[name] is not None
+        if has_reported:
+            passed -= 1
+            if outcome == MISSED and interval.is_gone(followers[name]):
+                gone += 1
+        elif gone and outcome != MISSED and interval.is_gone(followers[name]):
+            gone -= 1
+    return _TurnCounts(passed, counted - passed, gone)

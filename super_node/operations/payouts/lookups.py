@@ -1,0 +1,63 @@
+"""Looks up the fleet's names and groups, and a payout's plan and totals. All functions raise ClusterError."""
+
+from __future__ import annotations
+
+import msgspec
+
+from super_node.ledger.enrollment.owner_replies import ListedOwner
+from super_node.ledger.money.payments import Page, Share, Sums
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.ledger_client import LedgerClient
+from super_node.pay.plan import Plan
+from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.progress import Progress, quiet
+
+
+def list_periods(cluster: Asker) -> list[ListedPeriod]:  # TRANSITIONAL
+    return LedgerClient(cluster).period.all_periods()
+
+
+def read_shares(  # TRANSITIONAL
+    cluster: Asker, period: str, progress: Progress = quiet, *, full: bool = False
+) -> list[Share]:
+    return LedgerClient(cluster).period.all_shares(period, progress, full=full)
+
+
+def read_owners(cluster: Asker) -> list[ListedOwner]:  # TRANSITIONAL
+    return LedgerClient(cluster).owner.list_all()
+
+
+def read_page(cluster: Asker, payout: PayoutDescription, number: int) -> Page:  # TRANSITIONAL
+    return LedgerClient(cluster).money.recorded_page(payout, number)
+
+
+def list_payouts(cluster: Asker) -> list[PayoutDescription]:  # TRANSITIONAL
+    return LedgerClient(cluster).reward.all_payouts()
+
+
+def find_payout(cluster: Asker, name: str) -> PayoutDescription | None:  # TRANSITIONAL
+    return LedgerClient(cluster).reward.find_payout(name)
+
+
+def read_names(cluster: Asker) -> dict[str, str]:
+    """Return the followers' display names by id."""
+    return {follower.id: follower.name or follower.id for follower in LedgerClient(cluster).fleet.list_all()}
+
+
+def read_groups(cluster: Asker) -> set[str]:
+    """Return the groups that have a follower."""
+    return {follower.group for follower in LedgerClient(cluster).fleet.list_all()}
+
+
+def frozen_plan(payout: PayoutDescription) -> Plan:
+    """Return the plan with which a period's payout began."""
+    try:
+        return msgspec.json.decode(payout.plan, type=Plan)
+    except msgspec.MsgspecError as problem:
+        raise ClusterError(f"payout {payout.name} has a plan that this release cannot read") from problem
+
+
+def totals_of(payout: PayoutDescription) -> Sums | None:
+    """Return the sums of a period's payout, once it is complete."""
+    return msgspec.json.decode(payout.totals, type=Sums) if payout.totals else None

@@ -1,0 +1,87 @@
+"""Finds what has changed the owners' balances between two periods' payouts, for the statements."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from super_node.commands import MOST
+from super_node.ledger.money.book_replies import ListedTransaction
+from super_node.ledger.money.journal import Entry, exact
+from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.lookups import totals_of
+from super_node.pay.statement import Movement
+from super_node.runtime.asking import Asker
+
+
+def read_movements(cluster: Asker, period: str, currency: str) -> dict[str, list[Movement]]:
+    """Return the movements by owner, up to the period's payout or else until now. Raises ClusterError."""
+    client = LedgerClient(cluster)
+    if client.plan.show(period) is None:  # the cluster has no books yet
+        return {}
+
+    payouts = client.reward.all_payouts()
+    period_payouts = {payout.name for payout in payouts if payout.period}
+    after_serial, last_serial = _journal_range(client, payouts, period, currency)
+
+    movements: dict[str, list[Movement]] = defaultdict(list)
+    for transaction in client.money.all_transactions(after_serial, last_serial):
+        if transaction.currency != currency:
+            continue
+        # The previous statement has its own payout's entries. Those of an undone payout add up to nothing,
+        # unless one of its payments had come back.
+        books_a_payout = transaction.action in (JournalAction.BOOK, JournalAction.CANCEL)
+        if books_a_payout and transaction.payout in period_payouts:
+            continue
+
+        for entry in transaction.entries:
+            is_credit = entry.credit == BookAccount.OWED
+            is_debit = entry.debit == BookAccount.OWED
+            if is_credit != is_debit:
+                units = exact(entry.amount) if is_credit else -exact(entry.amount)
+                movements[entry.owner].append(Movement(transaction.at, _explain(transaction, entry), units))
+    return movements
+
+
+def _journal_range(
+    client: LedgerClient, payouts: list[PayoutDescription], period: str, currency: str
+) -> tuple[int, int]:
+    """Return the serial numbers at which the previous payout and the period's own payout were opened."""
+    standing = []  # newest first
+    for payout in payouts:
+        totals = totals_of(payout)
+        if payout.period and payout.undone is None and totals and totals.currency == currency:
+            standing.append(payout)
+
+    own = None
+    earlier = standing
+    for position, payout in enumerate(standing):
+        if payout.period == period:
+            own = client.money.payout(payout.name)
+            earlier = standing[position + 1 :]
+            break
+    previous = client.money.payout(earlier[0].name) if earlier else None
+
+    after_serial = previous.opened.serial if previous else 0
+    last_serial = own.opened.serial if own else MOST
+    return after_serial, last_serial
+
+
+def _explain(transaction: ListedTransaction, entry: Entry) -> str:
+    """Return the statement's text for an entry that changes what is owed."""
+    payout = transaction.payout
+    reason = transaction.reason
+    is_credit = entry.credit == BookAccount.OWED
+    texts = {
+        EntryKind.ADJUSTMENT: f"Bonus: {reason}" if is_credit else f"Deduction: {reason}",
+        EntryKind.MOVED: f"Moved to you: {reason}" if is_credit else f"Moved from you: {reason}",
+        EntryKind.RETURNED: f"Returned from payout {payout}: {reason}",
+        EntryKind.CARRIED: "Balance taken over in a restore",
+        EntryKind.BACK_PAY: f"Back pay with payout {payout}",
+        EntryKind.REVERSED: f"Back pay of payout {payout} was cancelled",
+        EntryKind.OVERPAID: f"Paid once more with payout {payout}: {reason}",
+        EntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
+        EntryKind.CANCELLED: f"Payout {payout} was cancelled",
+    }
+    return texts.get(entry.kind, f"Paid with payout {payout}")

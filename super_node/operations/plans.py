@@ -8,12 +8,12 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.ledger.money.periods import unit_of
+from super_node.ledger.money.periods import PeriodState, unit_of
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import PlanFile, PlanSource
+from super_node.ledger_client import LedgerClient
 from super_node.operations.effects import Effect
-from super_node.operations.payouts.lookups import list_periods, read_groups
-from super_node.operations.payouts.old_books import read_period_plan
+from super_node.operations.payouts.lookups import read_groups
 from super_node.operations.payouts.periods import CURRENT, period_name
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PlanError
@@ -51,24 +51,27 @@ def choose_plan(
         raise ConfigError("payouts.approval", problem, "environment")
     if planned is None or planned.change is None or (plan := planned.plan) is None:
         return Chosen(plan_of(settings, pool), settings.period, warnings)
+
     try:
-        own = file_of(settings)
+        own_file = file_of(settings)
     except ConfigError as error:
-        own = PlanFile()
+        own_file = PlanFile()
         if not variables.keys:
             warnings.append(f"{error}. Period {planned.period} is paid under the cluster's plan")
-    was_replaced = planned.is_set_by_command and own == planned.configured
-    has_other_plan = own.plan not in ("", planned.change.plan) and not was_replaced
+    was_replaced = planned.is_set_by_command and own_file == planned.configured
+    has_other_plan = own_file.plan not in ("", planned.change.plan) and not was_replaced
     if has_other_plan and prefer_settings:
         warnings.append(
             f"this is the plan of config.yaml; period {planned.period} has another: see `plan show`"
         )
         return Chosen(plan_of(settings, pool), settings.period, warnings)
+
     variables, ignored = effective_variables(planned, settings, pool, variables)
     if ignored:
         warnings.append(_repetition_warning(planned, variables, ignored))
 
-    chosen, unit = variables.apply(plan, settings, pool), planned.change.unit
+    chosen = variables.apply(plan, settings, pool)
+    unit = planned.change.unit
     may_be_outdated = planned.is_set_by_command and variables.configure_nodes(settings, planned.configured)
     if may_be_outdated and chosen != with_pool(plan, pool):
         problem = (
@@ -76,6 +79,7 @@ def choose_plan(
             "plan, or give --pool to pay another amount"
         )
         raise ConfigError(variables.names, problem, "environment")
+
     is_overridden = planned.is_overridden_by(chosen)
     if is_overridden and planned.approval:
         problem = "can change only the pool while payouts require approval: use `plan set`"
@@ -146,15 +150,19 @@ def differing_files(planned: PeriodPlan) -> list[str]:
         f"`payouts` in config.yaml of {', '.join(planned.differing)} does not count, because a majority of "
         "the nodes does not have it: make it the same on all nodes"
     )
-    return [warning] * bool(planned.differing)
+    return [warning] if planned.differing else []
 
 
 def find_plan(cluster: Asker, typed: str | None) -> PeriodPlan:
     """Return the plan of a period, which may be a coming one; by default of the running period."""
+    client = LedgerClient(cluster)
     name = period_name(typed or CURRENT)
     if name == CURRENT:
-        name = next((each.name for each in list_periods(cluster) if each.state == "running"), name)
-    if (planned := read_period_plan(cluster, name)) is None:
+        periods = client.period.all_periods()
+        name = next((period.name for period in periods if period.state == PeriodState.RUNNING), name)
+
+    planned = client.plan.show(name)
+    if planned is None:
         raise OldRulesError("the cluster keeps a plan only once all nodes are upgraded; `status` lists them")
     return planned
 
@@ -193,58 +201,72 @@ def set_plan(
     if not isinstance(section, Mapping):
         raise ConfigError("payouts", "is missing: put the plan below a line `payouts:`", source)
     settings = settings_from({"payouts": section}, source=source).payouts
-    before, periods = find_plan(cluster, typed), list_periods(cluster)
+
+    client = LedgerClient(cluster)
+    before = find_plan(cluster, typed)
+    periods = client.period.all_periods()
     unit = unit_of(before.period)
     for key, fixed in (("period", unit), ("timezone", periods[0].zone)):
         if key in section and getattr(settings, key) != fixed:
             problem = f"must be {fixed}, as period {before.period} is: `settings set` changes the calendar"
             raise ConfigError(f"payouts.{key}", problem, source)
+
     try:
-        plan, file = plan_of(settings), msgspec.structs.replace(file_of(settings), unit=unit)
+        plan = plan_of(settings)
+        file = msgspec.structs.replace(file_of(settings), unit=unit)
     except ConfigError as error:
         raise ConfigError(error.key, error.problem.removesuffix("; or give --pool"), source) from error
     approval, warnings = _approval(before, periods, settings.approval if "approval" in section else None)
     file = msgspec.structs.replace(file, approval=approval)
+
     update = PlanUpdate(before, file, [], differing_files(before) + warnings)
     if local := [key for key in section if key.startswith(("payer_", "paypal_", "token"))]:
         update.warnings.append(
             f"these keys are not part of the plan, so use `settings set` for them: {', '.join(local)}"
         )
     groups = read_groups(cluster) if plan.budgets else set()
-    if unused := [each.group for each in plan.budgets or () if each.group not in groups]:
+    if unused := [budget.group for budget in plan.budgets or () if budget.group not in groups]:
         update.warnings.append(f"no service is in these groups: {', '.join(unused)}")
-    # A coming period has no figures, so the latest closed period stands in, or else the running one.
-    stand_in = next((each for each in periods if each.state == "closed"), periods[0])
-    period = next((each for each in periods if each.name == before.period), stand_in)
-    if not dry_run:
-        condition = [] if changes is None else [str(changes)]
-        cluster.ask("PLAN", "SET", before.period, msgspec.json.encode(file).decode(), *condition)
-    elif period.state != "expired" and period.kind == unit:
-        update = update._replace(sample=period.name)
-        update.effects.extend(_effects(Settlement(cluster, period, progress), before.plan, plan))
-        if period.payout and period.name == before.period:
-            update.warnings.append(
-                f"period {period.name} has the payout '{period.payout}', so its plan is fixed"
-            )
+
+    if dry_run:
+        return _with_effects(cluster, update, plan, periods, progress)
+    client.plan.set(before.period, file, changes)
     return update
 
 
+def _with_effects(
+    cluster: Asker, update: PlanUpdate, plan: Plan, periods: Sequence[ListedPeriod], progress: Progress
+) -> PlanUpdate:
+    """Add what each owner earns under the old and the new plan."""
+    # A coming period has no figures, so the latest closed period stands in, or else the running one.
+    stand_in = next((period for period in periods if period.state == PeriodState.CLOSED), periods[0])
+    sample = next((period for period in periods if period.name == update.before.period), stand_in)
+    if sample.state == PeriodState.EXPIRED or sample.kind != update.file.unit:
+        return update
+
+    effects = _effects(Settlement(cluster, sample, progress), update.before.plan, plan)
+    if sample.payout and sample.name == update.before.period:
+        update.warnings.append(f"period {sample.name} has the payout '{sample.payout}', so its plan is fixed")
+    return update._replace(sample=sample.name, effects=effects)
+
+
 def _approval(
-    before: PeriodPlan, periods: Sequence[ListedPeriod], given: bool | None
+    before: PeriodPlan, periods: Sequence[ListedPeriod], requested: bool | None
 ) -> tuple[bool, list[str]]:
-    """Return whether approval is on after `plan set`, and warnings. given: None if the file omits the key.
+    """Return whether approval is on after `plan set`, and warnings. requested: None if the file omits the key.
 
     A file without the key undoes only what an earlier `plan set` has turned on."""
     is_dated = before.approval_source is None
-    if given:
+    if requested:
         is_early = not (is_dated or before.approval) and before.period in before.coming
         return True, ["approval is not dated: payouts require a second user from now on"] if is_early else []
     if not before.shows_approval:
         return False, []
+
     if not is_dated:
-        if given is None and before.approval_source != PlanSource.COMMAND:
+        if requested is None and before.approval_source != PlanSource.COMMAND:
             return True, []
-        if before.period in before.coming or before.next_period in [each.name for each in periods]:
+        if before.period in before.coming or before.next_period in [period.name for period in periods]:
             return True, ["approval stays on, because only the running period's plan can turn it off"]
     why = worded("the file lacks `approval: true`, so ", page="")
     return False, [f"{why}payouts no longer require a second user"]
@@ -252,9 +274,12 @@ def _approval(
 
 def _effects(settlement: Settlement, old: Plan | None, new: Plan) -> list[Effect]:
     try:
-        before = {each.owner: each.earned for each in settlement.compute(old).payments} if old else {}
+        before = (
+            {payment.owner: payment.earned for payment in settlement.compute(old).payments} if old else {}
+        )
     except PlanError:
         before = {}
     return [
-        Effect(it.owner, it.name, before.get(it.owner), it.earned) for it in settlement.compute(new).payments
+        Effect(payment.owner, payment.name, before.get(payment.owner), payment.earned)
+        for payment in settlement.compute(new).payments
     ]

@@ -37,7 +37,7 @@ class Allowance(NamedTuple):
 
 def is_funded(budget: Budget) -> bool:
     """Whether a service of this budget can earn anything."""
-    return all(Fraction(each) for each in (budget.pool, budget.rate) if each is not None)
+    return all(Fraction(amount) for amount in (budget.pool, budget.rate) if amount is not None)
 
 
 def allowance_of(plan: Plan, share: Share, left_ms: int, planned_ms: int = 0) -> Allowance:
@@ -58,12 +58,18 @@ def allowance_of(plan: Plan, share: Share, left_ms: int, planned_ms: int = 0) ->
     best = factor(0)
     if not best or not is_funded(budget):
         return Allowance(can_earn=False)
+
     threshold = None
     measured_ms = share.up_ms + share.down_ms + left_ms
     for step in reversed(budget.steps):
-        spare_ms = share.up_ms + left_ms - ceil(Fraction(step.uptime_percent) * measured_ms / 100)
-        if 0 <= spare_ms < left_ms and (below := factor(spare_ms + 1)) < best:
-            threshold = Threshold(step.uptime_percent, spare_ms, is_last=not below)
+        required_up_ms = ceil(Fraction(step.uptime_percent) * measured_ms / 100)
+        spare_ms = share.up_ms + left_ms - required_up_ms
+        if not 0 <= spare_ms < left_ms:
+            continue
+        factor_below = factor(spare_ms + 1)
+        if factor_below < best:
+            threshold = Threshold(step.uptime_percent, spare_ms, is_last=not factor_below)
             break
+
     is_gradual = left_ms > 0 and (plan.basis == "points" or not budget.steps)
-    return Allowance(True, is_gradual, threshold, can_recover=best > so_far)
+    return Allowance(can_earn=True, is_gradual=is_gradual, threshold=threshold, can_recover=best > so_far)

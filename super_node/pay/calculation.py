@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from super_node.ledger.measurement.uptime import percent
+from super_node.ledger.money.journal import decimals_of
 from super_node.ledger.money.payments import Line, Payment
 from super_node.ledger.money.plans import Budget
 from super_node.pay.compute import FACTOR_DECIMALS, Result, base_of, charged, is_flagged
@@ -32,7 +33,7 @@ class Terms(NamedTuple):
 
 
 class Explained(NamedTuple):
-    """The figures of one line, and where they come from. Unlike Terms, they hold no text of a user."""
+    """The figures of one line, and where they come from. Unlike FormulaTerms, they hold no text of a user."""
 
     base: str
     why_base: str
@@ -41,19 +42,28 @@ class Explained(NamedTuple):
     product: str
 
 
+class _Price(NamedTuple):
+    figure: str
+    explanation: str
+
+
 class Calculation:
     """Explains the result of a period whose calendar length is `length_ms`."""
 
     def __init__(self, plan: Plan, length_ms: int, result: Result) -> None:
-        self._plan, self._length_ms, self._budgets = plan, length_ms, plan.by_group()
+        self._plan = plan
+        self._length_ms = length_ms
+        self._budgets = plan.by_group()
         self._thresholds = thresholds(plan)
         # A weight of 1 for the whole period is a base of 1, which a rate pays exactly once.
         self._base_unit = length_ms if plan.basis == "time" else 1
         self._longest_ms = _longest_enrollments(result.lines)
-        scores, back_pay = self._scores(result.lines), charged(plan, result.back_pay)
+
+        scores = self._scores(result.lines)
+        back_pay = charged(plan, result.back_pay)
         self._prices = {
-            group: self._pricing(each, scores[group], to_money(back_pay[group], plan.decimals))
-            for group, each in self._budgets.items()
+            group: self._pricing(budget, scores[group], to_money(back_pay[group], plan.decimals))
+            for group, budget in self._budgets.items()
         }
 
     def terms(self, lines: Iterable[Line]) -> Terms:
@@ -61,52 +71,66 @@ class Calculation:
         base = "the period's points, not below zero, less those that were already claimed."
         if self._plan.basis == "time":
             base = f"weight × time enrolled ÷ the whole period's {seconds(self._length_ms)}."
+
         groups = sorted({line.group for line in lines}) or [""]
-        titles = {
-            each: f"group {each}: " if each else "other services: " * (len(groups) > 1) for each in groups
-        }
-        factor = " ".join(title + _steps_in_words(self._budgets[each]) for each, title in titles.items())
-        return Terms(base, factor, " ".join(title + self._prices[each][1] for each, title in titles.items()))
+        factors = []
+        prices = []
+        for group in groups:
+            title = ""
+            if group:
+                title = f"group {group}: "
+            elif len(groups) > 1:
+                title = "other services: "
+            factors.append(title + _steps_in_words(self._budgets[group]))
+            prices.append(title + self._prices[group].explanation)
+        return Terms(base=base, factor=" ".join(factors), price=" ".join(prices))
 
     def of(self, line: Line) -> Explained:
         """Explain what one service has earned."""
         base = number(base_of(self._plan, line), self._base_unit)
         factor = number(to_units(line.factor, FACTOR_DECIMALS), 10**FACTOR_DECIMALS)
-        product = f"{base} × {factor} × {self._prices[line.group][0]}"
+        product = f"{base} × {factor} × {self._prices[line.group].figure}"
         return Explained(base, self._why_base(line), factor, self._why_factor(line), product)
 
     def why_less(self, line: Line, left_ms: int = 0) -> str:
         """Return in plain words why a service has earned less than it could; "" if it has not. The sentence
         follows the service's name. left_ms: how much of a running period is still to be counted."""
-        plan, factor, reasons = self._plan, to_units(line.factor, FACTOR_DECIMALS), []
         if line.corrections and line.enrolled_ms and not line.weight_ms:
             return "earned nothing, because the operator has corrected its weight to 0."
         if line.flagged:
             return "earned nothing, because too little of its time could be measured."
         if self._budgets[line.group].pool == "0":
             return "earned nothing, because the plan has no budget for its group."
+
+        factor = to_units(line.factor, FACTOR_DECIMALS)
+        reasons = []
         if line.factor != "1" and line.enrolled_ms:
-            steps = self._budgets[line.group].steps
-            missed = next(
-                (each.uptime_percent for each in steps if to_units(each.factor, FACTOR_DECIMALS) > factor),
-                None,
-            )
-            reasons.append(
-                f"it was down for {_length(line.down_ms)}, so its uptime was {self.uptime(line)}"
-                + f", below the {missed}% that the plan requires for {'more' if factor else 'any pay'}"
-                * bool(missed)
-                if line.down_ms and (missed or not steps)
-                else f"the plan counts it {line.factor} times"
-            )
-        if reasons and not factor:
-            return f"earned nothing, because {reasons[0]}."
-        if plan.basis == "time" and self._has_lost_time(line, left_ms):
+            reason = self._why_lower_factor(line, factor)
+            if not factor:
+                return f"earned nothing, because {reason}."
+            reasons.append(reason)
+        if self._plan.basis == "time" and self._has_lost_time(line, left_ms):
             reasons.append(f"it was yours and enrolled for only {_length(line.enrolled_ms)} of the period")
-        if plan.basis == "points" and line.payable_points < line.points:
+        if self._plan.basis == "points" and line.payable_points < line.points:
             reasons.append(f"{line.points - line.payable_points:,} of its points were already claimed")
-        return (
-            f"earned {'less' if factor else 'nothing'}, because {', and '.join(reasons)}." if reasons else ""
-        )
+
+        if not reasons:
+            return ""
+        how_much = "less" if factor else "nothing"
+        return f"earned {how_much}, because {', and '.join(reasons)}."
+
+    def _why_lower_factor(self, line: Line, factor: int) -> str:
+        steps = self._budgets[line.group].steps
+        better_steps = [step for step in steps if to_units(step.factor, FACTOR_DECIMALS) > factor]
+        has_best_step = bool(steps) and not better_steps
+        if not line.down_ms or has_best_step:
+            return f"the plan counts it {line.factor} times"
+
+        reason = f"it was down for {_length(line.down_ms)}, so its uptime was {self.uptime(line)}"
+        if better_steps:
+            goal = "more" if factor else "any pay"
+            reason += f", below the {better_steps[0].uptime_percent}% that the plan requires for {goal}"
+        return reason
 
     def _has_lost_time(self, line: Line, left_ms: int) -> bool:
         """A pool is divided in full, so time that all of its services lack costs nothing.
@@ -133,8 +157,9 @@ class Calculation:
         decimals = self._plan.decimals
         of_lines = sum(to_units(line.amount, decimals) for line in lines)
         fractions = to_money(max(0, to_units(payment.earned, decimals) - of_lines), decimals)
-        credited = sum(to_units(each, decimals) for each in (payment.earned, payment.back_pay))
+        credited = to_units(payment.earned, decimals) + to_units(payment.back_pay, decimals)
         withheld = to_money(min(credited, to_units(payment.debt, decimals)), decimals)
+
         steps = (
             ("+ Fractions that were rounded off above, added up", fractions),
             ("− Above the most that one owner earns in a period", self.capped(payment, lines)),
@@ -143,73 +168,97 @@ class Calculation:
             ("+ Owed from earlier payouts", payment.carried_in),
             (f"− Stays owed ({payment.held})", payment.carried),
         )
-        return [
-            ("Earned by your services", to_money(of_lines, decimals)),
-            *(step for step in steps if to_units(step[1], decimals)),
-            ("Amount", payment.amount),
-        ]
+        rows = [("Earned by your services", to_money(of_lines, decimals))]
+        rows += [(text, amount) for text, amount in steps if to_units(amount, decimals)]
+        rows.append(("Amount", payment.amount))
+        return rows
 
     def _scores(self, lines: Iterable[Line]) -> dict[str, Fraction]:
         sums = dict.fromkeys(self._budgets, 0)
         for line in lines:
             sums[line.group] += base_of(self._plan, line) * to_units(line.factor, FACTOR_DECIMALS)
-        return {group: Fraction(each, self._base_unit * 10**FACTOR_DECIMALS) for group, each in sums.items()}
+        return {
+            group: Fraction(score, self._base_unit * 10**FACTOR_DECIMALS) for group, score in sums.items()
+        }
 
-    def _pricing(self, budget: Budget, all_scores: Fraction, back_pay: str) -> tuple[str, str]:
+    def _pricing(self, budget: Budget, all_scores: Fraction, back_pay: str) -> _Price:
         """Return the price of a base of 1 at a factor of 1, and how it comes about."""
         rate = f"the rate of {self._money(budget.rate or '0')}"
         if budget.pool is None:
-            return display(budget.rate or "0"), f"{rate}."
-        pool, left = f"the pool of {self._money(budget.pool)}", Fraction(budget.pool) - Fraction(back_pay)
+            return _Price(display(budget.rate or "0"), f"{rate}.")
+
+        pool = f"the pool of {self._money(budget.pool)}"
         if Fraction(back_pay):
             pool = f"({pool} − {self._money(back_pay)} of back pay for earlier periods)"
-        if budget.rate is not None and Fraction(budget.rate) * all_scores <= left:
-            return display(budget.rate), f"{rate}, which {pool} covers."
+        pool_left = Fraction(budget.pool) - Fraction(back_pay)
+        if budget.rate is not None and Fraction(budget.rate) * all_scores <= pool_left:
+            return _Price(display(budget.rate), f"{rate}, which {pool} covers.")
         if not all_scores:
-            return "0", f"0, because no service qualified for a share of {pool}."
-        price = number(*(left / all_scores).as_integer_ratio())
-        text = (
-            f"{pool} ÷ {number(*all_scores.as_integer_ratio())}, the sum of base × factor of all "
-            f"owners' services = {price} {self._plan.currency}."
+            return _Price("0", f"0, because no service qualified for a share of {pool}.")
+
+        price = pool_left / all_scores
+        figure = number(price.numerator, price.denominator)
+        explanation = (
+            f"{pool} ÷ {number(all_scores.numerator, all_scores.denominator)}, the sum of base × factor of "
+            f"all owners' services = {figure} {self._plan.currency}."
         )
-        return price, text if budget.rate is None else f"{text} The pool does not cover {rate}."
+        if budget.rate is not None:
+            explanation += f" The pool does not cover {rate}."
+        return _Price(figure, explanation)
 
     def _why_base(self, line: Line) -> str:
         if self._plan.basis == "points":
-            taken = max(line.points, 0) - line.payable_points
-            text = f"{line.points:,} points" + f" − {taken:,} already claimed" * (taken > 0)
-            return f"{text}, {line.corrected_points:+,} by a correction" if line.corrected_points else text
+            text = f"{line.points:,} points"
+            claimed = max(line.points, 0) - line.payable_points
+            if claimed > 0:
+                text += f" − {claimed:,} already claimed"
+            if line.corrected_points:
+                text += f", {line.corrected_points:+,} by a correction"
+            return text
+
         if not line.enrolled_ms:
             return "not enrolled"
         weight = number(line.weight_ms, line.enrolled_ms)
         return f"{weight} × {seconds(line.enrolled_ms)} ÷ {seconds(self._length_ms)}"
 
     def _why_factor(self, line: Line) -> str:
-        steps, measured = self._budgets[line.group].steps, line.up_ms + line.down_ms
+        measured_ms = line.up_ms + line.down_ms
         if not line.enrolled_ms:
             return "no time to measure"
-        if not measured + line.excused_ms:
-            return "flagged: none of its time was measured" if line.flagged else "it was in maintenance"
         if line.flagged:
-            known_ms, how = measured + line.excused_ms, "measured"
-            # If the line would not be flagged today, its payout is of a release that ignored maintenance.
-            if line.maintenance_ms > line.excused_ms and is_flagged(self._plan, line):
-                known_ms, how = measured + line.maintenance_ms, "measured or in maintenance"
-            share = percent(known_ms, line.enrolled_ms - known_ms)
-            return (
-                f"flagged: only {share:.2f}% of its time was {how}, "
-                f"and {self._plan.min_measured_percent}% is required"
-            )
-        if not measured:
-            return "all of its downtime was excused"
-        quotient, uptime = f"{seconds(line.up_ms)} ÷ {seconds(measured)}", self.uptime(line)
-        for step in (each.uptime_percent for each in reversed(steps)):
-            if Fraction(100 * line.up_ms, measured) >= Fraction(step):
-                if Fraction(uptime.removesuffix("%")) < Fraction(step):  # the step has more decimals
-                    uptime = f"{number(100 * line.up_ms, measured, len(step.partition('.')[2]))}%"
-                return f"{quotient} = {uptime}, reaches the step at {step}%"
-        below = f", below the step at {steps[0].uptime_percent}%" if steps else ""
-        return f"{quotient} = {uptime}{below}"
+            return self._why_flagged(line)
+        if not measured_ms:
+            return "all of its downtime was excused" if line.excused_ms else "it was in maintenance"
+
+        quotient = f"{seconds(line.up_ms)} ÷ {seconds(measured_ms)}"
+        uptime = self.uptime(line)
+        steps = self._budgets[line.group].steps
+        if not steps:
+            return f"{quotient} = {uptime}"
+
+        for step in reversed(steps):
+            threshold = Fraction(step.uptime_percent)
+            if Fraction(100 * line.up_ms, measured_ms) >= threshold:
+                if Fraction(uptime.removesuffix("%")) < threshold:  # the step has more decimals
+                    uptime = f"{number(100 * line.up_ms, measured_ms, decimals_of(step.uptime_percent))}%"
+                return f"{quotient} = {uptime}, reaches the step at {step.uptime_percent}%"
+        return f"{quotient} = {uptime}, below the step at {steps[0].uptime_percent}%"
+
+    def _why_flagged(self, line: Line) -> str:
+        known_ms = line.up_ms + line.down_ms + line.excused_ms
+        if not known_ms:
+            return "flagged: none of its time was measured"
+
+        known_as = "measured"
+        # If the line would not be flagged today, its payout is of a release that ignored maintenance.
+        if line.maintenance_ms > line.excused_ms and is_flagged(self._plan, line):
+            known_ms = line.up_ms + line.down_ms + line.maintenance_ms
+            known_as = "measured or in maintenance"
+        known_percent = percent(known_ms, line.enrolled_ms - known_ms)
+        return (
+            f"flagged: only {known_percent:.2f}% of its time was {known_as}, "
+            f"and {self._plan.min_measured_percent}% is required"
+        )
 
     def _money(self, amount: str) -> str:
         return f"{display(amount)}\u00a0{self._plan.currency}"
@@ -218,13 +267,16 @@ class Calculation:
 def _steps_in_words(budget: Budget) -> str:
     if not budget.steps:
         return "the uptime."
-    steps = (f"{step.factor} from {step.uptime_percent}%" for step in reversed(budget.steps))
-    return f"{', '.join(steps)} uptime{', otherwise 0' * (budget.steps[0].uptime_percent != '0')}."
+    steps = ", ".join(f"{step.factor} from {step.uptime_percent}%" for step in reversed(budget.steps))
+    if budget.steps[0].uptime_percent == "0":
+        return f"{steps} uptime."
+    return f"{steps} uptime, otherwise 0."
 
 
 def _longest_enrollments(lines: Iterable[Line]) -> Counter[str]:
     """Return the longest time that a service of each group was enrolled, under any owners."""
-    enrolled_ms, longest_ms = Counter[str](), Counter[str]()
+    enrolled_ms = Counter[str]()
+    longest_ms = Counter[str]()
     for line in lines:
         enrolled_ms[line.follower] += line.enrolled_ms
         longest_ms[line.group] = max(longest_ms[line.group], enrolled_ms[line.follower])
@@ -241,10 +293,13 @@ def number(dividend: int, divisor: int, decimals: int | None = None) -> str:
     ends with an ellipsis if it has more."""
     places = max(2, _DIGITS + len(str(divisor)) - len(str(dividend))) if decimals is None else decimals
     units, rest = divmod(dividend * 10**places, divisor)
-    whole, point, fraction = (
-        to_money(units, places) if rest else trimmed(to_money(units, places))
-    ).partition(".")
-    return f"{int(whole):,}{point}{fraction}{'…' * (decimals is None and rest > 0)}"
+
+    text = to_money(units, places)
+    if not rest:
+        text = trimmed(text)
+    whole, point, fraction = text.partition(".")
+    ellipsis = "…" if decimals is None and rest > 0 else ""
+    return f"{int(whole):,}{point}{fraction}{ellipsis}"
 
 
 def seconds(ms: int) -> str:

@@ -1,7 +1,18 @@
 """Computes what each owner is paid for a period. All arithmetic is in integers, and rounds down.
 
-A share's score is its base times its factor. Within a budget, every unit of score has the same price: the
-budget's rate, or its pool divided by all of its scores, whichever is lower.
+    share     one service's figures, for the time in which it had one owner (ledger/money/shares.py)
+    base      the share's weight × time enrolled, or its points                                 base_of
+    factor    from 0 to 1: its uptime, or the plan's step that its uptime reaches               factor_rule
+    score     base × factor
+    price     of one unit of score: the rate, or the pool ÷ all scores, whichever is lower      _price
+    earned    score × price, summed over an owner's shares, up to the plan's cap                earnings_of
+    due       earned + back pay + what the owner is still owed − the owner's debt               compute
+    amount    what is due, unless that is held back and stays owed                              _why_held
+
+For example, a pool of 300 EUR has two services of weight 1, with 100% and 50% uptime. Their scores are 1 and
+0.5, so the price is 200 EUR, and they earn 200 EUR and 100 EUR.
+
+A group with its own budget has its own price. An `int` amount here is in the currency's smallest unit.
 
 `verify` recomputes old records with this module, so a change of any result needs a new version in record.py.
 """
@@ -12,8 +23,9 @@ from bisect import bisect_right
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from fractions import Fraction
-from math import lcm
+from math import ceil, lcm
 from operator import attrgetter
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -24,9 +36,6 @@ from super_node.runtime.wording import worded
 
 FACTOR_DECIMALS = 18
 _ONE = 10**18  # the factor 1
-
-_CORRECTED = "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "excused_ms"
-_times = attrgetter(*_CORRECTED[:4])
 
 
 class PlanError(Exception):
@@ -66,126 +75,87 @@ def compute(
 
     An owner that is not in `payees` has no account. pays_maintenance: false for a record before version 3,
     in which announced maintenance counts against min_measured_percent."""
-    corrections = sorted(back_pay, key=_back_pay_order)
-    owed: Counter[str] = Counter()
-    for each in corrections:
-        owed[payee_of(each)] += _units(each.amount, plan, f"the back pay of {each.follower}")
-    lines, earned, by_rate = _lines(plan, length_ms, shares, charged(plan, corrections), pays_maintenance)
-    carried_in = {
-        owner: units
-        for owner, payee in payees.items()
-        if (units := _units(payee.carried_in, plan, f"the amount carried for {owner}"))
-    }
-    minimum, decimals = _units(plan.minimum, plan, "the minimum"), plan.decimals
-    payments, total, carried = [], 0, 0
-    for owner in sorted({**earned, **owed, **carried_in}):
+    decimals = plan.decimals
+    back_pay_rows = sorted(back_pay, key=_back_pay_order)
+    back_pay_by_owner: Counter[str] = Counter()
+    for row in back_pay_rows:
+        back_pay_by_owner[payee_of(row)] += _units(row.amount, plan, f"the back pay of {row.follower}")
+
+    earnings = earnings_of(plan, length_ms, shares, charged(plan, back_pay_rows), pays_maintenance)
+
+    carried_in_by_owner = {}
+    for owner, payee in payees.items():
+        carried_in = _units(payee.carried_in, plan, f"the amount carried for {owner}")
+        if carried_in:
+            carried_in_by_owner[owner] = carried_in
+
+    minimum = _units(plan.minimum, plan, "the minimum")
+    payments = []
+    total_paid = 0
+    total_carried = 0
+    for owner in sorted({**earnings.by_payee, **back_pay_by_owner, **carried_in_by_owner}):
         payee = payees.get(owner) or Payee(owner, owner)
-        parts = earned.get(owner, 0), owed.get(owner, 0), carried_in.get(owner, 0)
+        earned = earnings.by_payee.get(owner, 0)
+        own_back_pay = back_pay_by_owner.get(owner, 0)
+        carried_in = carried_in_by_owner.get(owner, 0)
         debt = 0 if payee.debt == "0" else _units(payee.debt, plan, f"the debt of {owner}")
-        due = max(0, sum(parts) - debt)
+
+        due = max(0, earned + own_back_pay + carried_in - debt)
         held = _why_held(due, payee.account, minimum)
         paid = 0 if held else due
-        total, carried = total + paid, carried + due - paid
-        payments.append(
-            Payment(
-                owner=owner,
-                name=payee.name,
-                account=payee.account,
-                account_changed_at=payee.account_changed_at,
-                earned=to_money(parts[0], decimals),
-                back_pay=to_money(parts[1], decimals),
-                carried_in=to_money(parts[2], decimals),
-                amount=to_money(paid, decimals),
-                carried=to_money(due - paid, decimals),
-                held=held,
-                debt=to_money(debt, decimals) if debt else "0",
-            )
+        total_paid += paid
+        total_carried += due - paid
+
+        payment = Payment(
+            owner=owner,
+            name=payee.name,
+            account=payee.account,
+            account_changed_at=payee.account_changed_at,
+            earned=to_money(earned, decimals),
+            back_pay=to_money(own_back_pay, decimals),
+            carried_in=to_money(carried_in, decimals),
+            amount=to_money(paid, decimals),
+            carried=to_money(due - paid, decimals),
+            held=held,
+            debt=to_money(debt, decimals) if debt else "0",
         )
-    spent = sum(earned.values()) + owed.total()
-    budget = _budget(plan, spent, by_rate, corrections)
+        payments.append(payment)
+
+    spent = sum(earnings.by_payee.values()) + back_pay_by_owner.total()
+    budget = _budget(plan, spent, earnings.cost_of_rates, back_pay_rows)
     totals = Sums(
         currency=plan.currency,
         budget=to_money(budget, decimals),
-        carried_in=to_money(sum(carried_in.values()), decimals),
-        back_pay=to_money(owed.total(), decimals),
-        total=to_money(total, decimals),
-        carried=to_money(carried, decimals),
+        carried_in=to_money(sum(carried_in_by_owner.values()), decimals),
+        back_pay=to_money(back_pay_by_owner.total(), decimals),
+        total=to_money(total_paid, decimals),
+        carried=to_money(total_carried, decimals),
         remainder=to_money(budget - spent, decimals),
     )
-    return Result(lines, corrections, payments, totals)
+    return Result(earnings.lines, back_pay_rows, payments, totals)
 
 
-def _budget(plan: Plan, spent: int, by_rate: int, back_pay: Sequence[BackPay]) -> int:
-    """Return Sums.budget. by_rate: what the budgets without a pool cost."""
-    pools = {group: each.pool for group, each in plan.by_group().items() if each.pool is not None}
+def _budget(plan: Plan, spent: int, cost_of_rates: int, back_pay: Sequence[BackPay]) -> int:
+    """Return the most that the payout could have spent: all pools, and what is paid without a pool."""
+    pools = {group: budget.pool for group, budget in plan.by_group().items() if budget.pool is not None}
     if not pools:
         return spent
-    from_pools = sum(units for group, units in charged(plan, back_pay).items() if group in pools)
-    from_elsewhere = sum(to_units(each.amount, plan.decimals) for each in back_pay) - from_pools
-    return sum(_units(each, plan, "the pool") for each in pools.values()) + by_rate + from_elsewhere
+
+    all_pools = sum(_units(pool, plan, "the pool") for pool in pools.values())
+    all_back_pay = sum(to_units(row.amount, plan.decimals) for row in back_pay)
+    back_pay_from_pools = sum(units for group, units in charged(plan, back_pay).items() if group in pools)
+    return all_pools + cost_of_rates + all_back_pay - back_pay_from_pools
 
 
 def charged(plan: Plan, back_pay: Iterable[BackPay]) -> Counter[str]:
-    """Return the back pay that each budget of the plan covers."""
-    found: Counter[str] = Counter()
-    for each in back_pay:
-        units = to_units(each.amount, plan.decimals) - to_units(each.from_unspent, plan.decimals)
+    """Return the back pay that each budget of the plan covers, because its own period has left too little."""
+    by_group: Counter[str] = Counter()
+    for row in back_pay:
+        units = to_units(row.amount, plan.decimals) - to_units(row.from_unspent, plan.decimals)
         if units < 0:
-            raise PlanError(f"the back pay of {each.follower} is less than its part from_unspent")
-        found[each.group] += units
-    return found
-
-
-def back_pay_of(
-    period_name: str,
-    plan: Plan,
-    length_ms: int,
-    as_paid: Result,
-    shares_now: Iterable[Share],
-    earlier_back_pay: Iterable[BackPay],
-) -> list[BackPay]:
-    """Return what corrected times add to the lines of a paid period, under the plan that it was paid with.
-
-    Only the times are taken from `shares_now`. Nothing is taken back from any line."""
-    now = {(share.follower, share.owner): share for share in shares_now}
-    for (follower, _), share in [*now.items()]:  # a line without an owner is now its first owner's share
-        if (follower, "") not in now or now[follower, ""].owner:
-            now[follower, ""] = share
-    shares: list[Share] = []
-    paid: dict[tuple[str, str], int] = {}  # only of the corrected lines
-    for line in (each for each in as_paid.lines if not each.flagged):
-        key = line.follower, line.owner
-        share = now.get(key, line)
-        if _times(share) != _times(line):
-            paid[key] = to_units(line.amount, plan.decimals)
-        shares.append(msgspec.structs.replace(line, **{name: getattr(share, name) for name in _CORRECTED}))
-    if not paid:
-        return []
-    credited = Counter({each.owner: to_units(each.earned, plan.decimals) for each in as_paid.payments})
-    for each in (each for each in earlier_back_pay if each.period == period_name):
-        credited[payee_of(each)] += to_units(each.amount, plan.decimals)
-        if (each.follower, each.owner) in paid:
-            paid[each.follower, each.owner] += to_units(each.amount, plan.decimals)
-    found, plan = [], msgspec.structs.replace(plan, min_measured_percent=0)
-    for line in _lines(plan, length_ms, shares, charged(plan, as_paid.back_pay))[0]:
-        before = paid.get((line.follower, line.owner))
-        more = 0 if before is None else to_units(line.amount, plan.decimals) - before
-        if plan.cap:
-            more = min(more, to_units(plan.cap, plan.decimals) - credited[line.payee])
-        if before is not None and more > 0:
-            credited[line.payee] += more
-            found.append(
-                BackPay(
-                    period=period_name,
-                    follower=line.follower,
-                    owner=line.owner,
-                    paid=to_money(before, plan.decimals),
-                    due=to_money(before + more, plan.decimals),
-                    amount=to_money(more, plan.decimals),
-                    group=line.group,
-                )
-            )
-    return found
+            raise PlanError(f"the back pay of {row.follower} is less than its part from_unspent")
+        by_group[row.group] += units
+    return by_group
 
 
 def base_of(plan: Plan, share: Share) -> int:
@@ -202,78 +172,111 @@ def _back_pay_order(back_pay: BackPay) -> tuple[str, ...]:
     return back_pay.period, payee_of(back_pay), back_pay.follower, back_pay.paid, back_pay.due
 
 
-def _lines(
+class PeriodEarnings(NamedTuple):
+    """What the shares of a period earn. cost_of_rates: of the budgets without a pool, rounded up."""
+
+    lines: list[Line]
+    by_payee: dict[str, int]
+    cost_of_rates: int
+
+
+def earnings_of(
     plan: Plan,
     length_ms: int,
     shares: Iterable[Share],
-    back_pay: Mapping[str, int],
+    back_pay_by_group: Mapping[str, int],
     pays_maintenance: bool = True,
-) -> tuple[list[Line], dict[str, int], int]:
-    """Return the sorted lines, what each payee has earned, and what the budgets without a pool cost."""
-    ordered, budgets = sorted(shares, key=attrgetter("payee", "follower")), plan.by_group()
-    if len({(share.payee, share.follower) for share in ordered}) < len(ordered):
+) -> PeriodEarnings:
+    """Return what each share and each payee has earned. The back pay comes out of the pools first."""
+    shares = sorted(shares, key=attrgetter("payee", "follower"))
+    if len({(share.payee, share.follower) for share in shares}) < len(shares):
         raise PlanError("a follower has two shares with the same owner")
-    groups = [share.group if share.group in budgets else "" for share in ordered]
-    factor_of = {group: factor_rule(plan, budget, pays_maintenance) for group, budget in budgets.items()}
-    factors = [factor_of[group](share) for share, group in zip(ordered, groups, strict=True)]
-    scores = [base_of(plan, share) * (factor or 0) for share, factor in zip(ordered, factors, strict=True)]
-    sums = dict.fromkeys(budgets, 0)
-    for group, score in zip(groups, scores, strict=True):
-        sums[group] += score
-    exact = {
-        group: _price(plan, each, length_ms, sums[group], back_pay.get(group, 0))
-        for group, each in budgets.items()
-    }
-    per = lcm(*(each.denominator for each in exact.values()))
-    prices = {group: int(each * per) for group, each in exact.items()}
+
+    budgets = plan.by_group()
+    factor_rules = {group: factor_rule(plan, budget, pays_maintenance) for group, budget in budgets.items()}
+    scored_shares = []
+    total_scores = dict.fromkeys(budgets, 0)
+    for share in shares:
+        group = share.group if share.group in budgets else ""
+        factor = factor_rules[group](share)
+        score = base_of(plan, share) * (factor or 0)
+        total_scores[group] += score
+        scored_shares.append((share, group, factor, score))
+
+    prices = {}
+    for group, budget in budgets.items():
+        prices[group] = _price(plan, budget, length_ms, total_scores[group], back_pay_by_group.get(group, 0))
+    # With a common denominator, an owner's shares add up exactly, and the sum is rounded only once.
+    denominator = lcm(*(price.denominator for price in prices.values()))
+    price_numerators = {group: int(price * denominator) for group, price in prices.items()}
+
     lines = []
-    by_payee: Counter[str] = Counter()
-    for share, group, factor, score in zip(ordered, groups, factors, scores, strict=True):
-        value = score * prices[group]
-        by_payee[share.payee] += value
-        lines.append(
-            Line(
-                follower=share.follower,
-                owner=share.owner,
-                weight_ms=share.weight_ms,
-                up_ms=share.up_ms,
-                down_ms=share.down_ms,
-                maintenance_ms=share.maintenance_ms,
-                unmeasured_ms=share.unmeasured_ms,
-                points=share.points,
-                payable_points=share.payable_points,
-                excused_ms=share.excused_ms,
-                group=group,
-                corrections=share.corrections,
-                corrected_points=share.corrected_points,
-                factor=trimmed(to_money(factor or 0, FACTOR_DECIMALS)),
-                flagged=factor is None,
-                amount=to_money(value // per, plan.decimals),
-            )
-        )
-    earned = {payee: value // per for payee, value in by_payee.items()}
+    numerator_by_payee: Counter[str] = Counter()
+    for share, group, factor, score in scored_shares:
+        numerator = score * price_numerators[group]
+        numerator_by_payee[share.payee] += numerator
+        lines.append(_line(share, group, factor, to_money(numerator // denominator, plan.decimals)))
+
+    by_payee = {payee: numerator // denominator for payee, numerator in numerator_by_payee.items()}
     if plan.cap:
         cap = _units(plan.cap, plan, "the cap")
-        earned = {payee: min(units, cap) for payee, units in earned.items()}
-    by_rate = sum(sums[group] * prices[group] for group, each in budgets.items() if each.pool is None)
-    return lines, earned, -(-by_rate // per)
+        by_payee = {payee: min(earned, cap) for payee, earned in by_payee.items()}
+
+    groups_without_pool = [group for group, budget in budgets.items() if budget.pool is None]
+    cost_of_rates = sum(total_scores[group] * prices[group] for group in groups_without_pool)
+    return PeriodEarnings(lines, by_payee, ceil(cost_of_rates))
+
+
+def _line(share: Share, group: str, factor: int | None, amount: str) -> Line:
+    return Line(
+        follower=share.follower,
+        owner=share.owner,
+        weight_ms=share.weight_ms,
+        up_ms=share.up_ms,
+        down_ms=share.down_ms,
+        maintenance_ms=share.maintenance_ms,
+        unmeasured_ms=share.unmeasured_ms,
+        points=share.points,
+        payable_points=share.payable_points,
+        excused_ms=share.excused_ms,
+        group=group,
+        corrections=share.corrections,
+        corrected_points=share.corrected_points,
+        factor=trimmed(to_money(factor or 0, FACTOR_DECIMALS)),
+        flagged=factor is None,
+        amount=amount,
+    )
 
 
 def is_flagged(plan: Plan, share: Share, *, pays_maintenance: bool = True) -> bool:
-    """Whether too little of a share's time is accounted for.
+    """Whether too little of a share's time is accounted for, so that it earns nothing."""
+    enrolled_ms = share.enrolled_ms
+    if enrolled_ms == 0:
+        return False
+    known_ms = _known_ms(share) if pays_maintenance else _known_ms_before_version_3(share)
+    return known_ms == 0 or 100 * known_ms < plan.min_measured_percent * enrolled_ms
+
+
+def _known_ms(share: Share) -> int:
+    """Return the time that was measured or in maintenance.
 
     Without any measurement, a short maintenance window must not make a service count as up."""
-    known_ms = share.up_ms + share.down_ms + share.excused_ms
-    if pays_maintenance and (known_ms or share.maintenance_ms > share.unmeasured_ms):
-        known_ms = share.enrolled_ms - share.unmeasured_ms
-    enrolled_ms = share.enrolled_ms
-    return enrolled_ms > 0 and (known_ms == 0 or 100 * known_ms < plan.min_measured_percent * enrolled_ms)
+    was_measured = share.up_ms + share.down_ms + share.excused_ms > 0
+    if was_measured or share.maintenance_ms > share.unmeasured_ms:
+        return share.up_ms + share.down_ms + share.maintenance_ms
+    return 0
+
+
+def _known_ms_before_version_3(share: Share) -> int:
+    return share.up_ms + share.down_ms + share.excused_ms
 
 
 def has_paid_maintenance(plan: Plan, lines: Iterable[Line]) -> bool:
     """Return the value of `pays_maintenance` with which `compute` gives these lines again."""
-    paid = (each for each in lines if each.maintenance_ms and not each.flagged)
-    return any(is_flagged(plan, each, pays_maintenance=False) for each in paid)
+    for line in lines:
+        if line.maintenance_ms and not line.flagged and is_flagged(plan, line, pays_maintenance=False):
+            return True
+    return False
 
 
 def factor_rule(plan: Plan, budget: Budget, pays_maintenance: bool = True) -> Callable[[Share], int | None]:
@@ -282,17 +285,26 @@ def factor_rule(plan: Plan, budget: Budget, pays_maintenance: bool = True) -> Ca
     Maintenance, announced or excused, is paid at the uptime of the other time."""
     # A step has at most 18 decimals, so an uptime that is rounded down to 18 decimals of a percent reaches
     # the same steps as the exact uptime.
-    starts = [to_units(step.uptime_percent, FACTOR_DECIMALS) for step in budget.steps]
-    of_steps = [0, *(to_units(step.factor, FACTOR_DECIMALS) for step in budget.steps)]
+    step_starts = [to_units(step.uptime_percent, FACTOR_DECIMALS) for step in budget.steps]
+    step_factors = [to_units(step.factor, FACTOR_DECIMALS) for step in budget.steps]
 
     def factor(share: Share) -> int | None:
-        counted, enrolled = share.up_ms + share.down_ms, share.enrolled_ms
-        if enrolled == 0:
+        enrolled_ms = share.enrolled_ms
+        if enrolled_ms == 0:  # it can only have points
             return _ONE if plan.basis == "points" else 0
-        if counted < enrolled and is_flagged(plan, share, pays_maintenance=pays_maintenance):
+
+        measured_ms = share.up_ms + share.down_ms
+        if measured_ms < enrolled_ms and is_flagged(plan, share, pays_maintenance=pays_maintenance):
             return None
-        up, counted = (share.up_ms, counted) if counted else (1, 1)
-        return of_steps[bisect_right(starts, 100 * _ONE * up // counted)] if starts else _ONE * up // counted
+
+        uptime_percent = 100 * _ONE  # of a service that was only in maintenance
+        if measured_ms:
+            uptime_percent = 100 * _ONE * share.up_ms // measured_ms
+        if not step_starts:
+            return uptime_percent // 100
+
+        steps_reached = bisect_right(step_starts, uptime_percent)
+        return step_factors[steps_reached - 1] if steps_reached else 0
 
     return factor
 
@@ -301,35 +313,48 @@ def _price(plan: Plan, budget: Budget, length_ms: int, all_scores: int, back_pay
     """Return what one unit of score earns, in the currency's smallest unit."""
     prices: list[Fraction] = []
     if budget.rate is not None:
-        per = _ONE * (length_ms if plan.basis == "time" else 1)
-        prices.append(Fraction(budget.rate) * 10**plan.decimals / per)
+        # A rate pays a weight of 1 for the whole period, or one point, at the factor 1.
+        base_of_rate = length_ms if plan.basis == "time" else 1
+        prices.append(Fraction(budget.rate) * 10**plan.decimals / (base_of_rate * _ONE))
+
     if budget.pool is not None:
-        left = _units(budget.pool, plan, "the pool") - back_pay
-        if left < 0:
-            owed = display(to_money(back_pay, plan.decimals), plan.currency)
-            fix = (
-                f"raise the budget of group {budget.group}" + worded(" with `plan set`", page=" in the plan")
-                if budget.group
-                else "give a larger pool" + worded(" with --pool", page="")
-            )
-            raise PlanError(
-                f"the back pay for earlier periods, {owed}, exceeds the pool of "
-                f"{display(budget.pool, plan.currency)}: {fix}"
-            )
-        prices.append(Fraction(left, all_scores or 1))
+        pool_left = _units(budget.pool, plan, "the pool") - back_pay
+        if pool_left < 0:
+            raise _pool_too_small(plan, budget.group, budget.pool, back_pay)
+        prices.append(Fraction(pool_left, all_scores or 1))
+
     if not prices:
         raise PlanError("the plan has neither a pool nor a rate")
     return min(prices)
 
 
+def _pool_too_small(plan: Plan, group: str, pool: str, back_pay: int) -> PlanError:
+    if group:
+        fix = f"raise the budget of group {group}" + worded(" with `plan set`", page=" in the plan")
+    else:
+        fix = "give a larger pool" + worded(" with --pool", page="")
+    owed = display(to_money(back_pay, plan.decimals), plan.currency)
+    return PlanError(
+        f"the back pay for earlier periods, {owed}, exceeds the pool of {display(pool, plan.currency)}: {fix}"
+    )
+
+
 def _why_held(due: int, account: str, minimum: int) -> HoldReason:
     if due and not account:
         return HoldReason.NO_ACCOUNT
-    return HoldReason.BELOW_MINIMUM if 0 < due < minimum else HoldReason.NOT_HELD
+    if 0 < due < minimum:
+        return HoldReason.BELOW_MINIMUM
+    return HoldReason.NOT_HELD
 
 
-def _units(amount: str, plan: Plan, what: str) -> int:
+def _units(amount: str, plan: Plan, description: str) -> int:
     try:
         return to_units(amount, plan.decimals)
     except ValueError as problem:
-        raise PlanError(f"{what} does not fit payouts.decimals: {problem}") from None
+        raise PlanError(f"{description} does not fit payouts.decimals: {problem}") from None
+
+
+def back_pay_of(*arguments: Any) -> list[BackPay]:  # TRANSITIONAL
+    from super_node.pay import back_pay
+
+    return back_pay.back_pay_of(*arguments)

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
 from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.corrections import Values
 from super_node.pay.compute import Result
 from super_node.pay.record import PeriodInfo
@@ -24,33 +25,25 @@ Span = tuple[int, int]
 
 _FOREVER = 2**63
 _SENTENCES = {
-    "add": "Added",
-    "check": "Health check changed",
-    "remove": "Removed by an admin",
-    "retire": "Retired",
-    "enroll": "Enrolled again",
-    "owner.add": "Registered as an owner",
-    "owner.holder": "Account holder changed",
-    "owner.address": "Postal address changed",
+    AuditAction.ADD: "Added",
+    AuditAction.CHECK: "Health check changed",
+    AuditAction.REMOVE: "Removed by an admin",
+    AuditAction.RETIRE: "Retired",
+    AuditAction.ENROLL: "Enrolled again",
+    AuditAction.OWNER_ADD: "Registered as an owner",
+    AuditAction.OWNER_HOLDER: "Account holder changed",
+    AuditAction.OWNER_ADDRESS: "Postal address changed",
 }
-_SETTINGS = {"weight": "Weight", "name": "Name", "group": "Group", "owner.name": "Name"}
-_PRIVATE_SETTINGS = {"owner.account": "Account", "owner.email": "E-mail address"}
+_SETTINGS = {
+    AuditAction.WEIGHT: "Weight",
+    AuditAction.NAME: "Name",
+    AuditAction.GROUP: "Group",
+    AuditAction.OWNER_NAME: "Name",
+}
+_PRIVATE_SETTINGS = {AuditAction.OWNER_ACCOUNT: "Account", AuditAction.OWNER_EMAIL: "E-mail address"}
 
 
-class Entry(msgspec.Struct, frozen=True, gc=False):
-    """An entry of FLEET AUDIT. owner: the one that has changed, or the follower's before the change."""
-
-    at: int
-    action: str
-    follower: str | None = None
-    owner: str | None = None
-    old: Any = None
-    new: Any = None
-    user: str = ""
-
-    def concerns(self, period: PeriodInfo) -> bool:
-        """Whether the time of this correction or withdrawal reaches into a period."""
-        return bool(self.new["from"] < period.until and period.begins_at < self.new["until"])
+Entry = ListedAuditEntry  # TRANSITIONAL
 
 
 class History:
@@ -63,32 +56,43 @@ class History:
         self,
         period: PeriodInfo,
         result: Result,
-        entries: Sequence[Entry],
+        entries: Sequence[ListedAuditEntry],
         known_from: int,
         complete_at: int | None,
     ) -> None:
-        self._period, self._entries, self._known_from = period, entries, known_from
+        self._period = period
+        self._entries = entries
+        self._known_from = known_from
         self._complete_at = _FOREVER if complete_at is None else complete_at
+
         self._lines = {(line.follower, line.owner) for line in result.lines}
-        self._back_pay = {(each.follower, each.owner) for each in result.back_pay}
+        self._back_pay = {(row.follower, row.owner) for row in result.back_pay}
         self._owners: dict[str, list[str]] = defaultdict(list)
         for follower, owner in sorted(self._lines | self._back_pay):
             self._owners[follower].append(owner)
         self._line_counts = Counter(line.follower for line in result.lines)
-        self._transfers: dict[str, list[Entry]] = defaultdict(list)
+
+        self._transfers: dict[str, list[ListedAuditEntry]] = defaultdict(list)
         self._owners_then = {
-            each.follower: each.owner for each in entries if each.action == AuditAction.CORRECT
+            entry.follower: entry.owner for entry in entries if entry.action == AuditAction.CORRECT
         }
-        self._reassigned = _reassigned(each for each in entries if each.at <= self._complete_at)
-        for each in entries:
+        self._reassigned = _reassigned(entry for entry in entries if entry.at <= self._complete_at)
+        for entry in entries:
             # A follower's first owner also gets the time from before it was named.
-            if each.action == "owner" and each.follower and (each.old or (each.follower, "") in self._lines):
-                self._transfers[each.follower].append(each)
+            if (
+                entry.action == AuditAction.OWNER
+                and entry.follower
+                and (entry.old or (entry.follower, "") in self._lines)
+            ):
+                self._transfers[entry.follower].append(entry)
 
     def names_then(self) -> dict[str, str]:
         """Return the display names at the time of the payout, of the followers that were renamed since."""
-        later = (each for each in reversed(self._entries) if each.at > self._complete_at)
-        return {each.follower: each.old for each in later if each.action == "name" and each.follower}
+        names = {}
+        for entry in reversed(self._entries):
+            if entry.at > self._complete_at and entry.action == AuditAction.NAME and entry.follower:
+                names[entry.follower] = entry.old
+        return names
 
     def spans(self, follower: str, owner: str) -> list[Span]:
         """Return the parts of the period in which the follower is known to have been this owner's."""
@@ -107,50 +111,62 @@ class History:
         return spans
 
     def _owned(self, follower: str, owner: str) -> Iterator[Span]:
-        transfers, begin = self._transfers.get(follower, []), self._known_from
-        for each in transfers:
-            if (each.old or "") == owner:
-                yield begin, each.at
-            begin = each.at
+        transfers = self._transfers.get(follower, [])
+        begin = self._known_from
+        for transfer in transfers:
+            if (transfer.old or "") == owner:
+                yield begin, transfer.at
+            begin = transfer.at
+
         is_only_owner = self._owners[follower] == [owner] or self._owners_then.get(follower) == owner
-        if (transfers[-1].new == owner) if transfers else is_only_owner:
+        is_current_owner = transfers[-1].new == owner if transfers else is_only_owner
+        if is_current_owner:
             yield begin, _FOREVER
 
     def changes(self) -> dict[str, list[Change]]:
         """Return each owner's changes and corrections, oldest first."""
-        found: dict[str, list[Change]] = defaultdict(list)
-        windows = {each.new["id"]: each.new for each in self._entries if each.action == "correction"}
-        for each in self._entries:
-            if not self._period.begins_at <= each.at <= self._complete_at:
+        by_owner: dict[str, list[Change]] = defaultdict(list)
+        windows = {
+            entry.new["id"]: entry.new for entry in self._entries if entry.action == AuditAction.EXCUSE_BEGIN
+        }
+        for entry in self._entries:
+            if not self._period.begins_at <= entry.at <= self._complete_at:
                 continue
-            if each.action in (AuditAction.CORRECT, AuditAction.WITHDRAW):
-                for owner, change in self._corrected(each) if each.concerns(self._period) else ():
-                    found[owner].append(change)
+            if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW):
+                if entry.concerns(self._period):
+                    for owner, change in self._corrected(entry):
+                        by_owner[owner].append(change)
                 continue
-            if each.action == "excuse" and each.new["id"] in windows:
-                changes = self._excused(each, windows[each.new["id"]])
-            elif each.at < self._period.until or each.action == "owner.account":
-                changes = _changed(each)
+
+            if entry.action == AuditAction.EXCUSE and entry.new["id"] in windows:
+                changes = self._excused(entry, windows[entry.new["id"]])
+            elif entry.at < self._period.until or entry.action == AuditAction.OWNER_ACCOUNT:
+                changes = _changed(entry)
             else:
                 continue
             for owner, change in changes:
                 if not change.follower or owner in self._owners.get(change.follower, ()):
-                    found[owner].append(change)
-        return found
+                    by_owner[owner].append(change)
+        return by_owner
 
-    def _corrected(self, entry: Entry) -> Iterator[tuple[str, Change]]:
+    def _corrected(self, entry: ListedAuditEntry) -> Iterator[tuple[str, Change]]:
         """Yield a correction or a withdrawal for the follower's owners, and for any that it has replaced."""
-        follower, new = entry.follower or "", entry.new
+        follower = entry.follower or ""
+        new = entry.new
         span = max(new["from"], self._period.begins_at), min(new["until"], self._period.until)
         values = msgspec.convert(new.get("values", {}), Values)
+
         owners = {
-            each for each in self._owners.get(follower, ()) if _within(self.spans(follower, each), *span)
+            owner for owner in self._owners.get(follower, ()) if _within(self.spans(follower, owner), *span)
         }
         if values.owner is not None:
             transfers = self._transfers.get(follower, [])
-            owners |= {it.old for it in transfers if it.old and _within(self._owned(follower, it.old), *span)}
+            for transfer in transfers:
+                if transfer.old and _within(self._owned(follower, transfer.old), *span):
+                    owners.add(transfer.old)
             if not transfers or transfers[-1].at < span[1]:
                 owners.add(entry.owner or "")
+
         for owner in sorted(filter(None, owners)):
             if entry.action == AuditAction.WITHDRAW:
                 text = f"{new['kind'].capitalize()} withdrawn"
@@ -159,35 +175,45 @@ class History:
                 text = f"Corrected ({replace(values, owner=values.owner and f'is {whose}').in_words()})"
             yield owner, Change(entry.at, follower, f"{text}: {new['reason']}", span)
 
-    def _excused(self, entry: Entry, window: dict[str, Any]) -> Iterator[tuple[str, Change]]:
-        """Yield a correction for each owner that had the follower during the correction's window."""
-        follower, whole = entry.follower or "", (window["from"], window["until"])
+    def _excused(self, entry: ListedAuditEntry, window: dict[str, Any]) -> Iterator[tuple[str, Change]]:
+        """Yield an excuse for each owner that had the follower during the excuse's window."""
+        follower = entry.follower or ""
+        whole = (window["from"], window["until"])
         for owner in self._owners.get(follower, ()):
             spans = self.spans(follower, owner)
             if (follower, owner) in self._back_pay:
                 spans = _within(self._owned(follower, owner), 0, self._period.until)
             for span in _within(spans, *whole):
                 seconds = f"{entry.old['down_s'] - entry.new['down_s']:,.3f}".rstrip("0").rstrip(".")
-                what = f"{seconds} s of downtime" if span == whole else "Downtime"
-                text = f"{what} excused and counted as maintenance: {entry.new['reason']}"
+                downtime = f"{seconds} s of downtime" if span == whole else "Downtime"
+                text = f"{downtime} excused and counted as maintenance: {entry.new['reason']}"
                 yield owner, Change(entry.at, follower, text, span)
 
 
-def _reassigned(entries: Iterable[Entry]) -> dict[str, dict[str, tuple[str, int, int]]]:
-    """Return the owner, start and end of each correction of an owner, by follower and id."""
-    found: dict[str, dict[str, tuple[str, int, int]]] = defaultdict(dict)
-    for each in entries:
-        follower, new = each.follower or "", each.new
-        if each.action == AuditAction.CORRECT and "owner" in new["values"]:
-            found[follower][new["id"]] = new["values"]["owner"], new["from"], new["until"]
-        elif each.action == AuditAction.WITHDRAW and new["id"] in found[follower]:
-            found[follower][new["id"]] = *found[follower][new["id"]][:2], new["from"]
-    return found
+class _Reassignment(NamedTuple):
+    owner: str
+    begin: int
+    end: int
 
 
-def _changed(entry: Entry) -> Iterator[tuple[str, Change]]:
-    follower, span = entry.follower or "", None
-    if entry.action == "owner":
+def _reassigned(entries: Iterable[ListedAuditEntry]) -> dict[str, dict[str, _Reassignment]]:
+    """Return each correction of an owner, by follower and id."""
+    by_follower: dict[str, dict[str, _Reassignment]] = defaultdict(dict)
+    for entry in entries:
+        if entry.action not in (AuditAction.CORRECT, AuditAction.WITHDRAW):
+            continue
+        by_id = by_follower[entry.follower or ""]
+        record = entry.new
+        if entry.action == AuditAction.CORRECT and "owner" in record["values"]:
+            by_id[record["id"]] = _Reassignment(record["values"]["owner"], record["from"], record["until"])
+        elif entry.action == AuditAction.WITHDRAW and record["id"] in by_id:
+            by_id[record["id"]] = by_id[record["id"]]._replace(end=record["from"])
+    return by_follower
+
+
+def _changed(entry: ListedAuditEntry) -> Iterator[tuple[str, Change]]:
+    follower = entry.follower or ""
+    if entry.action == AuditAction.OWNER:
         if entry.old:
             yield entry.old, Change(entry.at, follower, "Transferred away from you")
         if entry.new:
@@ -196,14 +222,16 @@ def _changed(entry: Entry) -> Iterator[tuple[str, Change]]:
                 Change(entry.at, follower, "Transferred to you" if entry.old else "Assigned to you"),
             )
         return
-    if entry.action == "maintenance":
+
+    span = None
+    if entry.action == AuditAction.MAINTENANCE:
         window = entry.new or entry.old
         span = window["from"], window["until"]
     if entry.owner and (text := _sentence(entry.action, entry.old, entry.new)):
         yield entry.owner, Change(entry.at, follower, text, span)
 
 
-def _sentence(action: str, old: Any, new: Any) -> str:
+def _sentence(action: AuditAction, old: Any, new: Any) -> str:
     """Return "" for an action that is not for statements."""
     if old == new and (setting := _SETTINGS.get(action) or _PRIVATE_SETTINGS.get(action)):
         return f"{setting} changed"  # the values are erased
@@ -213,13 +241,18 @@ def _sentence(action: str, old: Any, new: Any) -> str:
         return (
             f"{_PRIVATE_SETTINGS[action]} changed from {abbreviated(old or '')} to {abbreviated(new or '')}"
         )
-    if action == "adjustment":
+    if action == AuditAction.POINTS_ADJUST:
         return f"Points adjusted by {new['balance'] - old['balance']:+,}: {new['reason']}"
-    if action == "pardon":
+    if action == AuditAction.PARDON:
         return f"Pardoned: {new['reason']}"
-    if action == "maintenance":
-        what = "announced" if old is None else "canceled" if new is None else "ended early"
-        return f"Maintenance {what}: {(new or old)['reason']}".removesuffix(": ")
+    if action == AuditAction.MAINTENANCE:
+        if old is None:
+            text = f"Maintenance announced: {new['reason']}"
+        elif new is None:
+            text = f"Maintenance canceled: {old['reason']}"
+        else:
+            text = f"Maintenance ended early: {new['reason']}"
+        return text.removesuffix(": ")
     return _SENTENCES.get(action, "")
 
 
@@ -228,17 +261,18 @@ def _within(spans: Iterable[Span], begin: int, end: int) -> list[Span]:
     return [(first, last) for first, last in clipped if first < last]
 
 
-def limited(outages: Iterable[Downtime], most_ms: int) -> list[Downtime]:
+def limited(outages: Iterable[Downtime], max_ms: int) -> list[Downtime]:
     """Return the outages in order, up to that much downtime: a running period goes on after it was computed.
 
-    Adjoining outages with one reason are joined, because a later correction may split an outage."""
+    Adjoining outages with one reason are joined, because a later excuse may split an outage."""
     kept: list[Downtime] = []
     for begins_at, until, reason in sorted(outages):
-        if (length_ms := min(until - begins_at, most_ms)) <= 0:
+        if (length_ms := min(until - begins_at, max_ms)) <= 0:
             continue
-        most_ms -= length_ms
+        max_ms -= length_ms
         adjoins = bool(kept) and (kept[-1].until, kept[-1].reason) == (begins_at, reason)
-        kept.append(Downtime(kept.pop().begins_at if adjoins else begins_at, begins_at + length_ms, reason))
+        first_begin = kept.pop().begins_at if adjoins else begins_at
+        kept.append(Downtime(first_begin, begins_at + length_ms, reason))
     return kept
 
 
@@ -251,14 +285,12 @@ def completed(
 ) -> list[Downtime]:
     """Add MongoDB's outages, less what was excused before the payout, to those that the ledger has listed.
 
-    spans: the owner's time. If the sum exceeds down_ms, MongoDB lacks a correction, and nothing is added."""
-    covered = sorted([*excused, *((each.begins_at, each.until) for each in listed)])
-    added = [
-        Downtime(*span, each.reason)
-        for each in _without(sorted(stored), covered)
-        for span in _within(spans, each.begins_at, each.until)
-    ]
-    outages = [*listed, *added]
+    spans: the owner's time. If the sum exceeds down_ms, MongoDB lacks an excuse, and nothing is added."""
+    covered = list(excused) + [(outage.begins_at, outage.until) for outage in listed]
+    outages = list(listed)
+    for outage in _without(sorted(stored), sorted(covered)):
+        for begin, end in _within(spans, outage.begins_at, outage.until):
+            outages.append(Downtime(begin, end, outage.reason))
     return limited(outages if total_ms(outages) <= down_ms else listed, down_ms)
 
 
@@ -270,7 +302,8 @@ def _without(outages: Iterable[Downtime], spans: Sequence[Span]) -> Iterator[Dow
         while at < len(spans) and spans[at][0] < until:
             if reached < spans[at][0]:
                 yield Downtime(reached, spans[at][0], reason)
-            reached, at = max(reached, spans[at][1]), at + 1
+            reached = max(reached, spans[at][1])
+            at += 1
         if reached < until:
             yield Downtime(reached, until, reason)
             reached = until

@@ -40,4 +40,5 @@ def trimmed(amount: str, keep: int = 0) -> str:
 def display(amount: str, currency: str = "") -> str:
     """Return the exact amount for people: "5,000.00 EUR". It omits trailing zeros after two decimals."""
     whole, point, fraction = trimmed(amount.removeprefix("-"), keep=2).partition(".")
-    return f"{'-' * amount.startswith('-')}{int(whole):,}{point}{fraction} {currency}".rstrip()
+    sign = "-" if amount.startswith("-") else ""
+    return f"{sign}{int(whole):,}{point}{fraction} {currency}".rstrip()

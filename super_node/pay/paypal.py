@@ -45,8 +45,8 @@ def encode(order: Order, _part: int, payments: Sequence[Transfer]) -> bytes:
     """Return the CSV file, which has no header. A payout's name is too short to exceed the note's limit."""
     text = io.StringIO()
     writer = csv.writer(text, lineterminator="\n")
-    for each in payments:
-        reference = identifier(_ID_LENGTH, order.payout, each.owner)
-        amount = each.amount.replace(".", ",") if order.settings.paypal_decimal_comma else each.amount
-        writer.writerow((each.account, amount, order.currency, reference, order.note, "PAYPAL"))
+    for payment in payments:
+        reference = identifier(_ID_LENGTH, order.payout, payment.owner)
+        amount = payment.amount.replace(".", ",") if order.settings.paypal_decimal_comma else payment.amount
+        writer.writerow((payment.account, amount, order.currency, reference, order.note, "PAYPAL"))
     return text.getvalue().removesuffix("\n").encode()

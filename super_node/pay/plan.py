@@ -1,16 +1,17 @@
-"""Makes a pay plan of the settings, and puts it into words. ledger/money/plans.py has its fields."""
+"""Converts between a pay plan and settings, and describes a plan. ledger/money/plans.py has its fields."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from decimal import Decimal
 from fractions import Fraction
+from typing import Any, assert_never
 
 import msgspec
 from msgspec import UNSET
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
-from super_node.ledger.money.plans import MAX_PLAN_BYTES, Budget, PlanFile
+from super_node.ledger.money.plans import MAX_PLAN_BYTES, Budget, PlanFile, PlanKey
 from super_node.ledger.money.plans import Plan as Plan
 from super_node.ledger.money.plans import Step as Step
 from super_node.pay.money import display, to_money, to_units
@@ -24,12 +25,15 @@ from super_node.settings import (
     iso_currency,
     steps_of,
 )
+from super_node.settings.keys import BudgetSettings
 
 
 def thresholds(plan: Plan | PayoutSettings) -> tuple[Fraction, ...]:
     """Return all steps' uptimes in percent, for ledger.uptime.percent. The settings may be incomplete."""
     if isinstance(plan, Plan):
-        uptimes = [step.uptime_percent for each in plan.by_group().values() for step in each.steps]
+        uptimes = []
+        for budget in plan.by_group().values():
+            uptimes += [step.uptime_percent for step in budget.steps]
     else:
         uptimes = [uptime for uptime, _ in steps_of(plan)]
     return tuple(sorted(set(map(Fraction, uptimes))))
@@ -55,6 +59,7 @@ def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:
             f"is missing: to pay a period, add a plan below `payouts:`, such as `currency: EUR`{more}",
         )
     currency, decimals = currency_of(payouts.currency, payouts.decimals)
+
     if pool is not None:
         payouts = replace(payouts, pool=None)
     if errors := [*ambiguities(payouts)]:
@@ -69,45 +74,82 @@ def plan_of(payouts: PayoutSettings, pool: str | None = None) -> Plan:
             ),
         )
 
-    def money(typed: str, key: str) -> str:
-        return typed_amount(typed, currency, decimals, key, "settings")
+    values: dict[str, Any] = {key: _value_in_plan(key, payouts, currency, decimals) for key in PlanKey}
+    return with_pool(Plan(**values), pool)
 
-    def budget(group: str, key: str, its: PayoutSettings, steps: tuple[Step, ...]) -> Budget:
-        if group and its.pool is None and its.rate is None:
-            raise ConfigError(
-                key,
-                worded(
-                    "has no amount: add `pool`, `rate` or both",
-                    page="has no amount: enter a pool, a rate or both",
-                ),
-            )
-        rate = its.rate and exact_amount(its.rate, its, is_rate=True)
-        own_steps = tuple(Step(*step) for step in steps_of(its))
-        return Budget(group, its.pool and money(its.pool, f"{key}.pool"), rate, own_steps or steps)
 
-    others = budget("", "payouts", payouts, ())
-    plan = Plan(
-        currency=currency,
-        decimals=decimals,
-        basis=payouts.basis,
-        steps=others.steps,
-        pool=others.pool,
-        rate=others.rate,
-        minimum=money(payouts.minimum, "payouts.minimum"),
-        min_measured_percent=payouts.min_measured_percent,
-        budgets=tuple(budget(*each, others.steps) for each in budgets_of(payouts)) or UNSET,
-        cap=UNSET if payouts.cap is None else money(payouts.cap, "payouts.cap"),
-    )
-    return with_pool(plan, pool)
+def _value_in_plan(
+    key: PlanKey, payouts: PayoutSettings, currency: str, decimals: int, section: str = "payouts"
+) -> Any:
+    """Return a setting in the exact form that Plan has. section: its place, for errors."""
+
+    def money(typed: str) -> str:
+        return typed_amount(typed, currency, decimals, f"{section}.{key}", "settings")
+
+    match key:
+        case PlanKey.CURRENCY:
+            return currency
+        case PlanKey.DECIMALS:
+            return decimals
+        case PlanKey.BASIS:
+            return payouts.basis
+        case PlanKey.STEPS:
+            return _steps(payouts)
+        case PlanKey.POOL:
+            return None if payouts.pool is None else money(payouts.pool)
+        case PlanKey.RATE:
+            return None if payouts.rate is None else exact_amount(payouts.rate, payouts, is_rate=True)
+        case PlanKey.MINIMUM:
+            return money(payouts.minimum)
+        case PlanKey.MIN_MEASURED_PERCENT:
+            return payouts.min_measured_percent
+        case PlanKey.BUDGETS:
+            return _budgets(payouts, currency, decimals) or UNSET
+        case PlanKey.CAP:
+            return UNSET if payouts.cap is None else money(payouts.cap)
+        case _:
+            assert_never(key)
+
+
+def _steps(payouts: PayoutSettings) -> tuple[Step, ...]:
+    return tuple(Step(uptime, factor) for uptime, factor in steps_of(payouts))
+
+
+def _budgets(payouts: PayoutSettings, currency: str, decimals: int) -> tuple[Budget, ...]:
+    budgets = []
+    for group, section, settings in budgets_of(payouts):
+        if settings.pool is None and settings.rate is None:
+            fix = worded("add `pool`, `rate` or both", page="enter a pool, a rate or both")
+            raise ConfigError(section, f"has no amount: {fix}")
+
+        pool = _value_in_plan(PlanKey.POOL, settings, currency, decimals, section)
+        rate = _value_in_plan(PlanKey.RATE, settings, currency, decimals, section)
+        budgets.append(Budget(group, pool, rate, steps=_steps(settings) or _steps(payouts)))
+    return tuple(budgets)
+
+
+def as_settings(plan: Plan) -> PayoutSettings:
+    """Return settings that give this plan. A budget with the plan's own steps inherits them."""
+    values = {key: value for key, value in asdict(plan).items() if value is not UNSET}
+    values["steps"] = _typed_steps(plan.steps)
+
+    budgets = {}
+    for budget in plan.budgets or ():
+        own_steps = None if budget.steps == plan.steps else _typed_steps(budget.steps)
+        budgets[budget.group] = BudgetSettings(pool=budget.pool, rate=budget.rate, steps=own_steps)
+    values["budgets"] = budgets or None
+    return PayoutSettings(**values)
+
+
+def _typed_steps(steps: Sequence[Step]) -> dict[str, str] | None:
+    return {f"{step.uptime_percent}%": step.factor for step in steps} or None
 
 
 def with_pool(plan: Plan, pool: str | None) -> Plan:
     """Return the plan with the option --pool, if that is given. Raises ConfigError."""
-    return (
-        plan
-        if pool is None
-        else replace(plan, pool=typed_amount(pool, plan.currency, plan.decimals, "--pool"))
-    )
+    if pool is None:
+        return plan
+    return replace(plan, pool=typed_amount(pool, plan.currency, plan.decimals, "--pool"))
 
 
 def typed_amount(typed: str, currency: str, decimals: int, key: str, source: str = "") -> str:
@@ -125,17 +167,21 @@ def typed_amount(typed: str, currency: str, decimals: int, key: str, source: str
 def in_words(plan: Plan, period: str) -> str:
     """Return the plan as sentences, so that the payer sees how it was read. period: month, week or day."""
     budgets = plan.by_group()
-    others, sentences = budgets.pop(""), []
+    others = budgets.pop("")
+    sentences = []
     for group, budget in budgets.items():
         sentences += [
             f"Group {group}: {_money_in_words(plan, budget, period)}",
             _factor_in_words(budget.steps),
         ]
+
     if budgets and plan.pool is None and plan.rate is None:
         sentences.append("Other services earn nothing.")
     else:
-        money = "Other services: " * bool(budgets) + _money_in_words(plan, others, period)
-        sentences += [money, _factor_in_words(plan.steps)]
+        title = "Other services: " if budgets else ""
+        sentences.append(title + _money_in_words(plan, others, period))
+        sentences.append(_factor_in_words(plan.steps))
+
     if plan.min_measured_percent:
         sentences.append(
             f"It earns nothing if less than {plan.min_measured_percent}% of its time was measured."
@@ -149,29 +195,38 @@ def in_words(plan: Plan, period: str) -> str:
 
 
 def _money_in_words(plan: Plan, budget: Budget, period: str) -> str:
-    by_time, pool = plan.basis == "time", display(budget.pool or "0", plan.currency)
+    by_time = plan.basis == "time"
+    pool = display(budget.pool or "0", plan.currency)
     if budget.rate is None:
         return f"A pool of {pool} a {period} is shared by {'weight and time' if by_time else 'points'}."
+
     rate = display(budget.rate, plan.currency)
     money = f"Each unit of weight earns {rate} a {period}" if by_time else f"Each point earns {rate}"
-    return money + ("." if budget.pool is None else f", up to {pool} a {period} for all services together.")
+    if budget.pool is None:
+        return f"{money}."
+    return f"{money}, up to {pool} a {period} for all services together."
 
 
 def _factor_in_words(steps: Sequence[Step]) -> str:
     if not steps:
         return "A service counts in proportion to its uptime."
-    factors = (
-        f"{'in full' if step.factor == '1' else f'{step.factor} times'} from {step.uptime_percent}% uptime"
-        for step in reversed(steps)
-    )
+
+    factors = []
+    for step in reversed(steps):
+        how_much = "in full" if step.factor == "1" else f"{step.factor} times"
+        factors.append(f"{how_much} from {step.uptime_percent}% uptime")
     below = "" if steps[0].uptime_percent == "0" else ", and not at all below that"
     return f"A service counts {', '.join(factors)}{below}."
 
 
 def currency_of(name: str, decimals: int | None) -> tuple[str, int]:
     """Return the currency's name and decimals. Configured decimals win, as a token may have an ISO code."""
-    if known := iso_currency(name):
-        name, decimals = known[0], known[1] if decimals is None else decimals
+    standard = iso_currency(name)
+    if standard is not None:
+        name, standard_decimals = standard
+        if decimals is None:
+            decimals = standard_decimals
+
     if decimals is None:
         raise ConfigError(
             "payouts.decimals",

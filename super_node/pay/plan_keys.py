@@ -2,47 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from msgspec.structs import replace
 
-from super_node.ledger.money.plans import Plan, PlanFile, Step, read_plan
+from super_node.ledger.money.plans import PlanFile, read_plan
 from super_node.ledger.settings import PLAN_KEYS, Values
-from super_node.pay.plan import file_of
-from super_node.settings import PayoutSettings, Settings, iso_currency
+from super_node.pay.plan import as_settings, file_of
+from super_node.settings import Settings, iso_currency
 from super_node.settings.amounts import with_exact_amounts
-from super_node.settings.keys import BudgetSettings
 from super_node.settings.shared import shared_values, with_values
 
 AMOUNT_KEYS = ("payouts.pool", "payouts.rate", "payouts.budgets")
-
-
-def as_settings(plan: Plan) -> PayoutSettings:
-    """Return settings that give this plan. A budget with the plan's own steps inherits them."""
-    budgets = {
-        each.group: BudgetSettings(
-            pool=each.pool,
-            rate=each.rate,
-            steps=None if each.steps == plan.steps else _typed_steps(each.steps),
-        )
-        for each in plan.budgets or ()
-    }
-    return PayoutSettings(
-        currency=plan.currency,
-        decimals=plan.decimals,
-        pool=plan.pool,
-        rate=plan.rate,
-        basis=plan.basis,
-        steps=_typed_steps(plan.steps),
-        minimum=plan.minimum,
-        min_measured_percent=plan.min_measured_percent,
-        budgets=budgets or None,
-        cap=plan.cap or None,
-    )
-
-
-def _typed_steps(steps: Sequence[Step]) -> dict[str, str] | None:
-    return {f"{each.uptime_percent}%": each.factor for each in steps} or None
 
 
 def plan_values(text: str) -> Values:

@@ -138,33 +138,40 @@ class Anonymous(NamedTuple):
 def anonymous(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> Anonymous:
     """Return the record for the owners. The numbers follow the amounts, so they tell nothing about an id."""
     by_amount = sorted(
-        result.payments, key=lambda each: [*map(exact, (each.earned, each.amount, each.carried))]
+        result.payments,
+        key=lambda payment: (exact(payment.earned), exact(payment.amount), exact(payment.carried)),
     )
-    owners = _numbered("owner", (each.owner for each in by_amount if not each.owner.startswith(UNOWNED)))
-    lines = sorted(result.lines, key=lambda each: (owners.get(each.owner, ""), each.weight_ms, each.up_ms))
-    unowned = (each.owner.removeprefix(UNOWNED) for each in by_amount if each.owner not in owners)
-    followers = [each.follower for each in lines] + [each.follower for each in result.back_pay]
-    services = _numbered("service", chain(followers, unowned))
+    payee_ids = [payment.owner for payment in by_amount]
+    owners = _numbered("owner", [payee for payee in payee_ids if not payee.startswith(UNOWNED)])
+
+    lines = sorted(result.lines, key=lambda line: (owners.get(line.owner, ""), line.weight_ms, line.up_ms))
+    followers = [line.follower for line in lines]
+    followers += [row.follower for row in result.back_pay]
+    followers += [payee.removeprefix(UNOWNED) for payee in payee_ids if payee not in owners]
+    services = _numbered("service", followers)
+
     payees = {}
-    for each in result.payments:
-        owner = owners.get(each.owner) or UNOWNED + services[each.owner.removeprefix(UNOWNED)]
-        payees[owner] = Payee(owner, "", each.account, None, each.carried_in, each.debt)
+    for payment in result.payments:
+        owner = owners.get(payment.owner) or UNOWNED + services[payment.owner.removeprefix(UNOWNED)]
+        payees[owner] = Payee(owner, "", payment.account, carried_in=payment.carried_in, debt=payment.debt)
 
     def renamed(rows: Iterable[_Row]) -> list[_Row]:
-        return [replace(it, follower=services[it.follower], owner=owners.get(it.owner, "")) for it in rows]
+        return [
+            replace(row, follower=services[row.follower], owner=owners.get(row.owner, "")) for row in rows
+        ]
 
     # The text of a correction can name people and services.
-    shares = [replace(each, corrections="corrected") if each.corrections else each for each in renamed(lines)]
-    is_paid = has_paid_maintenance(plan, lines)
-    result = compute(
-        plan, period.length_ms, shares, payees, renamed(result.back_pay), pays_maintenance=is_paid
-    )
+    shares = [replace(line, corrections="corrected") if line.corrections else line for line in renamed(lines)]
+    back_pay = renamed(result.back_pay)
+    pays_maintenance = has_paid_maintenance(plan, lines)
+    result = compute(plan, period.length_ms, shares, payees, back_pay, pays_maintenance=pays_maintenance)
+
     content = encode(payout_name, period, plan, result)
     return Anonymous(content, sha256_of(content), owners)
 
 
 def _numbered(kind: str, ids: Iterable[str]) -> dict[str, str]:
-    return {each: f"{kind}-{number:04}" for number, each in enumerate(dict.fromkeys(ids), 1)}
+    return {real_id: f"{kind}-{number:04}" for number, real_id in enumerate(dict.fromkeys(ids), 1)}
 
 
 def sha256_of(data: bytes) -> str:
@@ -177,63 +184,74 @@ def verify(data: bytes) -> Verdict:
     tree, repeated = _parse(data)
     if repeated:
         return Verdict([f"the field {name!a} is given twice" for name in repeated[:MOST_DIFFERENCES]])
+
     try:
-        found = msgspec.convert(tree, Record)
-        payees = {
-            each.owner: Payee(
-                each.owner, "", "account" if each.has_account else "", None, each.carried_in, each.debt
-            )
-            for each in found.inputs.payees
-        }
-        inputs = found.inputs
-        result = compute(
-            found.plan,
-            found.period.length_ms,
-            inputs.shares,
-            payees,
-            inputs.back_pay,
-            pays_maintenance=found.version >= 3,
-        )
-        record = _record(found.payout, found.period, found.plan, result)
+        claimed = msgspec.convert(tree, Record)
+        record = _record(claimed.payout, claimed.period, claimed.plan, _recompute(claimed))
     except (msgspec.ValidationError, PlanError, ValueError) as error:
         return Verdict([ascii(str(error))[1:-1][:300]])
+
     encoded = _encoded(record)
-    wrong = chain(_differences(tree, msgspec.json.decode(encoded), ""), _wrong_back_pay(inputs.back_pay))
+    wrong = chain(
+        _differences(tree, msgspec.json.decode(encoded), ""), _wrong_back_pay(claimed.inputs.back_pay)
+    )
     if differences := list(islice(wrong, MOST_DIFFERENCES)):
         return Verdict(differences)
     return Verdict([], record, sha256_of(encoded))
 
 
+def _recompute(record: Record) -> Result:
+    payees = {}
+    for payee in record.inputs.payees:
+        account = "account" if payee.has_account else ""
+        payees[payee.owner] = Payee(payee.owner, "", account, carried_in=payee.carried_in, debt=payee.debt)
+    return compute(
+        record.plan,
+        record.period.length_ms,
+        record.inputs.shares,
+        payees,
+        record.inputs.back_pay,
+        pays_maintenance=record.version >= 3,
+    )
+
+
 def _record(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> Record:
-    inputs = _Inputs(
-        [*map(_share_of, result.lines)],
-        [_Payee(each.owner, bool(each.account), each.carried_in, each.debt) for each in result.payments],
-        list(result.back_pay),
-    )
-    results = _Results(
-        result.totals,
-        [
+    payees = []
+    payments = []
+    for payment in result.payments:
+        payees.append(_Payee(payment.owner, bool(payment.account), payment.carried_in, payment.debt))
+        payments.append(
             _Payment(
-                each.owner, each.earned, each.back_pay, each.carried_in, each.amount, each.carried, each.held
+                owner=payment.owner,
+                earned=payment.earned,
+                back_pay=payment.back_pay,
+                carried_in=payment.carried_in,
+                amount=payment.amount,
+                carried=payment.carried,
+                held=payment.held,
             )
-            for each in result.payments
-        ],
-        [_Line(line.follower, line.owner, line.factor, line.flagged, line.amount) for line in result.lines],
-    )
+        )
+    shares = [_share_of(line) for line in result.lines]
+    lines = [
+        _Line(line.follower, line.owner, line.factor, line.flagged, line.amount) for line in result.lines
+    ]
+
+    inputs = _Inputs(shares, payees, list(result.back_pay))
+    results = _Results(result.totals, payments, lines)
     inputs_sha256 = sha256_of(msgspec.json.encode((payout_name, period, plan, inputs)))
     return Record(FORMAT, _version(plan, result), payout_name, period, plan, inputs_sha256, results, inputs)
 
 
 def _version(plan: Plan, result: Result) -> int:
-    if any(each.corrections for each in result.lines) or has_paid_maintenance(plan, result.lines):
+    if any(line.corrections for line in result.lines) or has_paid_maintenance(plan, result.lines):
         return 3
-    is_newer = (
+    needs_version_2 = (
         bool(plan.budgets or plan.cap)
-        or any(each.excused_ms for each in result.lines)
-        or any(each.debt != "0" for each in result.payments)
-        or any(each.from_unspent != "0" for each in result.back_pay)
+        or any(line.excused_ms for line in result.lines)
+        or any(payment.debt != "0" for payment in result.payments)
+        or any(row.from_unspent != "0" for row in result.back_pay)
     )
-    return 2 if is_newer else 1
+    return 2 if needs_version_2 else 1
 
 
 def _share_of(line: Line) -> Share:
@@ -302,35 +320,38 @@ def _parse(data: bytes) -> tuple[dict[str, Any], list[str]]:
     return tree, repeated
 
 
-def _differences(found: Any, expected: Any, path: str) -> Iterator[str]:
+def _differences(in_file: Any, expected: Any, path: str) -> Iterator[str]:
     """Yield a sentence for each difference between the file and the recomputed record."""
-    if found == expected:
+    if in_file == expected:
         return
     if isinstance(expected, list):
-        rows, expected_rows = ({_row_name(row): row for row in each} for each in (found, expected))
+        rows = {_row_name(row): row for row in in_file}
+        expected_rows = {_row_name(row): row for row in expected}
         if rows == expected_rows:
             yield f"{path}: rows are repeated or out of order"
-        found, expected = rows, expected_rows
+        in_file = rows
+        expected = expected_rows
+
     if isinstance(expected, dict):
-        for name in {**expected, **found}:
+        for name in {**expected, **in_file}:
             inner = f"{path}{name}" if name.startswith("[") or not path else f"{path}.{name}"
-            if name not in found:
+            if name not in in_file:
                 yield f"{inner}: is missing"
             elif name not in expected:
                 yield f"{inner}: does not follow from the inputs"
             else:
-                yield from _differences(found[name], expected[name], inner)
+                yield from _differences(in_file[name], expected[name], inner)
     elif path == "inputs_sha256":
         yield f"{path}: does not match the payout's name, period, plan and inputs"
     else:
-        yield f"{path}: the file has {_shown(found)}, recomputed {_shown(expected)}"
+        yield f"{path}: the file has {_shown(in_file)}, recomputed {_shown(expected)}"
 
 
 def _wrong_back_pay(back_pay: list[BackPay]) -> Iterator[str]:
     """`due` and `paid` follow from an earlier period, so only their difference can be checked here."""
-    for each in back_pay:
-        if Fraction(each.amount) != Fraction(each.due) - Fraction(each.paid):
-            yield f"inputs.back_pay{_row_name(msgspec.structs.asdict(each))}.amount: is not due minus paid"
+    for row in back_pay:
+        if Fraction(row.amount) != Fraction(row.due) - Fraction(row.paid):
+            yield f"inputs.back_pay{_row_name(msgspec.structs.asdict(row))}.amount: is not due minus paid"
 
 
 def _row_name(row: dict[str, Any]) -> str:

@@ -47,8 +47,10 @@ def check(settings: PayoutSettings, currency: str, _decimals: int) -> None:
             f"`currency: {currency}` and a payouts.token that is worth 1 {currency}"
         )
     if not settings.token:
-        coin = f", or `{NATIVE}` if {currency} is the chain's own coin" * _may_be_coin(settings, currency)
-        raise PayerError("token", f"is not set: give {_right_token(currency)}{coin}")
+        problem = f"is not set: give {_right_token(currency)}"
+        if _may_be_coin(settings, currency):
+            problem += f", or `{NATIVE}` if {currency} is the chain's own coin"
+        raise PayerError("token", problem)
 
 
 def _other_unit(settings: PayoutSettings, currency: str) -> str:
@@ -85,12 +87,13 @@ def takes_any_unit(rules: int) -> bool:
 
 def payable(payments: Sequence[Transfer]) -> list[Transfer]:
     """Return the payments that belong in a Safe file."""
-    return [each for each in payments if Decimal(each.amount) and ACCOUNT.fullmatch(each.account)]
+    return [payment for payment in payments if Decimal(payment.amount) and ACCOUNT.fullmatch(payment.account)]
 
 
 def unit_warning(order: Order, file: str, payments: Sequence[Transfer]) -> str:
     """Return the warning for a file that has these payments in a wrong unit; "" if the unit may be right."""
-    currency, total = order.currency, total_of(payments)
+    currency = order.currency
+    total = total_of(payments)
     if not payments or not (sent := _other_unit(order.settings, currency)):
         return ""
     if _may_be_on_gnosis(order.settings, currency):
@@ -106,8 +109,10 @@ def unit_warning(order: Order, file: str, payments: Sequence[Transfer]) -> str:
 
 
 def _right_token(currency: str) -> str:
-    on_gnosis = f", or `{NATIVE}:xDAI` if the Safe is on Gnosis Chain" * (_unit(currency) == "USD")
-    return f"the contract address of a token that is worth 1 {currency}{on_gnosis}"
+    advice = f"the contract address of a token that is worth 1 {currency}"
+    if _unit(currency) == "USD":
+        advice += f", or `{NATIVE}:xDAI` if the Safe is on Gnosis Chain"
+    return advice
 
 
 def _may_be_coin(settings: PayoutSettings, currency: str) -> bool:
@@ -134,4 +139,5 @@ def encode(order: Order, _part: int, payments: Sequence[Transfer]) -> bytes:
     The column `id` is for the number of an NFT, so it stays empty."""
     token = order.settings.token or ""
     columns = f"{NATIVE}," if token.startswith(NATIVE) else f"erc20,{token}"
-    return b"\n".join((HEADER, *(f"{columns},{each.account},{each.amount},".encode() for each in payments)))
+    rows = [f"{columns},{payment.account},{payment.amount},".encode() for payment in payments]
+    return b"\n".join([HEADER, *rows])

@@ -24,7 +24,8 @@ from super_node.pay.plan import Plan
 from super_node.pay.record import Anonymous, PeriodInfo
 from super_node.runtime.zones import zone_named
 
-RECORD_FILE, PREVIEW_FILE = "payout.json", "preview.json"
+RECORD_FILE = "payout.json"
+PREVIEW_FILE = "preview.json"
 ANONYMOUS_FILE = "anonymous.json"
 
 _TEMPLATES = Path(__file__).parents[1] / "templates"
@@ -93,7 +94,7 @@ class Payout(NamedTuple):
 
 def total_ms(outages: Iterable[Downtime]) -> int:
     """Return the length of all these outages."""
-    return sum(each.until - each.begins_at for each in outages)
+    return sum(outage.until - outage.begins_at for outage in outages)
 
 
 class Renderer:
@@ -102,8 +103,12 @@ class Renderer:
     def __init__(self, payout: Payout) -> None:
         from jinja2 import Environment, FileSystemLoader  # here, because most commands render no statement
 
-        self._payout, self._plan, self._zone = payout, payout.plan, zone_named(payout.period.zone)
-        self._calculation = calculation = Calculation(payout.plan, payout.period.length_ms, payout.result)
+        self._payout = payout
+        self._plan = payout.plan
+        self._zone = zone_named(payout.period.zone)
+        calculation = Calculation(payout.plan, payout.period.length_ms, payout.result)
+        self._calculation = calculation
+
         jinja = Environment(
             loader=FileSystemLoader(_TEMPLATES), autoescape=True, trim_blocks=True, auto_reload=False
         )
@@ -123,12 +128,10 @@ class Renderer:
 
     def render(self, statement: Statement, back: str = "") -> str:
         """Return the whole page. back: the URL of the owner's page, for a statement that a node serves."""
-        payout, calculation, payment, lines = (
-            self._payout,
-            self._calculation,
-            statement.payment,
-            statement.lines,
-        )
+        payout = self._payout
+        calculation = self._calculation
+        payment = statement.payment
+        lines = statement.lines
         return self._template.render(
             style=STYLE,
             back=back,
@@ -149,16 +152,17 @@ class Renderer:
 
     def _balance(self, statement: Statement) -> list[tuple[str, int | None, str]]:
         """Return the text, the moment and the amount of each row from the opening to the closing balance."""
-        payment, movements = statement.payment, statement.movements
-        before = exact(payment.carried_in) - exact(payment.debt)
-        earned, paid = exact(payment.earned) + exact(payment.back_pay), exact(payment.amount)
-        rows = [
-            ("Opening balance", None, before - sum(each.units for each in movements)),
-            *((each.text, each.at, each.units) for each in movements),
-            ("Earned" + ", with back pay" * bool(statement.back_pay), None, earned),
-            ("Payment in this payout", None, -paid),
-            ("Closing balance", None, before + earned - paid),
-        ]
+        payment = statement.payment
+        before_payout = exact(payment.carried_in) - exact(payment.debt)
+        opening = before_payout - sum(movement.units for movement in statement.movements)
+        earned = exact(payment.earned) + exact(payment.back_pay)
+        paid = exact(payment.amount)
+
+        rows: list[tuple[str, int | None, int]] = [("Opening balance", None, opening)]
+        rows += [(movement.text, movement.at, movement.units) for movement in statement.movements]
+        rows.append(("Earned, with back pay" if statement.back_pay else "Earned", None, earned))
+        rows.append(("Payment in this payout", None, -paid))
+        rows.append(("Closing balance", None, before_payout + earned - paid))
         return [(text, at, as_decimal(units, self._plan.decimals)) for text, at, units in rows]
 
     def _money(self, amount: str) -> str:

@@ -20,7 +20,8 @@ class PayerError(ValueError):
 
     def __init__(self, key: str, problem: str) -> None:
         super().__init__(f"payouts.{key} {problem}")
-        self.key, self.problem = key, problem
+        self.key = key
+        self.problem = problem
 
 
 class Transfer(msgspec.Struct, frozen=True, gc=False):
@@ -74,7 +75,7 @@ class Format(Protocol):
 def total_of(payments: Sequence[Transfer]) -> str:
     """Return the exact sum of the amounts."""
     with localcontext(prec=MAX_PREC):
-        return f"{sum(Decimal(each.amount) for each in payments) or Decimal(0):f}"
+        return f"{sum(Decimal(payment.amount) for payment in payments) or Decimal(0):f}"
 
 
 def parts(form: Format, payments: Sequence[Transfer]) -> list[Sequence[Transfer]]:

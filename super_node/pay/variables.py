@@ -9,12 +9,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from super_node.ledger.money.plans import Plan, PlanFile
-from super_node.pay.plan import file_of, plan_of, with_pool
-from super_node.pay.plan_keys import as_settings
+from super_node.pay.plan import as_settings, file_of, plan_of, with_pool
 from super_node.settings import PREFIX, ConfigError, PayoutSettings, load_settings
+from super_node.settings.amounts import amount_keys
 
 _SECTION = f"{PREFIX}PAYOUTS__"
-_AMOUNTS = frozenset(("pool", "rate", "minimum", "cap", "budgets"))
+_AMOUNTS = frozenset((*amount_keys(), "budgets"))
 _UNITS = frozenset(("currency", "decimals", "period"))
 _PLAN_KEYS = frozenset(Plan.__struct_fields__)
 
@@ -32,7 +32,7 @@ class PlanVariables(NamedTuple):
     @property
     def names(self) -> str:
         """The variables' names, for messages."""
-        return ", ".join(_SECTION + each.upper() for each in sorted(self.keys))
+        return ", ".join(_SECTION + key.upper() for key in sorted(self.keys))
 
     def without_repeated(self) -> PlanVariables:
         """Return the variables that say more than config.yaml, with the units of their amounts."""

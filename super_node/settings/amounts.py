@@ -10,14 +10,14 @@ import re
 from collections.abc import Iterator
 from contextlib import suppress
 from decimal import Decimal
+from functools import cache
 
-from msgspec.structs import asdict, replace
+from msgspec.structs import asdict, fields, replace
 
 from super_node.runtime.numbers import has_two_readings, parse_decimal, parse_number
 from super_node.runtime.wording import worded
-from super_node.settings.keys import ConfigError, PayoutSettings
+from super_node.settings.keys import Amount, ConfigError, PayoutSettings
 
-_AMOUNTS = ("pool", "rate", "minimum", "cap")
 _DIGITS = r"(?P<number>[-+0-9.,'’_ ]*[0-9])"
 _SYMBOL = r"[A-Za-z0-9._-]{0,15}"
 _SIGNS = str.maketrans({"€": " EUR ", "£": " GBP ", "₹": " INR "})
@@ -26,6 +26,12 @@ _WITH_CURRENCY = (
     re.compile(rf"{_DIGITS}(?P<currency>[A-Za-z]{{3,16}})"),
     re.compile(rf"(?P<currency>[A-Za-z]{_SYMBOL}) {_DIGITS}"),
 )
+
+
+@cache
+def amount_keys() -> tuple[str, ...]:
+    """Return the keys of `payouts` that are amounts of money."""
+    return tuple(field.name for field in fields(PayoutSettings) if field.type in (Amount, Amount | None))
 
 
 def iso_currency(name: str) -> tuple[str, int | None] | None:
@@ -91,7 +97,7 @@ def budgets_of(payouts: PayoutSettings) -> Iterator[tuple[str, str, PayoutSettin
     """Yield each group that has a budget, the budget's key, and a plan with that budget's amounts and
     steps."""
     for group, budget in sorted((payouts.budgets or {}).items()):
-        alone = replace(payouts, budgets=None, minimum="0", cap=None, **asdict(budget))
+        alone = PayoutSettings(currency=payouts.currency, decimals=payouts.decimals, **asdict(budget))
         yield group, f"payouts.budgets[{group}]", alone
 
 
@@ -104,7 +110,7 @@ def steps_of(payouts: PayoutSettings) -> list[tuple[str, str]]:
 def with_exact_amounts(payouts: PayoutSettings) -> PayoutSettings:
     """Return the settings with plain digits for each amount that has one reading."""
     exact: dict[str, str] = {}
-    for name in _AMOUNTS:
+    for name in amount_keys():
         if (typed := getattr(payouts, name)) is not None:
             with suppress(ValueError):
                 exact[name] = _unambiguous(exact_amount(typed, payouts, is_rate=name == "rate"))
@@ -115,7 +121,7 @@ def ambiguities(payouts: PayoutSettings, key: str = "payouts") -> Iterator[Confi
     """Yield an error for each amount without one reading, and for steps that may be meant as fractions."""
     for _, its_key, budget in budgets_of(payouts):
         yield from ambiguities(budget, its_key)
-    for name in _AMOUNTS:
+    for name in amount_keys():
         if (typed := getattr(payouts, name)) is not None:
             try:
                 exact_amount(typed, payouts, is_rate=name == "rate")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest.mock import patch
 
 import bson
 import msgspec
@@ -260,9 +261,8 @@ def test_under_older_rules_follower_info_is_as_it_was(book: Driver) -> None:
 
 def test_a_large_interval_goes_on_from_a_snapshot_between_its_pieces(book: Driver) -> None:
     names = [f"w{n}" for n in range(PIECE + 2)]
-    book.ledger.check = lambda: None  # after each of so many commands it would take long
-    check(book, *names)
-    del book.ledger.check
+    with patch("tests.ledger.ledger_driver.check_ledger"):  # after so many commands it would take long
+        check(book, *names)
     book.ok("FOLLOWER WEIGHT", names[-1], 4)
     book.open()
     book.ok("~PIECE", 1)

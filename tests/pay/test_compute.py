@@ -15,7 +15,8 @@ from msgspec.structs import replace
 
 from super_node.ledger.money.payments import BackPay, Share
 from super_node.pay import record
-from super_node.pay.compute import Payee, PlanError, Result, back_pay_of, compute
+from super_node.pay.back_pay import back_pay_of
+from super_node.pay.compute import Payee, PlanError, Result, compute
 from super_node.pay.money import to_money, trimmed
 from super_node.pay.plan import Plan, Step
 from super_node.pay.record import PeriodInfo, encode, sha256_of, verify

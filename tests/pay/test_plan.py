@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from super_node.ledger.money.plans import PlanKey
 from super_node.pay.money import display, to_money, to_units
 from super_node.pay.plan import Plan, Step, in_words, plan_of, typed_amount
 from super_node.settings import ConfigError, Settings, load_settings, settings_from
@@ -256,3 +257,8 @@ def test_a_currency_sign_stands_for_its_code(typed: str) -> None:
     assert typed_amount(typed, "EUR", 2, "AMOUNT") == "25.00"
     with pytest.raises(ConfigError, match="EUR"):
         typed_amount(typed, "USD", 2, "AMOUNT")
+
+
+def test_each_field_of_a_plan_has_a_key_and_a_setting() -> None:
+    assert tuple(PlanKey) == Plan.__struct_fields__
+    assert set(PlanKey) <= set(PayoutSettings.__struct_fields__)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated, Any, Protocol
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -75,6 +75,14 @@ class FleetListPage(msgspec.Struct):
     max_weight: Annotated[int | None, Rules.LARGE_WEIGHTS] = None
 
 
+class _HasDates(Protocol):
+    @property
+    def begins_at(self) -> int: ...
+
+    @property
+    def until(self) -> int: ...
+
+
 class ListedAuditEntry(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """An entry of the audit trail: see AuditEntry. old, new: JSON values, which depend on the action."""
 
@@ -86,6 +94,10 @@ class ListedAuditEntry(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     owner: str | None = None
     old: Any = None
     new: Any = None
+
+    def concerns(self, period: _HasDates) -> bool:
+        """Whether the time of this correction or withdrawal reaches into a period."""
+        return bool(self.new["from"] < period.until and period.begins_at < self.new["until"])
 
 
 class AuditTrailPage(msgspec.Struct):

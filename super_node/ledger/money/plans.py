@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
 from typing import Annotated, Literal
 
 import msgspec
@@ -38,6 +39,21 @@ class Budget(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     steps: tuple[Step, ...]
 
 
+class PlanKey(StrEnum):
+    """The fields of Plan. To add a key, add a member: mypy then names each place that must handle it."""
+
+    CURRENCY = "currency"
+    DECIMALS = "decimals"
+    BASIS = "basis"
+    STEPS = "steps"
+    POOL = "pool"
+    RATE = "rate"
+    MINIMUM = "minimum"
+    MIN_MEASURED_PERCENT = "min_measured_percent"
+    BUDGETS = "budgets"
+    CAP = "cap"
+
+
 class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A complete pay plan. It has a pool, a rate or budgets. Plans with the same rules are equal.
 
@@ -45,7 +61,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     has no trailing zeros. `steps` are in ascending order; without steps, the factor is the uptime.
     The JSON has `budgets` and `cap` only if they are used, so 0.9.0 can read every other plan.
 
-    Each field is also the shared setting `payouts.FIELD`. The ledger has no other list of a plan's keys."""
+    Each field has a PlanKey, and is also the shared setting `payouts.FIELD`."""
 
     currency: Text
     decimals: Annotated[int, Meta(ge=0, le=36)]

@@ -11,18 +11,20 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import BackPay, Line, Share
-from super_node.operations.payouts.lookups import list_periods, read_names
+from super_node.ledger.money.periods import PeriodState
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.lookups import read_names
 from super_node.operations.payouts.movements import read_movements
-from super_node.operations.payouts.old_books import read_payments, read_payout_state
 from super_node.pay import history, record
 from super_node.pay.compute import Result
-from super_node.pay.history import Entry, History, Span
+from super_node.pay.history import History, Span
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Downtime, Payout, Renderer, Statement, total_ms
-from super_node.runtime.asking import Asker, Paged, ask_json, ask_pages
+from super_node.runtime.asking import Asker
 from super_node.runtime.threads import free_in_steps
 
 _Outages = dict[str, dict[str, list[Downtime]]]  # by owner and follower
@@ -35,29 +37,10 @@ class Archive(Protocol):
     def outages(
         self, names: Sequence[str], begin_ms: int, end_ms: int
     ) -> dict[str, list[tuple[int, int, str]]]:
-        """Return each follower's ended outages in that time, without corrections."""
+        """Return each follower's ended outages in that time, without excuses."""
 
     def excused(self, names: Sequence[str], since_ms: int, last_ms: int | None) -> dict[str, list[Span]]:
-        """Return each follower's spans in the corrections of that time."""
-
-
-class _Outage(msgspec.Struct, gc=False):
-    follower: str
-    owner: str
-    begins_at: int = msgspec.field(name="from")
-    until: int
-    reason: str
-
-
-class _SharesPage(Paged):
-    outages: list[_Outage]
-    interruptions: dict[str, list[Span]] = msgspec.field(default_factory=dict)
-
-
-class _AuditPage(msgspec.Struct):
-    before: int | None
-    dropped: int
-    entries: list[Entry]
+        """Return each follower's spans in the excuses of that time."""
 
 
 class Facts:
@@ -78,50 +61,78 @@ class Facts:
         complete_at: int | None,
         contact: str | None,
     ) -> None:
-        self._period, self._complete_at = period, complete_at
+        client = LedgerClient(cluster)
+        self._period = period
+        self._complete_at = complete_at
+        self._lines = by_owner(result.lines)
+        self._back_pay = by_owner(result.back_pay)
+
         names = read_names(cluster)
         entries, known_from = read_audit(cluster, 0 if result.back_pay else period.begins_at)
         self._past = History(period, result, entries, known_from, complete_at)
-        self._down = [line for line in result.lines if line.owner and line.down_ms]
-        self._outages, self._interruptions = _listed_outages(cluster, period, self._down)
-        self._lines, self._back_pay = by_owner(result.lines), by_owner(result.back_pay)
         self._changes = self._past.changes()
-        self.payments = {each.owner: each for each in result.payments}
-        booked = (
-            read_payments(cluster, "PAYOUT", name) if complete_at and read_payout_state(cluster, name) else []
-        )
-        self._returned_at = {each.owner: each.at for each in booked if each.state == PaymentState.RETURNED}
-        for each in booked:  # the owner may have replaced the account before the export
-            if each.account != (row := self.payments[each.owner]).account:
-                self.payments[each.owner] = msgspec.structs.replace(
-                    row, account=each.account, account_changed_at=None
-                )
         self.changes_from = known_from if known_from > period.begins_at else 0
         names |= self._past.names_then()
         free_in_steps(entries)  # `complete` needs only the spans
+
+        self._down = [line for line in result.lines if line.owner and line.down_ms]
+        self._outages, self._interruptions = _listed_outages(client, period, self._down)
+
+        self.payments = {payment.owner: payment for payment in result.payments}
+        self._returned_at: dict[str, int] = {}
+        if complete_at and client.money.payout(name):
+            self._follow_books(client, name)
         self._movements = read_movements(cluster, period.name, plan.currency)
+
         self.anonymous = record.anonymous(name, period, plan, result)
-        figures = period, plan, result, sha256, complete_at is None
-        self.renderer = Renderer(
-            Payout(payer, name, *figures, names, self.anonymous, self.changes_from, contact)
+        shared_facts = Payout(
+            payer=payer,
+            name=name,
+            period=period,
+            plan=plan,
+            result=result,
+            sha256=sha256,
+            is_preview=complete_at is None,
+            names=names,
+            anonymous=self.anonymous,
+            changes_from=self.changes_from,
+            contact=contact,
         )
+        self.renderer = Renderer(shared_facts)
+
+    def _follow_books(self, client: LedgerClient, payout: str) -> None:
+        """Note the returned payments, and the accounts that were replaced before the export."""
+        for booked in client.money.all_payments(payout=payout):
+            if booked.state == PaymentState.RETURNED:
+                self._returned_at[booked.owner] = booked.at
+            recorded = self.payments[booked.owner]
+            if booked.account != recorded.account:
+                self.payments[booked.owner] = msgspec.structs.replace(
+                    recorded, account=booked.account, account_changed_at=None
+                )
 
     def lacking(self) -> list[Line]:
         """Return the lines whose outages do not add up to their downtime."""
         return [
-            each for each in self._down if total_ms(self._outages[each.owner][each.follower]) < each.down_ms
+            line for line in self._down if total_ms(self._outages[line.owner][line.follower]) < line.down_ms
         ]
 
     def complete(self, archive: Archive) -> None:
         """Add the outages that the ledger has dropped, or that were excused after the payout."""
-        lines, period = self.lacking(), self._period
-        names = sorted({line.follower for line in lines})
-        stored = archive.outages(names, period.begins_at, period.until)
-        excused = archive.excused(names, period.begins_at, self._complete_at)
+        lines = self.lacking()
+        followers = sorted({line.follower for line in lines})
+        stored = archive.outages(followers, self._period.begins_at, self._period.until)
+        excused = archive.excused(followers, self._period.begins_at, self._complete_at)
+
         for line in lines:
-            name, own = line.follower, self._outages[line.owner]
-            found, spans = list(map(Downtime._make, stored.get(name, ()))), self._past.spans(name, line.owner)
-            own[name] = history.completed(own[name], found, excused.get(name, ()), spans, line.down_ms)
+            by_follower = self._outages[line.owner]
+            by_follower[line.follower] = history.completed(
+                listed=by_follower[line.follower],
+                stored=[Downtime(*outage) for outage in stored.get(line.follower, ())],
+                excused=excused.get(line.follower, ()),
+                spans=self._past.spans(line.follower, line.owner),
+                down_ms=line.down_ms,
+            )
 
     def statement(self, owner: str) -> Statement:
         """Return the facts about an owner that is in `payments`."""
@@ -139,34 +150,44 @@ class Facts:
 
 def by_owner(rows: Iterable[_Row]) -> dict[str, list[_Row]]:
     """Return each owner's rows, in their order."""
-    found: dict[str, list[_Row]] = {}
-    for each in rows:
-        found.setdefault(each.owner, []).append(each)
-    return found
+    grouped: dict[str, list[_Row]] = {}
+    for row in rows:
+        grouped.setdefault(row.owner, []).append(row)
+    return grouped
 
 
-def read_audit(cluster: Asker, since: int) -> tuple[list[Entry], int]:
+def read_audit(cluster: Asker, since: int) -> tuple[list[ListedAuditEntry], int]:
     """Return at least the entries since that moment, oldest first, and before when some are missing, or 0."""
-    entries: list[Entry] = []
-    page = _AuditPage(0, 0, [])
-    while page.before is not None and not (entries and entries[-1].at < since):
-        page = ask_json(cluster, _AuditPage, "FLEET", "AUDIT", str(page.before))
+    entries: list[ListedAuditEntry] = []
+    dropped = 0
+    for page in LedgerClient(cluster).fleet.audit_pages():
         entries += page.entries
-    return entries[::-1], entries[-1].at if page.dropped and entries and entries[-1].at >= since else 0
+        dropped = page.dropped
+        if entries and entries[-1].at < since:
+            break
+    entries.reverse()
+
+    if dropped and entries and entries[0].at >= since:
+        return entries, entries[0].at
+    return entries, 0
 
 
 def _listed_outages(
-    cluster: Asker, period: PeriodInfo, down: Sequence[Line]
+    client: LedgerClient, period: PeriodInfo, down: Sequence[Line]
 ) -> tuple[_Outages, dict[str, list[Span]]]:
     """Return the outages that the ledger still has, and their interruptions by follower."""
     interruptions: dict[str, list[Span]] = {}
     listed: dict[tuple[str, str], list[Downtime]] = defaultdict(list)
-    periods = list_periods(cluster) if down else []
-    if any(each.name == period.name and each.state != "expired" for each in periods):
-        for page in ask_pages(cluster, _SharesPage, "PERIOD", "SHARES", period.name, options=["OUTAGES"]):
+    periods = client.period.all_periods() if down else []
+    with_figures = {other.name for other in periods if other.state != PeriodState.EXPIRED}
+    if period.name in with_figures:
+        for page in client.period.share_pages(period.name, outages=True):
             interruptions |= page.interruptions
-            for each in page.outages:
-                listed[each.owner, each.follower].append(Downtime(each.begins_at, each.until, each.reason))
+            for outage in page.outages:
+                listed[outage.owner, outage.follower].append(
+                    Downtime(outage.begins_at, outage.until, outage.reason)
+                )
+
     outages: _Outages = defaultdict(dict)
     for line in down:
         outages[line.owner][line.follower] = history.limited(listed[line.owner, line.follower], line.down_ms)

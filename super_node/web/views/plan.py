@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Sequence
 from decimal import Decimal
-from typing import Any
+from typing import Any, assert_never
 
 import msgspec
 import wtforms
@@ -26,7 +27,7 @@ from wtforms.validators import DataRequired, ValidationError
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plan_replies import PeriodPlan
-from super_node.ledger.money.plans import Budget, Plan, read_plan
+from super_node.ledger.money.plans import Budget, Plan, PlanKey, Step, read_plan
 from super_node.operations.payouts.review import total
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
 from super_node.pay.plan import in_words
@@ -37,7 +38,8 @@ from super_node.web.money_pages import READ, money_refusals, unpaid_period_choic
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
-_PLAIN = ("currency", "decimals", "basis", "minimum", "cap", "min_measured_percent", "approval")
+# The keys whose field holds the setting as config.yaml has it.
+_PLAIN = (*(key.value for key in PlanKey if key not in (PlanKey.STEPS, PlanKey.BUDGETS)), "approval")
 _STALE = "The plan was changed after you opened this page. Compare the plans before you replace it."
 
 pages = Routes("plan")
@@ -119,11 +121,19 @@ class PlanForm(Form, Amounts):
     )
     budgets = FieldList(FormField(BudgetForm))
 
+    def columns(self) -> list[list[Field]]:
+        """Return the plan's own fields as the page arranges them."""
+        return [
+            [self.period, self.currency, self.pool, self.rate],
+            [self.basis, self.steps, self.min_measured_percent],
+            [self.minimum, self.cap, self.decimals, self.approval],
+        ]
+
     def section(self) -> tuple[dict[str, Any], dict[str, Field]]:
         """Return the section `payouts` that the form stands for, and the field of each key."""
         section = self.amounts() | {key: self[key].data for key in _PLAIN if self[key].data}
         section["approval"] = self.approval.data
-        fields: dict[str, Field] = {f"payouts.{key}": self[key] for key in (*_PLAIN, "pool", "rate", "steps")}
+        fields: dict[str, Field] = {f"payouts.{key}": self[key] for key in (*_PLAIN, "steps")}
         for row in (each.form for each in self.budgets if each.form.group.data or each.form.amounts()):
             group, budgets = row.group.data, section.setdefault("budgets", {})
             if not group or group in budgets:
@@ -215,23 +225,51 @@ def _preview(update: PlanUpdate) -> dict[str, Any]:
 
 def _values(plan: Plan) -> dict[str, Any]:
     """Return the form's values for a plan, so that an unchanged form gives the same plan."""
+    return {key: _form_value(plan, key) for key in PlanKey}
 
-    def amount(text: str | None) -> str:
-        return text + "0" * has_two_readings(text) if text else ""
 
-    def amounts(its: Plan | Budget) -> dict[str, str]:
-        steps = its.steps if its is plan or its.steps != plan.steps else ()
-        lines = (f"{each.uptime_percent}%: {Decimal(f'{each.factor}e2'):f}%" for each in steps)
-        return {"pool": amount(its.pool), "rate": amount(its.rate), "steps": "\n".join(lines)}
+def _form_value(plan: Plan, key: PlanKey) -> str | list[dict[str, str]]:
+    """Return the content of a key's field. A new key also needs that field in PlanForm and its columns."""
+    match key:
+        case PlanKey.CURRENCY:
+            return plan.currency
+        case PlanKey.DECIMALS:
+            is_standard = iso_currency(plan.currency) == (plan.currency, plan.decimals)
+            return "" if is_standard else str(plan.decimals)
+        case PlanKey.BASIS:
+            return plan.basis
+        case PlanKey.STEPS:
+            return _typed_steps(plan.steps)
+        case PlanKey.POOL:
+            return _typed_amount(plan.pool)
+        case PlanKey.RATE:
+            return _typed_amount(plan.rate)
+        case PlanKey.MINIMUM:
+            return _typed_amount(plan.minimum)
+        case PlanKey.MIN_MEASURED_PERCENT:
+            return str(plan.min_measured_percent)
+        case PlanKey.BUDGETS:
+            return [_budget_values(plan, budget) for budget in plan.budgets or ()]
+        case PlanKey.CAP:
+            return _typed_amount(plan.cap or None)
+        case _:
+            assert_never(key)
 
-    return amounts(plan) | {
-        "currency": plan.currency,
-        "decimals": ""
-        if iso_currency(plan.currency) == (plan.currency, plan.decimals)
-        else str(plan.decimals),
-        "basis": plan.basis,
-        "minimum": amount(plan.minimum),
-        "cap": amount(plan.cap or None),
-        "min_measured_percent": str(plan.min_measured_percent),
-        "budgets": [amounts(each) | {"group": each.group} for each in plan.budgets or ()],
+
+def _budget_values(plan: Plan, budget: Budget) -> dict[str, str]:
+    return {
+        "group": budget.group,
+        "pool": _typed_amount(budget.pool),
+        "rate": _typed_amount(budget.rate),
+        "steps": "" if budget.steps == plan.steps else _typed_steps(budget.steps),
     }
+
+
+def _typed_amount(amount: str | None) -> str:
+    if not amount:
+        return ""
+    return f"{amount}0" if has_two_readings(amount) else amount
+
+
+def _typed_steps(steps: Sequence[Step]) -> str:
+    return "\n".join(f"{step.uptime_percent}%: {Decimal(f'{step.factor}e2'):f}%" for step in steps)

@@ -4,14 +4,17 @@ Everything here is a function of the sequence of (context, command) alone. It us
 randomness or I/O, so all nodes that have applied the same log entries hold the same ledger, byte for byte.
 
     enrollment/    followers and their terms, owners and their requests, the audit trail
-    measurement/   intervals, what the nodes observed, uptime and maintenance
+    turns/         opens and closes the intervals, and takes each result through the next three folders
+    measurement/   what the nodes observed, uptime and maintenance
     points/        rewards, penalties, balances and claims
-    money/         pay periods, the owners' shares, and the recorded payouts
+    money/         pay periods, the owners' shares, excuses and corrections, payouts and the books
     notification/  the notices for owners and the operator
     views/         what clients, pages and metrics read
-    restore/       brings a ledger from a backup up to date
 
-`Ledger` in state.py holds all of the state. Each folder has two kinds of module: those that define a part of
-the state, which state.py imports, and those that implement commands, which import state.py. The other modules
-beside it serve all folders: argument parsers, field types, events for subscribers, and MongoDB's outbox.
+`Ledger` in state.py holds the parts of the state. Each folder has three kinds of module: the parts, which
+state.py imports; the rules and the commands' handlers, which import state.py; and the typed replies,
+which ledger_client/ decodes. handlers.py explains how a command reaches its handler.
+
+The ledger computes no amounts. pay/compute.py does that from the shares of money/shares.py, and the ledger
+checks the result (money/budget.py) and books it (money/booking.py).
 """

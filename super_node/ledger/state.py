@@ -71,7 +71,10 @@ class InvariantError(Exception):
     """The ledger contradicts itself: a bug. The node must stop."""
 
 
-ADMIN, USER, OWNER = "admin", "user", "owner:"  # roles; the last one is followed by an owner's id
+# The roles of an Actor.
+ADMIN = "admin"
+USER = "user"
+OWNER = "owner:"  # followed by an owner's id
 IN_BROWSER = "browser:"  # precedes the role in ~BY, if a page sends the command
 
 

@@ -253,7 +253,7 @@ def _with_effects(
 def _approval(
     before: PeriodPlan, periods: Sequence[ListedPeriod], requested: bool | None
 ) -> tuple[bool, list[str]]:
-    """Return whether approval is on after `plan set`, and warnings. requested: None if the file omits the key.
+    """Return whether approval is on after `plan set`, and warnings. requested: None without the key.
 
     A file without the key undoes only what an earlier `plan set` has turned on."""
     is_dated = before.approval_source is None

@@ -112,7 +112,7 @@ class Terms(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="terms")
 
     def owner_at(self, at_ms: int) -> str:
         """Return who owned the follower up to a moment."""
-        return next((each.owner for each in self.former_owners if at_ms <= each.until), self.owner)
+        return next((former.owner for former in self.former_owners if at_ms <= former.until), self.owner)
 
     def away_between(self, begin_ms: int, end_ms: int) -> Away | None:
         """The maintenance that touches this time."""

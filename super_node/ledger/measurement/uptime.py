@@ -1,8 +1,8 @@
 """Counts each follower's enrolled time as up, down, in maintenance or unmeasured.
 
 A turn's measurement covers the time since the follower's previous turn. Two kinds of time are cut out of that
-span exactly: announced maintenance, and gaps in which the cluster ran no interval. Points, excuses and bans
-never change a timesheet. Only an admin's correction does (ledger/money/excuse_commands.py).
+span exactly: announced maintenance, and gaps in which the cluster ran no interval. Points, waived penalties
+and bans never change a timesheet. Only an admin's excuse does (ledger/money/excuse_commands.py).
 """
 
 from __future__ import annotations
@@ -31,7 +31,11 @@ HEALTH_BY_NUMBER = tuple(ServiceHealth)
 HEALTH_NAMES = tuple(health.value for health in ServiceHealth)
 
 # Why a follower is down: a finding's code and number (see reason_of), or one of these.
-NO_REPORT, HAS_LEFT, IS_BANNED, NO_PUSH, REPORTED_DOWN = 1, 2, 3, 4, 5
+NO_REPORT = 1
+HAS_LEFT = 2
+IS_BANNED = 3
+NO_PUSH = 4
+REPORTED_DOWN = 5
 _REASONS = {
     NO_REPORT: ("no_report", "it did not report"),
     HAS_LEFT: ("left", "it left, or an admin removed it"),
@@ -40,11 +44,13 @@ _REASONS = {
     REPORTED_DOWN: ("reported_down", "its push reported a failure"),
 }
 
-MAX_OUTAGES, MIN_OUTAGES = 100, 2  # kept for each follower
+MAX_OUTAGES = 100  # kept for each follower
+MIN_OUTAGES = 2
 ALL_OUTAGES = 2_000_000  # shared by all followers, within those two bounds
 DISPUTED_OUTAGES = 1000  # instead, while a dispute about the follower waits for its decision
 MAX_GAPS = 1000
-_OUTAGE, _SPAN = struct.Struct("<qqI"), struct.Struct("<qq4x")
+_OUTAGE = struct.Struct("<qqI")
+_SPAN = struct.Struct("<qq4x")
 _gap_end = itemgetter(1)
 
 
@@ -73,7 +79,9 @@ def percent(up: float, down: float, rules: int = NEWEST, steps: Sequence[Fractio
     nearest = _nearest_percent(up, down)
     if nearest is None or not down or rules < Rules.UPTIME_THRESHOLDS:
         return nearest
-    hundredths, whole = round(100 * nearest), up + down
+
+    hundredths = round(100 * nearest)
+    whole = up + down
     if hundredths * whole <= 10_000 * up:
         return nearest
     is_general = hundredths % 50 == 0 or hundredths > 9900
@@ -104,7 +112,7 @@ def overlap_ms(spans: Iterable[tuple[int, int]], until: int) -> int:
 def outside_maintenance_ms(begin: int, end: int, away: Iterable[Away]) -> int:
     """Return how much of the time from begin to end lies in none of these windows, which may overlap."""
     total_ms = 0
-    for first, last in sorted((each.begins_at, each.until) for each in away):
+    for first, last in sorted((window.begins_at, window.until) for window in away):
         total_ms += max(0, min(first, end) - begin)
         begin = max(begin, last)
     return total_ms + max(0, end - begin)
@@ -264,27 +272,35 @@ class Timesheet(msgspec.Struct, array_like=True, gc=False):
         """Whether outages after this moment may have been dropped. past: past_spans()."""
         if not self.down_ms or at_ms >= (past[0][0] if past else self.since):
             return False
-        return (
-            sum(last - first for first, last in past) + self.lasted_ms * (self.health == DOWN) < self.down_ms
-        )
+
+        kept_ms = sum(last - first for first, last in past)
+        if self.health == DOWN:
+            kept_ms += self.lasted_ms
+        return kept_ms < self.down_ms
 
     def excuse(self, begin: int, end: int, *, totals: bool = True) -> tuple[Outage | None, Spans]:
         """Remove a window from the kept outages. totals: count that downtime as maintenance.
 
         The current outage ends with the window, and another begins there. Return the outage that has ended
         thereby, as it was measured, and the spans that were removed."""
-        ended, end, outages = None, min(end, self.until), self.outages
+        end = min(end, self.until)
+        outages = self.outages
+        ended = None
         if self.health == DOWN and max(begin, self.since) < end:
-            ended, self.lasted_ms = Outage(self.since, end, self.reason), self.until - end
+            ended = Outage(self.since, end, self.reason)
+            self.lasted_ms = self.until - end
             outages += _OUTAGE.pack(*ended)
-        kept, spans = [], []
+
+        kept = []
+        spans = []
         for first, last, reason in _OUTAGE.iter_unpack(outages):
-            is_touched = max(first, begin) < min(last, end)
-            parts = [(first, begin), (end, last)] if is_touched else [(first, last)]
-            kept += [_OUTAGE.pack(*each, reason) for each in parts if each[0] < each[1]]
-            if is_touched:
+            remainders = [(first, last)]
+            if max(first, begin) < min(last, end):
                 spans.append((max(first, begin), min(last, end)))
+                remainders = [(first, begin), (end, last)]
+            kept += [_OUTAGE.pack(start, stop, reason) for start, stop in remainders if start < stop]
         self.outages = b"".join(kept)
+
         if totals:
             self.down_ms -= overlap_ms(spans, end)
             self.maintenance_ms += overlap_ms(spans, end)
@@ -296,15 +312,17 @@ class Timesheet(msgspec.Struct, array_like=True, gc=False):
         if self.health == DOWN:
             outages.append((self.since, self.until, self.reason))
         clipped = ((max(first, begin), min(last, end), reason) for first, last, reason in outages)
-        return [each for each in clipped if each[0] < each[1]]
+        return [(first, last, reason) for first, last, reason in clipped if first < last]
 
     def reinstate(self, outages: Sequence[tuple[int, int, int]], *, totals: bool = True) -> None:
         """Reverse `excuse` for these outages, and join them with what it had left of them."""
         kept: list[tuple[int, int, int]] = []
         for first, last, reason in sorted([*_OUTAGE.iter_unpack(self.outages), *outages]):
-            adjoins = bool(kept) and kept[-1][1:] == (first, reason)
-            kept.append((kept.pop()[0] if adjoins else first, last, reason))
-        self.outages = b"".join(_OUTAGE.pack(*each) for each in kept)
+            if kept and kept[-1][1:] == (first, reason):  # it continues the previous outage
+                first, _, _ = kept.pop()
+            kept.append((first, last, reason))
+        self.outages = b"".join(_OUTAGE.pack(*outage) for outage in kept)
+
         if totals:
             down_ms = sum(last - first for first, last, _ in outages)
             self.down_ms += down_ms
@@ -316,8 +334,12 @@ class Timesheet(msgspec.Struct, array_like=True, gc=False):
         if health != self.health:
             if self.health == DOWN and self.lasted_ms:
                 ended = Outage(self.since, self.until, self.reason)
-            self.health, self.reason, self.lasted_ms = health, reason, 0
-        span_ms, self.until = until - self.until, until
+            self.health = health
+            self.reason = reason
+            self.lasted_ms = 0
+
+        span_ms = until - self.until
+        self.until = until
         self.lasted_ms += span_ms
         if health == UP:
             self.up_ms += span_ms
@@ -353,7 +375,8 @@ class Timeline(msgspec.Struct, array_like=True):
         """Split the time from begin to end, which was measured as `health`, at maintenance windows and gaps.
         Yield the end and the health of each part."""
         for window in away:
-            first, last = max(window.begins_at, begin), min(window.until, end)
+            first = max(window.begins_at, begin)
+            last = min(window.until, end)
             if first < last:
                 yield from self.spans(begin, first, health, ())
                 yield last, MAINTENANCE

@@ -15,8 +15,8 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/points/own_claims.py",
-        "    first = ledger.claims.find(follower_id, claim_id)\n",
-        "    first = None\n",
+        "    accepted = ledger.claims.find(follower_id, claim_id)\n",
+        "    accepted = None\n",
         "a claim is paid twice",
     ),
     Mutant(
@@ -29,8 +29,8 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/measurement/away.py",
-        "excusing.begins_at == ended.begins_at:",
-        "excusing == ended:",
+        "excusing.begins_at != window.begins_at:",
+        "excusing != window:",
         "a second BACK takes an excused turn off the budget",
     ),
     Mutant(
@@ -63,7 +63,7 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "ledger/enrollment/services.py",
+        "ledger/turns/decision.py",
         "tested.get(name, EXCUSED)\n",
         "HIT if turns[name] is not None else tested.get(name, EXCUSED)\n",
         "a report pays a turn whose check fails",
@@ -78,34 +78,34 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/turns/interval_commands.py",
-        "        ledger.intervals.open = ledger.intervals.verdict = ledger.intervals.decided = None\n",
+        "        ledger.intervals.end_open()\n",
         "        ledger.intervals.verdict = ledger.intervals.decided = None\n",
         "an interval is closed twice",
     ),
     Mutant(
         0,
-        "ledger/turns/interval_commands.py",
-        "    blamed = silent if excuse is None else 0\n",
-        "    blamed = silent\n",
+        "ledger/turns/decision.py",
+        "    penalized = counts.missed if excuse is None else 0\n",
+        "    penalized = counts.missed\n",
         "a penalty for an excused miss",
     ),
     Mutant(
         0,
-        "ledger/turns/interval_commands.py",
-        "            interval.turns[follower_id] = data\n",
+        "ledger/turns/self_reports.py",
+        "        interval.turns[name] = data\n",
         "",
         "a report is acknowledged and forgotten",
     ),
     Mutant(
         0,
-        "ledger/state.py",
+        "ledger/replicated.py",
         '    "intervals.open": OpenInterval | None,\n',
         "",
         "a snapshot forgets the open interval",
     ),
     Mutant(
         0,
-        "ledger/state.py",
+        "ledger/replicated.py",
         '    "intervals.verdict": Annotated[Verdict | None, Rules.PIECES],\n',
         "",
         "a snapshot between two pieces forgets that the interval is over",
@@ -133,36 +133,36 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "ledger/state.py",
-        "= retired, context.at_ms, 0\n",
-        "= retired, timesheet.until, 0\n",
+        "ledger/enrollment/lifecycle.py",
+        "        timesheet.until = context.at_ms\n",
+        "",
         "time in retirement is counted after a pardon",
     ),
     Mutant(
         0,
-        "ledger/state.py",
-        "                self.count_until(follower, context, day + DAY_MS, measured)\n",
+        "ledger/timekeeping.py",
+        "        count_until(ledger, context, follower, day + DAY_MS, measured)\n",
         "",
         "a day's time is not counted up to midnight",
     ),
     Mutant(
         0,
-        "ledger/state.py",
+        "ledger/measurement/counting.py",
         "= absence or measured or Measured(",
         "= measured or absence or Measured(",
         "a turn that was open at LEAVE makes later time uptime",
     ),
     Mutant(
         0,
-        "ledger/points/scoring.py",
-        "of_probes(ledger, follower, found, findings)",
+        "ledger/turns/pipeline.py",
+        "of_probes(ledger, follower, observed, findings)",
         "of_probes(ledger, follower, outcome, findings)",
         "a waived penalty erases the downtime",
     ),
     Mutant(
         0,
         "ledger/turns/interval_commands.py",
-        "    ledger.note_gap(context)  # the rules may have been raised since ~CLOSE\n",
+        "    counting.note_gap(ledger, context)  # the rules may have been raised since ~CLOSE\n",
         "",
         "an upgrade between two pieces counts all time since the follower joined",
     ),
@@ -189,7 +189,7 @@ MUTANTS = (
     ),
     Mutant(
         0,
-        "ledger/enrollment/services.py",
+        "ledger/turns/decision.py",
         "outcomes |= dict.fromkeys(banned, EXCUSED)",
         "outcomes |= banned",
         "a banned service loses points",
@@ -232,7 +232,7 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/money/book_commands.py",
-        "    elif payment.state != RETURNED:\n",
+        "    elif not payment.state.is_owed_again:\n",
         "    else:\n",
         "a payment that is returned twice is booked twice",
     ),
@@ -246,8 +246,12 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/money/bank_commands.py",
-        "    if state in (journal.RETURNED, journal.CANCELLED) or was_returned:\n",
-        "    if journal.REVIVE in earlier:\n",
+        "    if state in OWED_AGAIN_STATES:\n"
+        "        return False\n"
+        "    earlier_actions = {event.action for event in history}\n"
+        "    if earlier_actions & {JournalAction.REVIVE, JournalAction.TAKE_BACK, JournalAction.RETURN}:\n",
+        "    earlier_actions = {event.action for event in history}\n"
+        "    if JournalAction.REVIVE in earlier_actions:\n",
         "a bank's old reply revives a returned payment",
     ),
     Mutant(

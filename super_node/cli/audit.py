@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import json
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
@@ -13,6 +12,9 @@ from typing import Any
 from super_node.cli.options import Between, add_config, add_json
 from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.ledger.enrollment.audit import MAX_AUDIT_ENTRIES
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import AuditTrailPage, ListedAuditEntry
+from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import RETRY_S, NotFoundError, Roster, read_roster
 from super_node.remote.cluster import ClusterClient, ClusterError, UnavailableError, connect
 from super_node.remote.link import client_settings
@@ -22,8 +24,6 @@ from super_node.runtime.formatting import counted, utc_minute
 _HEAD = ("time", "user", "action", "about", "old", "new")
 _SHOWN = 100  # entries in the table, unless --count says otherwise
 _TIMES = ("from", "until")
-
-Entry = dict[str, Any]
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -46,20 +46,20 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print the entries. Raises ConfigError."""
-    most = options.count or (None if options.json else _SHOWN)
+    limit = options.count or (None if options.json else _SHOWN)
     try:
         with connect(client_settings(options.config), RETRY_S) as cluster, progress_bar() as (stage, _):
             stage("reading the audit trail", None)
             roster = _roster(cluster)
-            newest_first = _entries(cluster, *_command(roster, options))
-            entries = list(islice(newest_first, most))[::-1]
+            newest_first = _entries(_pages(cluster, roster, options))
+            entries = list(islice(newest_first, limit))[::-1]
             has_more = next(newest_first, None) is not None
     except ClusterError as error:
         return failed("audit", error)
     if options.json:
         print_json({"entries": entries})
         return 0
-    print_table(_HEAD, [_cells(roster or Roster(), each) for each in entries])
+    print_table(_HEAD, [_cells(roster or Roster(), entry) for entry in entries])
     more = "; --count N shows earlier ones" if has_more else ""
     print(f"{counted(len(entries), 'change')}{more}")
     return 0
@@ -75,40 +75,59 @@ def _roster(cluster: ClusterClient) -> Roster | None:
         return None
 
 
-def _command(roster: Roster | None, options: argparse.Namespace) -> tuple[list[str], list[str]]:
-    """Return the command's words before and after the serial number. Raises NotFoundError."""
+def _pages(
+    cluster: ClusterClient, roster: Roster | None, options: argparse.Namespace
+) -> Iterator[AuditTrailPage]:
+    """Return the pages of the entries that the options select. Raises NotFoundError."""
+    client = LedgerClient(cluster)
     name = options.name
     if name is None:
-        owner = [] if options.owner is None else [roster.owner(options.owner).id if roster else options.owner]
-        return ["FLEET", "AUDIT"], owner
+        owner = options.owner
+        if owner is not None and roster:
+            owner = roster.owner(owner).id
+        return client.fleet.audit_pages(owner)
+
     if roster is None or name.startswith("node-"):
-        return ["FOLLOWER", "AUDIT", name], []
+        return client.follower.audit_pages(name)
     try:
-        return ["FOLLOWER", "AUDIT", roster.follower(name).id], []
+        return client.follower.audit_pages(roster.follower(name).id)
     except NotFoundError:
         with suppress(NotFoundError):
-            return ["FLEET", "AUDIT"], [roster.owner(name).id]
+            return client.fleet.audit_pages(roster.owner(name).id)
         raise
 
 
-def _entries(cluster: ClusterClient, head: list[str], tail: list[str]) -> Iterator[Entry]:
+def _entries(pages: Iterator[AuditTrailPage]) -> Iterator[ListedAuditEntry]:
     """Yield the entries, newest first."""
-    page: dict[str, Any] = {"before": 0}
-    while page["before"] is not None:
-        page = json.loads(cluster.ask(*head, str(page["before"]), *tail))
-        yield from page["entries"]
-    if page["dropped"]:
-        earlier = counted(page["dropped"], "earlier change")
+    dropped = 0
+    for page in pages:
+        yield from page.entries
+        dropped = page.dropped
+
+    if dropped:
+        earlier = counted(dropped, "earlier change")
         print(f"The ledger no longer keeps {earlier}: see MongoDB's collection audit.", file=sys.stderr)
 
 
-def _cells(roster: Roster, entry: Entry) -> tuple[str, ...]:
-    follower, owner = roster.followers.get(entry["follower"]), roster.owners.get(entry["owner"])
-    about = follower.name if follower else entry["follower"] or (owner.name if owner else entry["owner"])
-    old, new = entry["old"], entry["new"]
-    if entry["action"] == "owner":
-        old, new = (roster.owners[each].name if each in roster.owners else each for each in (old, new))
-    return utc_minute(entry["at"]), entry["user"], entry["action"], about or "", _text(old), _text(new)
+def _cells(roster: Roster, entry: ListedAuditEntry) -> tuple[str, ...]:
+    if entry.follower in roster.followers:
+        about = roster.followers[entry.follower].name
+    else:
+        about = entry.follower or _owner_name(roster, entry.owner)
+
+    if entry.action == AuditAction.OWNER:
+        old = _owner_name(roster, entry.old)
+        new = _owner_name(roster, entry.new)
+    else:
+        old = _text(entry.old)
+        new = _text(entry.new)
+    return utc_minute(entry.at), entry.user, entry.action, about, old, new
+
+
+def _owner_name(roster: Roster, owner_id: str | None) -> str:
+    if owner_id in roster.owners:
+        return roster.owners[owner_id].name
+    return owner_id or ""
 
 
 def _text(value: Any) -> str:

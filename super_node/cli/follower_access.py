@@ -28,6 +28,7 @@ from super_node.cli.output import failed, print_json
 from super_node.commands import RefusedError
 from super_node.follower.access_file import Access, file_name, to_text
 from super_node.ledger.arguments import outside_id
+from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.settings import in_force
 from super_node.remote.cluster import ClusterClient, ClusterError, TryNextNode, UnavailableError
 from super_node.remote.link import REPLY_TIMEOUT_S, Link, client_address, client_settings, error_text, fields
@@ -166,10 +167,10 @@ def _for_all(command: str, cluster: ClusterClient, settings: Settings) -> Access
 def _logins(names: list[str], cluster: ClusterClient, shared: Access) -> Iterator[Login]:
     """Raises UnavailableError."""
     for first in range(0, len(names), AT_ONCE):
-        some = names[first : first + AT_ONCE]
-        infos = _ask_all(cluster, [["FOLLOWER", "INFO", name] for name in some])
-        for name, info in zip(some, infos, strict=True):
-            checked = not error_text(info) and fields(info).get("check") is not None
+        batch = names[first : first + AT_ONCE]
+        infos = _ask_all(cluster, [info_command(name) for name in batch])
+        for name, info in zip(batch, infos, strict=True):
+            checked = not error_text(info) and decode_info(info).check is not None
             access = replace(
                 shared, follower=name, user=user_of(name), page=shared.page + name, checked=checked
             )

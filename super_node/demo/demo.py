@@ -55,7 +55,7 @@ from super_node.settings import DEMO_CLUSTER, Member, Settings, load_settings, s
 
 STOP_S = 25.0  # for all nodes; then they are killed
 FIRST_LEADER_S = 30.0
-MOST_IN_VIEW = 5  # nodes whose addresses stay at the foot of the terminal
+MAX_IN_VIEW = 5  # nodes whose addresses stay at the foot of the terminal
 FIRST_OUTCOMES_S = 5.0  # the login links wait for them, so that the links come last
 LINK_RETRY_S = 5.0
 MOST_SECURE = 200  # followers with a login, and so a thread, of their own
@@ -135,7 +135,7 @@ class Node:
         self.member = member
         self.name = f"node-{member.id}"
         self.log_file = log_file
-        self.end_is_told = False
+        self.exit_is_printed = False
         command = [*START, "--id", str(member.id), "--config", str(config)]
         with log_file.open("ab") as log:
             self.process = subprocess.Popen(
@@ -237,13 +237,13 @@ class Demo:
     def watch(self) -> None:
         """Tells what happens until a signal comes. Raises DemoError when no node is left."""
         while not self._signals.requested:
-            self._tell_ended_nodes()
+            self._print_ended_nodes()
             self._restart_nodes()
             self._keep_addresses_in_view()
-            self._tell_leader()
+            self._print_leader()
             if self._services is not None:
                 self._services.go_on(self._leader)
-            self._tell_news(until=time.monotonic() + 1.0)
+            self._print_news(until=time.monotonic() + 1.0)
 
     def ask_for_restart(self) -> None:
         """Has watch() start the nodes that have ended. Only sets a flag, so a signal handler may call it."""
@@ -321,8 +321,8 @@ class Demo:
     def _wait_for_leader(self) -> None:
         deadline = time.monotonic() + FIRST_LEADER_S
         while not self._signals.requested:
-            self._tell_ended_nodes()
-            self._tell_leader()
+            self._print_ended_nodes()
+            self._print_leader()
             if self._leader is not None:
                 return
             if time.monotonic() > deadline:
@@ -340,17 +340,17 @@ class Demo:
                 return
             self._signals.wait(0.1)
 
-    def _tell_ended_nodes(self) -> None:
+    def _print_ended_nodes(self) -> None:
         for node in self._nodes:
-            if not node.running and not node.end_is_told:
-                node.end_is_told = True
+            if not node.running and not node.exit_is_printed:
+                node.exit_is_printed = True
                 self.say(f"{node.name} exited ({node.ending()}); its log: {node.log_file}")
                 if any(each.running for each in self._nodes):
                     self.say(_how_to_restart())
         if not any(node.running for node in self._nodes):
             raise DemoError(f"no node is left; the logs are in {self._data_dir}/logs/")
 
-    def _tell_leader(self) -> None:
+    def _print_leader(self) -> None:
         cluster = ask_cluster(self._members, self._security, timeout_s=1.0)
         if cluster.leader == self._leader:
             return
@@ -360,7 +360,7 @@ class Demo:
         else:
             self.say(f"node {cluster.leader} is the leader, term {cluster.term}")
 
-    def _tell_news(self, until: float) -> None:
+    def _print_news(self, until: float) -> None:
         """Passes on what the channel `cluster` tells until the given time."""
         if self._news is None:
             self._news = self._subscribe_news()
@@ -409,7 +409,7 @@ class Demo:
             f"process {node.process.pid}"
             if node.running
             else f"{node.name}  has exited; {_how_to_restart()}"
-            for node in self._nodes[:MOST_IN_VIEW]
+            for node in self._nodes[:MAX_IN_VIEW]
         ]
         if lines != self._in_view and self._console.is_interactive:
             self._in_view = lines

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from super_node.database.report import to_csv
-from super_node.follower.pool import Command, Follower
+from super_node.follower.pool import Follower
+from super_node.ledger_client.section import CommandWords
 
 
 def _id_of(name: str) -> str:
@@ -97,7 +98,7 @@ class Flaky(Follower):
         super().__init__(name, version)
         self._missed, self._every = missed, every
 
-    def answers(self, interval: int) -> list[Command]:
+    def answers(self, interval: int) -> list[CommandWords]:
         """Return nothing in a turn that it misses."""
         return [] if interval % self._every < self._missed else super().answers(interval)
 

@@ -32,10 +32,12 @@ def login_lines(cluster: Asker, site: str, command: str) -> list[str]:
     return lines
 
 
-def _link(cluster: Asker, site: str, role: str) -> str:
+def _link(cluster: Asker, site: str, role: LoginRole) -> str:
     try:
-        user = people.add_owner(cluster, DISPUTED.owner.id) if role == LoginRole.OWNER else role
-        if role != LoginRole.OWNER:
+        if role == LoginRole.OWNER:
+            user = people.add_owner(cluster, DISPUTED.owner.id)
+        else:
+            user = role.value
             people.add_staff(cluster, user, role)
         return people.make_link(cluster, site, user, MAX_LINK_S)
     except ClusterError as error:  # in kept data, the user may be revoked

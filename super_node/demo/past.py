@@ -30,11 +30,11 @@ from super_node.ledger.measurement.findings import Fault, Findings, Saw, pack
 from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.state import ADMIN, OWNER
 from super_node.ledger.turns.interval_commands import FOUND, next_system_command
+from super_node.ledger_client import LedgerClient
+from super_node.ledger_client.follower import report_command
 from super_node.machine.machine import Machine
-from super_node.operations.announcements import post_announcement
 from super_node.operations.fleet.apply import apply_sheet
 from super_node.operations.fleet.sheet import read_sheet
-from super_node.operations.requests import dispute
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
@@ -47,7 +47,7 @@ from super_node.runtime.zones import zone_named
 from super_node.settings import Settings
 
 MINUTE_MS = 60_000
-_MOST_RELAYS = 50  # that have a past; the others are enrolled at its end
+_MAX_RELAYS = 50  # that have a past; the others are enrolled at its end
 _LEADER = _TERM = 1
 _NOTE = "The network's own crew switched off the power on the roof to replace the mast. My gateway was fine."
 _ANNOUNCEMENT = (
@@ -102,7 +102,7 @@ def simulate(settings: Settings, relays: Sequence[Service], now_ms: int) -> Loca
     running = period_at(now_ms, unit, zone)
     closed = period_at(running.until - running.length_ms - 1, unit, zone)
     begin, away_at = closed.until - closed.length_ms, now_ms - 50 * MINUTE_MS
-    services = [*PROBED, *relays[:_MOST_RELAYS]]
+    services = [*PROBED, *relays[:_MAX_RELAYS]]
 
     def moment(share: float) -> int:
         return begin + int(share * closed.length_ms) // MINUTE_MS * MINUTE_MS
@@ -120,18 +120,19 @@ def simulate(settings: Settings, relays: Sequence[Service], now_ms: int) -> Loca
     }
     leader = _Leader(settings, begin)
     cluster = leader.cluster
+    client = LedgerClient(cluster)
     leader.enroll(services)
     for first, last in pairwise(sorted(at for at in boundaries if begin <= at <= now_ms)):
         if first == away_at:
-            cluster.ask("FOLLOWER", "AWAY", AWAY.id, "now", "4h", "moving to larger disks")
-            post_announcement(cluster, "larger-disks", *_ANNOUNCEMENT)
+            client.follower.away(AWAY.id, "now", "4h", "moving to larger disks")
+            client.fleet.post("larger-disks", *_ANNOUNCEMENT)
         leader.run_interval(
             last, services, {it.service for it in outages if it.begins_at <= first < it.until}
         )
-    if relays[_MOST_RELAYS:]:
-        leader.enroll(relays[_MOST_RELAYS:])
+    if relays[_MAX_RELAYS:]:
+        leader.enroll(relays[_MAX_RELAYS:])
     cluster.actor = OWNER_PREFIX + DISPUTED.owner.id, OWNER + DISPUTED.owner.id
-    dispute(cluster, "town-hall-mast", DISPUTED.id, disputed.begins_at, disputed.until, _NOTE)
+    client.request.dispute("town-hall-mast", DISPUTED.id, disputed.begins_at, disputed.until, _NOTE)
     cluster.actor = LoginRole.OPERATOR, ADMIN
     return cluster
 
@@ -163,17 +164,17 @@ class _Leader:
     def enroll(self, services: Sequence[Service]) -> None:
         file = fleet_file(services, services_address(self._settings.cluster.nodes))
         apply_sheet(self.cluster, self._settings, read_sheet(file, "fleet.csv", {}))
-        for each in services:
-            if not each.response_ms:
-                self.cluster.ask("FOLLOWER", "JOIN", each.id, self._policy.versions[0])
+        for service in services:
+            if not service.response_ms:
+                LedgerClient(self.cluster).follower.join(service.id, self._policy.versions[0])
 
     def run_interval(self, until: int, services: Sequence[Service], down: set[Service]) -> None:
         cluster = self.cluster
         self._policy = msgspec.structs.replace(self._policy, interval_ms=until - cluster.at_ms)
         self._open_or_close()
-        for each in services:
-            if not each.response_ms and each not in down:
-                cluster.ask("FOLLOWER", "REPORT", each.id, str(self._ledger.intervals.last), "ok")
+        for service in services:
+            if not service.response_ms and service not in down:
+                cluster.ask(*report_command(service.id, self._ledger.intervals.last, "ok"))
         pongs = dict.fromkeys(self._members, pack(Saw.PONG, 0, 0, 1))
         found = {
             node.id: pongs | {each.id: self._probe(each, node.id, each in down) for each in PROBED}

@@ -19,7 +19,9 @@ from super_node.demo.fleet import AWAY, BAD_LINK, DOWN, PROBED, Service, is_unre
 from super_node.demo.plan import services_address
 from super_node.ledger.measurement.explainer import NO_MAJORITY
 from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
-from super_node.remote.link import Link, LinkLost, client_address, fields
+from super_node.ledger.views.follower_replies import FollowerInfo
+from super_node.ledger_client.follower import decode_info, info_command
+from super_node.remote.link import Link, LinkLost, client_address, error_text
 from super_node.settings import Settings
 
 _SHOWN = (BAD_LINK, DOWN, AWAY)
@@ -66,7 +68,7 @@ class Turn(NamedTuple):
     nodes that could not test."""
 
     outcome: str
-    words: str
+    description: str
     own: bool
 
 
@@ -96,24 +98,30 @@ class Services:
         if member is None:
             return
         with suppress(LinkLost), Link(client_address(member), 1.0, self._settings.security) as link:
-            infos = link.ask_all([("FOLLOWER", "INFO", each.id) for each in _SHOWN])
+            infos = link.ask_all([info_command(service.id) for service in _SHOWN])
             for service, info in zip(_SHOWN, infos, strict=True):
-                turn = last_turn(fields(info), closed_after=self._began_ms)
+                if error_text(info):
+                    continue
+                turn = last_turn(decode_info(info), closed_after=self._began_ms)
                 if turn and turn.own and turn.outcome != self._outcomes.get(service):
                     self._outcomes[service] = turn.outcome
-                    self._say(f"{service.name}: {turn.words}")
+                    self._say(f"{service.name}: {turn.description}")
 
 
-def last_turn(info: dict[str, Any], closed_after: float) -> Turn | None:
-    """From FOLLOWER INFO; None if it has none that is so new."""
-    if not info.get("why"):
+def last_turn(info: FollowerInfo, closed_after: float) -> Turn | None:
+    """Return a service's latest turn, if it has closed after a moment."""
+    if not info.why:
         return None
-    _, outcome, delta, _, closed_at = info["outcomes"][0]
-    if closed_at <= closed_after:
+    latest = info.outcomes[0]
+    if latest.closed_at <= closed_after:
         return None
-    codes = [fields(each)["code"] for each in info["seen"]]
-    tested = [each in _TESTED for each in codes]
-    split = info["why"].endswith(NO_MAJORITY) and 2 * sum(tested) > len(tested) and "busy" not in codes
-    why = info["why"].removeprefix("excused: ")
-    words = f"{'up' if outcome == 'hit' else outcome}{f', {delta:+} points' if delta else ''} ({why})"
-    return Turn(outcome, words, own=outcome != "excused" or split or not tested)
+
+    codes = [finding.code for finding in info.seen]
+    tested = [code for code in codes if code in _TESTED]
+    is_split = info.why.endswith(NO_MAJORITY) and 2 * len(tested) > len(codes) and "busy" not in codes
+
+    description = "up" if latest.outcome == "hit" else latest.outcome
+    if latest.delta:
+        description += f", {latest.delta:+} points"
+    description += f" ({info.why.removeprefix('excused: ')})"
+    return Turn(latest.outcome, description, own=latest.outcome != "excused" or is_split or not codes)

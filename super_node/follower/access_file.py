@@ -27,7 +27,7 @@ _LINE = re.compile(rf"({'|'.join(_KEYS)}|page|fingerprint|tls)\s*:\s*(.*)", re.I
 _NOTE = re.compile(r"\s#.*")
 _QUOTES = "\"'`\u201c\u201d\u201e\u2018\u2019"
 _WORD = re.compile(r"[!-~]+")
-_MOST_BYTES = 1 << 20
+_MAX_BYTES = 1 << 20
 
 
 class Access(msgspec.Struct, frozen=True):
@@ -104,7 +104,7 @@ def read(path: Path) -> tuple[str, str, list[Address], SecuritySettings]:
     be a pipe. Raises ConfigError."""
     try:
         with path.open("rb") as file:
-            lines = _clean_lines(decode_text(file.read(_MOST_BYTES)))
+            lines = _clean_lines(decode_text(file.read(_MAX_BYTES)))
     except OSError as error:
         raise _wrong(path, f"cannot be read: {error.strerror}") from None
     found: dict[str, str] = {}

@@ -20,6 +20,8 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from super_node.ledger_client.follower import join_command, leave_command, report_command
+from super_node.ledger_client.section import CommandWords
 from super_node.remote.link import OPEN, REPLY_TIMEOUT_S, Address, Link, LinkLost, error_text, login_options
 from super_node.runtime.asking import TRY_AGAIN
 from super_node.settings import ConfigError, SecuritySettings
@@ -30,9 +32,8 @@ PAUSE_S = 0.2  # before the next node is tried
 LEAVE_S = 3.0  # how long LEAVE is tried
 LISTEN_S = 0.25  # how soon a pool notices that it is to stop, or that the machine has slept
 SLEPT_S = 1.0  # the least sleep of a machine that counts
-MOST_LOGGED = 100  # a larger pool does not log what each turn has brought
+MAX_LOGGED = 100  # a larger pool does not log what each turn has brought
 
-Command = list[str]
 log = logging.getLogger(__name__)
 
 
@@ -52,9 +53,9 @@ class Follower:
         self.refused = False  # for good: it has the wrong version, for instance
         self.turn: int | None = None  # its next one; None: it has to ask
         self.wakes_at = 0.0  # time.monotonic(): when it has something to say
-        self._join = ["FOLLOWER", "JOIN", name, version, *([address] if address else [])]
+        self._join = join_command(name, version, address or None)
 
-    def commands(self) -> list[Command]:
+    def commands(self) -> list[CommandWords]:
         """What it says now."""
         if self.turn is None:
             return [self._join]
@@ -63,25 +64,26 @@ class Follower:
             self._ask_in(AGAIN_S)
         return commands
 
-    def answers(self, interval: int) -> list[Command]:
+    def answers(self, interval: int) -> list[CommandWords]:
         """What it sends in its turn."""
         return [self.report(interval)]
 
-    def report(self, interval: int) -> Command:
+    def report(self, interval: int) -> CommandWords:
         """The answer to an interval. Its last word is for the record: what the follower has done."""
-        return ["FOLLOWER", "REPORT", self.name, str(interval), f"{self.name} at interval {interval}"]
+        return report_command(self.name, interval, f"{self.name} at interval {interval}")
 
-    def receive(self, command: Command, answer: Any) -> bool:
+    def receive(self, command: CommandWords, answer: Any) -> bool:
         """Takes the answer to JOIN or REPORT. False: the command has to be sent again."""
         error = error_text(answer)
         if error is None:
             if not self.joined:
                 log.info("%s: joined", self.name)
             self.joined = True
-            told = _NEXT_TURN.fullmatch(str(answer))
-            if told is None:
+            next_turn = _NEXT_TURN.fullmatch(str(answer))
+            if next_turn is None:
                 raise NodeUnfitError(f"answered {str(answer)[:100]!r} to {command[1]}")
-            self.turn, self.wakes_at = int(told[1]), time.monotonic() + int(told[2]) / 1000 + LATE_S
+            self.turn = int(next_turn[1])
+            self.wakes_at = time.monotonic() + int(next_turn[2]) / 1000 + LATE_S
         elif error.startswith(TRY_AGAIN):
             return False
         elif error.startswith("BANNED"):
@@ -135,7 +137,7 @@ class FollowerPool:
         self._nodes = itertools.cycle(nodes)
         self._leave = leave
         self._shut_out = shut_out
-        self._listens = listens and len(followers) <= MOST_LOGGED
+        self._listens = listens and len(followers) <= MAX_LOGGED
         self._node_count = len(set(nodes))
         self._refused_by: set[Address] = set()  # since it last got in
         self._stopping = threading.Event()
@@ -159,7 +161,7 @@ class FollowerPool:
         return all(follower.refused for follower in self.followers)
 
     def _run(self) -> None:
-        told: dict[Address, str] = {}
+        last_errors: dict[Address, str] = {}
         while not self._stopping.is_set() and not self.refused:
             node = next(self._nodes)
             try:
@@ -170,9 +172,11 @@ class FollowerPool:
                 if self._shut_out and cause.startswith(("WRONGPASS", "NOPERM")):
                     text = "rejects the password" if cause.startswith("WRONGPASS") else text
                     self._note_refusal(node)
-                if text != told.get(node) and not self.refused:  # not each time while the cluster is away
+                if (
+                    text != last_errors.get(node) and not self.refused
+                ):  # not each time while the cluster is away
                     log.warning("node %s:%d: %s; trying the next one", *node, text)
-                told[node] = text
+                last_errors[node] = text
                 self._stopping.wait(PAUSE_S)
         if self._leave:
             self._say_leave()
@@ -216,7 +220,7 @@ class FollowerPool:
         self._ahead_s = ahead_s if slept else min(ahead_s, self._ahead_s)
         return slept
 
-    def _send(self, link: Link, commands: Sequence[tuple[Follower, Command]]) -> None:
+    def _send(self, link: Link, commands: Sequence[tuple[Follower, CommandWords]]) -> None:
         """Sends the followers' commands, all at once, and gives them the answers. Raises NodeUnfitError when
         some have to be sent again."""
         answers = link.ask_all([command for _, command in commands]) if commands else []
@@ -229,7 +233,7 @@ class FollowerPool:
 
     def _say_leave(self) -> None:
         """Takes the followers out of the cluster, through the first node that can do it."""
-        commands = [["FOLLOWER", "LEAVE", follower.name] for follower in self.followers if follower.joined]
+        commands = [leave_command(follower.name) for follower in self.followers if follower.joined]
         deadline = time.monotonic() + LEAVE_S
         while time.monotonic() < deadline:
             node = next(self._nodes)

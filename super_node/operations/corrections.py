@@ -10,34 +10,36 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-import msgspec
-
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.money.correction_queries import MAX_PREVIEWED
+from super_node.ledger.money.correction_replies import PreviewedShares
 from super_node.ledger.money.corrections import Correction, Values
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import Share
 from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.money.periods import PeriodState
+from super_node.ledger_client import LedgerClient
+from super_node.ledger_client.fleet import correct_command, excuse_command, withdraw_command
+from super_node.ledger_client.section import CommandWords
 from super_node.operations.effects import Basis, Preview, Pricing, compared
 from super_node.operations.fleet.forecast import NewTerms, forecast
-from super_node.operations.fleet.maintenance import cancel_window, list_windows
+from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.regrouping import lost_maintenance, mismatched_excuses
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
-from super_node.operations.payouts.lookups import list_periods, read_owners, read_shares
 from super_node.operations.payouts.money_list import some
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.pay.compute import PlanError
 from super_node.pay.history import Entry
-from super_node.runtime.asking import Asker, BatchAsker, ClusterError, Paged, ask_json, ask_pages
+from super_node.runtime.asking import Asker, BatchAsker, ClusterError
 from super_node.runtime.formatting import duration
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
-Command = list[str]
 _AT_ONCE = 50  # commands
-_MOST_SHOWN = 10  # in a sentence
-_SETTINGS = ("weight", "group", "owner")
+_MAX_SHOWN = 10  # in a sentence
 
 
 class CorrectionRequest(NamedTuple):
@@ -50,27 +52,15 @@ class CorrectionRequest(NamedTuple):
     begin: int = 0
     onward: bool = False
 
-    def commands(self, values: Mapping[str, Values]) -> list[Command]:
+    def commands(self, values: Mapping[str, Values]) -> list[CommandWords]:
         """Return the commands for these values by service."""
-        return [self.command(*each) for each in values.items()]
+        return [self.command(service, corrected) for service, corrected in values.items()]
 
-    def command(self, service: str, values: Values) -> Command:
+    def command(self, service: str, values: Values) -> CommandWords:
         """Return the command that corrects one service."""
-        words = ["FLEET", "CORRECT", self.id, service, self.period, self.reason]
-        options = {
-            "FROM": self.begin or None,
-            "WEIGHT": values.weight,
-            "GROUP": values.group,
-            "OWNER": values.owner,
-        }
-        for option, value in options.items():
-            if value is not None:
-                words += [option, str(value)]
-        if values.enrolled:
-            words.append("ENROLLED")
-        if self.onward:
-            words.append("ONWARD")
-        return words
+        return correct_command(
+            self.id, service, self.period, self.reason, values, begins_at=self.begin, onward=self.onward
+        )
 
 
 class Listed(NamedTuple):
@@ -87,87 +77,103 @@ class Listed(NamedTuple):
     def span(self) -> tuple[int, int]:
         """The time that it concerns."""
         records = self.records.values()
-        return min(each.begins_at for each in records), max(each.until for each in records)
+        return min(record.begins_at for record in records), max(record.until for record in records)
+
+    @property
+    def is_excuse(self) -> bool:
+        """Whether it is an excuse, and not a correction."""
+        return bool(self.first.outages)
 
     @property
     def what(self) -> str:
         """What it does, in words."""
-        records = self.records.values()
-        if self.first.outages:
-            excused_ms = sum(end - begin for each in records for begin, end, _ in each.outages)
+        if self.is_excuse:
+            excused_ms = 0
+            for record in self.records.values():
+                excused_ms += sum(end - begin for begin, end, _ in record.outages)
             return f"{duration(str(excused_ms / 1000))} of downtime excused"
-        alike: dict[str, list[str]] = {}
-        for service, each in self.records.items():
-            alike.setdefault(each.values.in_words(owner_label) if each.values else "", []).append(service)
-        if len(alike) == 1:
-            return next(iter(alike))
-        return _first([f"{some(services, service_label)}: {text}" for text, services in alike.items()])
+
+        services_by_text: dict[str, list[str]] = {}
+        for service, record in self.records.items():
+            text = record.values.in_words(owner_label) if record.values else ""
+            services_by_text.setdefault(text, []).append(service)
+
+        if len(services_by_text) == 1:
+            return next(iter(services_by_text))
+        return _abbreviated(
+            [f"{some(services, service_label)}: {text}" for text, services in services_by_text.items()]
+        )
 
     def remains(self, roster: Roster) -> list[str]:
         """Return a warning about the values that the correction has set from then on, and that still hold."""
-        found = []
-        for name, record in self.records.items():
-            values, service = record.values, roster.followers.get(name)
-            if values and service and record.until == record.at:
-                kept = {
-                    it: getattr(values, it) for it in _SETTINGS if getattr(values, it) == getattr(service, it)
-                }
-                if text := Values(**kept, enrolled=values.enrolled and not service.retired).in_words(
-                    owner_label
-                ):
-                    found.append(f"{service.name}: {text}")
+        settings = []
+        for service_id, record in self.records.items():
+            service = roster.followers.get(service_id)
+            if record.values and service and record.until == record.at:
+                text = _still_in_force(record.values, service).in_words(owner_label)
+                if text:
+                    settings.append(f"{service.name}: {text}")
+        if not settings:
+            return []
+
         since = moment_label(self.first.at)
         fix = "To change them, enter a new correction"
-        return [f"these settings stay, and are paid from {since} on: {_first(found)}. {fix}"] if found else []
+        return [f"these settings stay, and are paid from {since} on: {_abbreviated(settings)}. {fix}"]
 
-    def withdrawals(self, reason: str) -> list[Command]:
+    def withdrawals(self, reason: str) -> list[CommandWords]:
         """Return the commands that withdraw it."""
-        return [["FLEET", "WITHDRAW", self.first.id, each, reason] for each in self.records]
+        return [withdraw_command(self.first.id, service, reason) for service in self.records]
 
 
-class _Row(msgspec.Struct):
-    follower: str
-    record: Correction
+def _abbreviated(texts: Sequence[str]) -> str:
+    """Return the first texts, and the number of the others."""
+    shown = list(texts[:_MAX_SHOWN])
+    if len(texts) > _MAX_SHOWN:
+        shown.append(f"and {len(texts) - _MAX_SHOWN:,} more")
+    return "; ".join(shown)
 
 
-class _Rows(Paged):
-    corrections: list[_Row]
-
-
-class _Changed(msgspec.Struct):
-    before: list[Share]
-    after: list[Share]
-
-
-def _first(texts: Sequence[str]) -> str:
-    more = [f"and {len(texts) - _MOST_SHOWN:,} more"] if texts[_MOST_SHOWN:] else []
-    return "; ".join([*texts[:_MOST_SHOWN], *more])
+def _still_in_force(values: Values, service: ListedFollower) -> Values:
+    """Return those of a correction's values that the service has now."""
+    return Values(
+        weight=values.weight if values.weight == service.weight else None,
+        group=values.group if values.group == service.group else None,
+        owner=values.owner if values.owner == service.owner else None,
+        enrolled=values.enrolled and not service.retired,
+    )
 
 
 def unpaid_periods(cluster: Asker) -> list[ListedPeriod]:
     """Return the periods that can be corrected, newest first."""
-    return [each for each in list_periods(cluster) if each.payout is None and each.state != "expired"]
+    periods = LedgerClient(cluster).period.all_periods()
+    return [period for period in periods if period.payout is None and period.state != PeriodState.EXPIRED]
 
 
 def list_corrections(cluster: Asker) -> list[Listed]:
     """Return the corrections and excuses that no payout includes yet, newest first."""
-    found: dict[tuple[str, bool], Listed] = {}
-    for page in ask_pages(cluster, _Rows, "FLEET", "CORRECTIONS"):
-        for row in page.corrections:
-            key = row.record.id, row.record.withdrawal is None
-            found.setdefault(key, Listed({})).records[row.follower] = row.record
-    return sorted(found.values(), key=lambda each: -each.first.at)
+    groups: dict[tuple[str, bool], Listed] = {}
+    for row in LedgerClient(cluster).fleet.all_corrections():
+        is_in_force = row.record.withdrawal is None
+        listed = groups.setdefault((row.record.id, is_in_force), Listed({}))
+        listed.records[row.follower] = row.record
+    return sorted(groups.values(), key=lambda listed: -listed.first.at)
 
 
-def find_correction(cluster: Asker, its_id: str) -> Listed:
+def find_correction(cluster: Asker, record_id: str) -> Listed:
     """Return what is in force of a correction or an excuse, or else what was withdrawn of it."""
-    found = [each for each in list_corrections(cluster) if each.first.id == its_id]
-    if not found:
-        raise NotFoundError(f"there is no excuse or correction {its_id!r}, or a payout already includes it")
-    return min(found, key=lambda each: each.first.withdrawal is not None)
+    matches = [listed for listed in list_corrections(cluster) if listed.first.id == record_id]
+    if not matches:
+        raise NotFoundError(
+            f"there is no excuse or correction {record_id!r}, or a payout already includes it"
+        )
+
+    for listed in matches:
+        if listed.first.withdrawal is None:
+            return listed
+    return matches[0]
 
 
-def send(cluster: BatchAsker, commands: Sequence[Command], progress: Progress = quiet) -> None:
+def send(cluster: BatchAsker, commands: Sequence[CommandWords], progress: Progress = quiet) -> None:
     """Apply the commands of a correction or a withdrawal. Preview them first, which validates them all."""
     for start in range(0, len(commands), _AT_ONCE):
         progress("applying", start, len(commands))
@@ -178,15 +184,15 @@ def send(cluster: BatchAsker, commands: Sequence[Command], progress: Progress = 
 
 def withdraw(cluster: BatchAsker, listed: Listed, reason: str, progress: Progress = quiet) -> None:
     """Withdraw a correction, or an excuse and the maintenance that continues it."""
-    if _has_window(cluster, listed):
-        cancel_window(cluster, listed.first.id)
+    if _continues_as_window(cluster, listed):
+        LedgerClient(cluster).fleet.cancel(listed.first.id)
     send(cluster, listed.withdrawals(reason), progress)
 
 
 def withdrawal_warnings(cluster: Asker, listed: Listed, previews: Sequence[Preview] = ()) -> list[str]:
     """Return what a withdrawal does besides its preview, and what it leaves."""
     warnings = _erased_gainers(cluster, previews)
-    if _has_window(cluster, listed):
+    if _continues_as_window(cluster, listed):
         warnings.append(
             "the maintenance that was planned with this excuse ends too. Its time so far stays maintenance"
         )
@@ -195,8 +201,8 @@ def withdrawal_warnings(cluster: Asker, listed: Listed, previews: Sequence[Previ
     return warnings
 
 
-def _has_window(cluster: Asker, listed: Listed) -> bool:
-    return bool(listed.first.outages) and any(each["id"] == listed.first.id for each in list_windows(cluster))
+def _continues_as_window(cluster: Asker, listed: Listed) -> bool:
+    return listed.is_excuse and has_window(cluster, listed.first.id)
 
 
 # --- Previews
@@ -204,13 +210,16 @@ def _has_window(cluster: Asker, listed: Listed) -> bool:
 
 def span_of(cluster: Asker, correction: CorrectionRequest) -> tuple[int, int]:
     """Return the time for which a correction holds."""
-    period = next((each for each in list_periods(cluster) if each.name == correction.period), None)
+    periods = LedgerClient(cluster).period.all_periods()
+    period = next((period for period in periods if period.name == correction.period), None)
     if period is None:
         raise ClusterError(f"there is no period {correction.period!r}: `payouts` lists them")
-    span = correction.begin or period.begins_at, LAST_MS if correction.onward else period.until
-    if not period.begins_at <= span[0] < period.until:
+
+    begins_at = correction.begin or period.begins_at
+    if not period.begins_at <= begins_at < period.until:
         raise ClusterError(f"the start must be within period {period.name}")
-    return span
+    until = LAST_MS if correction.onward else period.until
+    return begins_at, until
 
 
 def preview_correction(
@@ -220,7 +229,7 @@ def preview_correction(
     span = span_of(cluster, correction)
     previews = _previews(cluster, span, lambda _shares: correction.commands(values), progress)
     entries, _ = read_audit(cluster, span[0])
-    groups = {service: each.group for service, each in values.items()}
+    groups = {service: corrected.group for service, corrected in values.items()}
     warnings = [*_replaced_changes(entries, values, span), *mismatched_excuses(entries, groups, span)]
     free_in_steps(entries)
     return previews, warnings + _erased_gainers(cluster, previews)
@@ -228,15 +237,19 @@ def preview_correction(
 
 def _erased_gainers(cluster: Asker, previews: Sequence[Preview]) -> list[str]:
     """Return a warning if a change gives money to erased owners."""
-    gainers = {it.owner for each in previews for it in each.owners if exact(it.change) > 0}
-    owners = read_owners(cluster) if gainers else []
-    names = [each.name for each in owners if each.erased and each.id in gainers]
+    gainers: set[str] = set()
+    for preview in previews:
+        gainers.update(effect.owner for effect in preview.owners if exact(effect.change) > 0)
+    if not gainers:
+        return []
+
+    erased = [owner for owner in LedgerClient(cluster).owner.list_all() if owner.erased]
+    names = [owner.name for owner in erased if owner.id in gainers]
+    if not names:
+        return []
+
     fix = "The money stays owed until you enter their details again"
-    return (
-        [f"this gives money to owners who have left and cannot be paid: {some(names)}. {fix}"]
-        if names
-        else []
-    )
+    return [f"this gives money to owners who have left and cannot be paid: {some(names)}. {fix}"]
 
 
 def preview_onward(
@@ -247,33 +260,59 @@ def preview_onward(
     progress: Progress,
 ) -> tuple[list[Preview], list[str]]:
     """Return who gains and loses in the next period, and warnings, if a correction holds from now on."""
-    if not correction.onward and correction.period != list_periods(cluster)[0].name:
-        return [], []
-    terms = {
-        service: NewTerms(it.weight or None, it.group, it.owner, it.enrolled or None)
-        for service, it in values.items()
-    }
-    previews = [each for each in forecast(cluster, roster, terms, progress) if each.basis == Basis.NEXT]
-    groups = {service: each.group for service, each in values.items()}
-    return previews, [*lost_maintenance(cluster, roster, groups)]
+    if not correction.onward:
+        latest_period = LedgerClient(cluster).period.all_periods()[0]
+        if correction.period != latest_period.name:
+            return [], []
+
+    terms = {}
+    groups = {}
+    for service, corrected in values.items():
+        terms[service] = NewTerms(
+            weight=corrected.weight or None,
+            group=corrected.group,
+            owner=corrected.owner,
+            enrolled=corrected.enrolled or None,
+        )
+        groups[service] = corrected.group
+
+    previews = forecast(cluster, roster, terms, progress)
+    next_period = [preview for preview in previews if preview.basis == Basis.NEXT]
+    return next_period, list(lost_maintenance(cluster, roster, groups))
 
 
 def _replaced_changes(
     entries: Sequence[Entry], values: Mapping[str, Values], span: tuple[int, int]
 ) -> list[str]:
     """Return a warning with the changes that a correction overrides. Some of them may have been right."""
-    found = []
-    for each in entries:
-        service = each.follower or ""
-        is_replaced = each.action in _SETTINGS and getattr(values.get(service), each.action, None) is not None
-        if is_replaced and span[0] <= each.at < span[1]:
-            label = owner_label if each.action == "owner" else str
-            old, new = (label(it) if it else "none" for it in (each.old, each.new))
-            found.append(
-                f"{each.action} of {service_label(service)} from {old} to {new} on {moment_label(each.at)}"
+    begins_at, until = span
+    changes = []
+    for entry in entries:
+        service = entry.follower or ""
+        if service in values and begins_at <= entry.at < until and _overrides(values[service], entry):
+            label = owner_label if entry.action == AuditAction.OWNER else str
+            old = label(entry.old) if entry.old else "none"
+            new = label(entry.new) if entry.new else "none"
+            changes.append(
+                f"{entry.action} of {service_label(service)} from {old} to {new} on {moment_label(entry.at)}"
             )
+    if not changes:
+        return []
+
     fix = "If one of them was right, choose a start after it"
-    return [f"the correction overrides these changes: {_first(found)}. {fix}"] if found else []
+    return [f"the correction overrides these changes: {_abbreviated(changes)}. {fix}"]
+
+
+def _overrides(values: Values, entry: Entry) -> bool:
+    """Return whether a correction sets the value that an audit entry has changed."""
+    match entry.action:
+        case AuditAction.WEIGHT:
+            return values.weight is not None
+        case AuditAction.GROUP:
+            return values.group is not None
+        case AuditAction.OWNER:
+            return values.owner is not None
+    return False
 
 
 def preview_withdrawal(cluster: Asker, listed: Listed, progress: Progress = quiet) -> list[Preview]:
@@ -287,11 +326,14 @@ def preview_excuse(
     """Return who gains and loses if these services' downtime in a window is excused.
 
     until_ms: None if the window ends now."""
-    words = ["FLEET", "EXCUSE", "preview", str(begin_ms), str(until_ms or "now"), "preview", "FOLLOWER"]
+    until = str(until_ms or "now")
 
-    def commands(shares: Sequence[Share]) -> list[Command]:
-        with_downtime = {each.follower for each in shares if each.down_ms}
-        return [[*words, each] for each in sorted(with_downtime.intersection(services))]
+    def commands(shares: Sequence[Share]) -> list[CommandWords]:
+        with_downtime = {share.follower for share in shares if share.down_ms}
+        return [
+            excuse_command("preview", str(begin_ms), until, "preview", follower=service)
+            for service in sorted(with_downtime.intersection(services))
+        ]
 
     return _previews(cluster, (begin_ms, until_ms or LAST_MS), commands, progress)
 
@@ -299,44 +341,64 @@ def preview_excuse(
 def _previews(
     cluster: Asker,
     span: tuple[int, int],
-    commands_for: Callable[[Sequence[Share]], Sequence[Command]],
+    commands_for: Callable[[Sequence[Share]], Sequence[CommandWords]],
     progress: Progress,
 ) -> list[Preview]:
     """Return a preview for each period in a span that has a plan, and in which an amount changes.
 
     The first unpaid period after a paid period is included, because it bears the back pay."""
-    names = {each.id: each.name for each in read_owners(cluster)}
+    client = LedgerClient(cluster)
+    names = {owner.id: owner.name for owner in client.owner.list_all()}
+    begins_at, until = span
+
     previews = []
-    paid: list[dict[str, list[Share]]] = [{}, {}]  # before and after
-    for period in reversed(list_periods(cluster)):
-        is_in_span = period.begins_at < span[1] and span[0] < period.until
-        if period.state == "expired" or not (is_in_span or (paid[0] and not period.payout)):
+    # The shares of the paid periods whose back pay is still to be borne, without and with the change.
+    paid_before: dict[str, list[Share]] = {}
+    paid_after: dict[str, list[Share]] = {}
+    for period in reversed(client.period.all_periods()):
+        is_in_span = period.begins_at < until and begins_at < period.until
+        bears_back_pay = bool(paid_before) and not period.payout
+        if period.state == PeriodState.EXPIRED or not (is_in_span or bears_back_pay):
             continue
-        shares = read_shares(cluster, period.name, progress, full=True)
-        changed = _changed(cluster, period, commands_for(shares) if is_in_span else [], progress)
-        # A running period has moved on since `shares` was read, so both sides come from FLEET PREVIEW.
-        services = {each.follower for each in changed.before + changed.after}
-        others = [each for each in shares if each.follower not in services]
+
+        current = client.period.all_shares(period.name, progress, full=True)
+        commands = commands_for(current) if is_in_span else []
+        shares = _preview_shares(cluster, period, current, commands, progress)
+
         with suppress(PlanError):
-            pricing, amounts = Pricing(cluster, period, progress), []
-            for own, assumed in zip((changed.before, changed.after), paid, strict=True):
-                pricing.assume(assumed)
-                amounts.append(pricing.amounts(others + own))
-                assumed[period.name] = others + own
-            previews.append(compared(period.name, pricing.basis, pricing.plan, amounts[0], amounts[1], names))
+            pricing = Pricing(cluster, period, progress)
+            pricing.assume(paid_before)
+            before = pricing.amounts(shares.before)
+            paid_before[period.name] = shares.before
+
+            pricing.assume(paid_after)
+            after = pricing.amounts(shares.after)
+            paid_after[period.name] = shares.after
+            previews.append(compared(period.name, pricing.basis, pricing.plan, before, after, names))
+
         if not period.payout:
-            paid = [{}, {}]
-    return [each for each in previews if each.owners]
+            paid_before = {}
+            paid_after = {}
+    return [preview for preview in previews if preview.owners]
 
 
-def _changed(
-    cluster: Asker, period: ListedPeriod, commands: Sequence[Command], progress: Progress
-) -> _Changed:
-    changed = _Changed([], [])
+def _preview_shares(
+    cluster: Asker,
+    period: ListedPeriod,
+    shares: Sequence[Share],
+    commands: Sequence[CommandWords],
+    progress: Progress,
+) -> PreviewedShares:
+    """Return all of a period's shares before and after some commands."""
+    before = []
+    after = []
     for start in range(0, len(commands), MAX_PREVIEWED):
         progress(f"computing the effect on {period.name}", start, len(commands))
-        batch = msgspec.json.encode(commands[start : start + MAX_PREVIEWED]).decode()
-        page = ask_json(cluster, _Changed, "FLEET", "PREVIEW", period.name, batch)
-        changed.before += page.before
-        changed.after += page.after
-    return changed
+        page = LedgerClient(cluster).fleet.preview(period.name, commands[start : start + MAX_PREVIEWED])
+        before += page.before
+        after += page.after
+
+    # A running period has moved on since `shares` was read, so both sides come from FLEET PREVIEW.
+    changed = {share.follower for share in before + after}
+    others = [share for share in shares if share.follower not in changed]
+    return PreviewedShares(before=others + before, after=others + after)

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from enum import StrEnum, auto
+from typing import assert_never
 
 import msgspec
 
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.payments import UNOWNED, BackPay, Share
 from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.money.plans import Plan
-from super_node.operations.payouts.lookups import find_payout, frozen_plan
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PlanError, back_pay_of, compute, payee_of
 from super_node.pay.money import to_money, to_units
@@ -52,16 +55,6 @@ class Basis(StrEnum):
     AT_BEST = auto()
 
 
-_TITLES = {
-    Basis.CLOSED: "Earned in {}",
-    Basis.SO_FAR: "Earned in {}, by the figures so far",
-    Basis.BACK_PAY: "Back pay for {}, which a later payout pays",
-    Basis.FORECAST: "Earned by the end of {}, if the uptimes stay as they are",
-    Basis.NEXT: "Earned in {}, the first whole period with this change",
-    Basis.AT_BEST: "Earned by the end of {}, if every service is up from now on",
-}
-
-
 class Preview(msgspec.Struct, frozen=True):
     """The owners whose amount changes in one period, the largest loss first. before, after: of all owners."""
 
@@ -75,7 +68,21 @@ class Preview(msgspec.Struct, frozen=True):
     @property
     def title(self) -> str:
         """What the amounts are."""
-        return _TITLES[self.basis].format(self.period)
+        match self.basis:
+            case Basis.CLOSED:
+                return f"Earned in {self.period}"
+            case Basis.SO_FAR:
+                return f"Earned in {self.period}, by the figures so far"
+            case Basis.BACK_PAY:
+                return f"Back pay for {self.period}, which a later payout pays"
+            case Basis.FORECAST:
+                return f"Earned by the end of {self.period}, if the uptimes stay as they are"
+            case Basis.NEXT:
+                return f"Earned in {self.period}, the first whole period with this change"
+            case Basis.AT_BEST:
+                return f"Earned by the end of {self.period}, if every service is up from now on"
+            case _:
+                assert_never(self.basis)
 
 
 def compared(
@@ -87,18 +94,26 @@ def compared(
     names: Mapping[str, str],
 ) -> Preview:
     """Return the preview for two results of Pricing.amounts. names: of the owners, by id."""
+    changes = {owner: after.get(owner, 0) - before.get(owner, 0) for owner in before.keys() | after.keys()}
+    affected = [owner for owner, change in changes.items() if change]
+    affected.sort(key=lambda owner: (changes[owner], owner))
 
-    def money(units: int) -> str:
-        return to_money(units, plan.decimals)
-
-    changes = sorted((after.get(each, 0) - before.get(each, 0), each) for each in {*before, *after})
     effects = [
-        Effect(owner, names.get(owner) or owner, money(before.get(owner, 0)), money(after.get(owner, 0)))
-        for change, owner in changes
-        if change
+        Effect(
+            owner=owner,
+            name=names.get(owner) or owner,
+            before=to_money(before.get(owner, 0), plan.decimals),
+            after=to_money(after.get(owner, 0), plan.decimals),
+        )
+        for owner in affected
     ]
     return Preview(
-        period, basis, plan.currency, money(sum(before.values())), money(sum(after.values())), effects
+        period=period,
+        basis=basis,
+        currency=plan.currency,
+        before=to_money(sum(before.values()), plan.decimals),
+        after=to_money(sum(after.values()), plan.decimals),
+        owners=effects,
     )
 
 
@@ -106,17 +121,25 @@ class Pricing:
     """Prices other shares than a period's own. The constructor raises ClusterError and PlanError."""
 
     def __init__(self, cluster: Asker, period: ListedPeriod, progress: Progress) -> None:
-        if period.state == "expired":
+        if period.state == PeriodState.EXPIRED:
             raise PlanError("the period has expired")
-        self.period, self.settlement = period, Settlement(cluster, period, progress)
-        settlement, planned = self.settlement, self.settlement.period_plan
-        payout = find_payout(cluster, period.payout) if period.payout else None
-        plan = frozen_plan(payout) if payout else planned.plan if planned else None
+        self.period = period
+        self.settlement = Settlement(cluster, period, progress)
+
+        payout = LedgerClient(cluster).reward.find_payout(period.payout) if period.payout else None
+        plan = None
+        if payout:
+            plan = frozen_plan(payout)
+        elif self.settlement.period_plan:
+            plan = self.settlement.period_plan.plan
         if plan is None or (payout and payout.totals and not payout.sha256):
             raise PlanError("the period has no plan, or its payout was restored from a list")
         self.plan: Plan = plan
-        self.paid = settlement.recorded(payout) if payout and payout.totals else None
-        self._back_pay = [] if self.paid else settlement.back_pay(plan, settlement.earlier_payouts())
+
+        self.paid = self.settlement.recorded(payout) if payout and payout.totals else None
+        self._back_pay: Sequence[BackPay] = []
+        if not self.paid:
+            self._back_pay = self.settlement.back_pay(plan, self.settlement.earlier_payouts())
 
     def assume(self, paid_periods: Mapping[str, list[Share]]) -> None:
         """Let this period's pool bear the back pay that other shares of paid periods would cause."""
@@ -129,16 +152,18 @@ class Pricing:
         """What `amounts` returns for the period's own figures."""
         if self.paid:
             return Basis.BACK_PAY
-        return Basis.SO_FAR if self.period.state == "running" else Basis.CLOSED
+        return Basis.SO_FAR if self.period.state == PeriodState.RUNNING else Basis.CLOSED
 
     def amounts(self, shares: Sequence[Share]) -> dict[str, int]:
         """Return what each owner earns; in a paid period, what excuses have added. Raises PlanError."""
-        period, plan = self.period, self.plan
+        length_ms = self.period.length_ms
         if self.paid is None:
-            return earned(plan, period.length_ms, shares, self._back_pay)
+            return earned(self.plan, length_ms, shares, self._back_pay)
+
         amounts: dict[str, int] = {}
-        for each in back_pay_of(period.name, plan, period.length_ms, self.paid, shares, ()):
-            amounts[payee_of(each)] = amounts.get(payee_of(each), 0) + to_units(each.amount, plan.decimals)
+        for back_pay in back_pay_of(self.period.name, self.plan, length_ms, self.paid, shares, ()):
+            payee = payee_of(back_pay)
+            amounts[payee] = amounts.get(payee, 0) + to_units(back_pay.amount, self.plan.decimals)
         return amounts
 
 
@@ -147,4 +172,4 @@ def earned(
 ) -> dict[str, int]:
     """Return what each owner earns, in the currency's smallest unit. Raises PlanError."""
     payments = compute(plan, length_ms, shares, {}, back_pay).payments
-    return {each.owner: to_units(each.earned, plan.decimals) for each in payments}
+    return {payment.owner: to_units(payment.earned, plan.decimals) for payment in payments}

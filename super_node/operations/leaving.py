@@ -10,10 +10,9 @@ from typing import NamedTuple
 
 from super_node.ledger.enrollment.owner_replies import Unsettled
 from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.operations.fleet.single import retire_service
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.back_pay import waiting_back_pay
-from super_node.operations.payouts.lookups import list_periods
-from super_node.runtime.asking import Asker, ask_json
+from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, begin_step, quiet
 
 
@@ -32,14 +31,15 @@ class Departure(NamedTuple):
 
 def read_departure(cluster: Asker, owner: str, progress: Progress = quiet) -> Departure:
     """Return what is left to do for an owner."""
-    unsettled = ask_json(cluster, Unsettled, "OWNER", "UNSETTLED", owner)
-    periods = [each for each in reversed(list_periods(cluster)) if each.name in unsettled.periods]
+    client = LedgerClient(cluster)
+    unsettled = client.owner.unsettled(owner)
+    periods = [period for period in reversed(client.period.all_periods()) if period.name in unsettled.periods]
     return Departure(unsettled, periods, waiting_back_pay(cluster, progress, owner))
 
 
 def retire_services(cluster: Asker, services: Sequence[str], progress: Progress = quiet) -> None:
     """Retire each service. A repetition finishes an interrupted run."""
     advance = begin_step(progress, "retiring", len(services))
-    for each in services:
-        retire_service(cluster, each)
+    for service in services:
+        LedgerClient(cluster).follower.retire(service)
         advance(1)

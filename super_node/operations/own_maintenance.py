@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from datetime import datetime, tzinfo
 
-import msgspec
-
 from super_node.ledger.measurement.away import MAX_ANNOUNCED
+from super_node.ledger.measurement.uptime_replies import MaintenanceSpan
 from super_node.ledger.times import YEAR_S
-from super_node.runtime.asking import TRY_AGAIN, Asker, ClusterError, NoPermissionError, fields
+from super_node.ledger_client import LedgerClient
+from super_node.runtime.asking import TRY_AGAIN, Asker, ClusterError, NoPermissionError
 from super_node.runtime.formatting import duration
 
 _MINUTE_MS = 60_000
@@ -16,14 +16,6 @@ _MINUTE_MS = 60_000
 
 class BeginError(ClusterError):
     """A window cannot begin at this time."""
-
-
-class Window(msgspec.Struct, frozen=True):
-    """A current or future window."""
-
-    begins_at: int = msgspec.field(name="from")
-    until: int
-    reason: str
 
 
 def local_ms(local: datetime, zone: tzinfo) -> int:
@@ -45,27 +37,32 @@ def announce(
     notice_s: int,
 ) -> None:
     """Announce a window; by default as early as rewards.away_notice_s allows. A retry changes nothing."""
-    earliest, begin = now + 1000 * notice_s, str(begins_at)
+    earliest = now + 1000 * notice_s
+    begin = str(begins_at)
     if begins_at is None or earliest - _MINUTE_MS < begins_at <= earliest:
-        begins_at, begin = earliest, f"+{notice_s}"
+        begins_at = earliest
+        begin = f"+{notice_s}"
     if not earliest <= begins_at <= now + 1000 * YEAR_S:
         first = f"{duration(str(notice_s))} from now" if notice_s else "now"
         raise BeginError(f"choose a time between {first} and a year ahead")
+
+    client = LedgerClient(cluster)
     try:
-        cluster.ask("FOLLOWER", "AWAY", follower, begin, str(seconds), reason)
+        client.follower.away(follower, begin, seconds, reason)
     except ClusterError as error:
         if isinstance(error, NoPermissionError) or str(error).startswith(TRY_AGAIN):
             raise
-        _explain(_windows(cluster, follower), Window(begins_at, begins_at + 1000 * seconds, reason))
+        wanted = MaintenanceSpan(begins_at=begins_at, until=begins_at + 1000 * seconds, reason=reason)
+        _explain(client.follower.info(follower).away, wanted)
 
 
-def _explain(windows: list[Window], wanted: Window) -> None:
+def _explain(windows: list[MaintenanceSpan], wanted: MaintenanceSpan) -> None:
     """Raise why a window was refused, unless it exists. The ledger's errors name commands and Unix times."""
-    for each in windows:
-        apart_ms = max(abs(each.begins_at - wanted.begins_at), abs(each.until - wanted.until))
-        if each.reason == wanted.reason and apart_ms < _MINUTE_MS / 2:
+    for window in windows:
+        apart_ms = max(abs(window.begins_at - wanted.begins_at), abs(window.until - wanted.until))
+        if window.reason == wanted.reason and apart_ms < _MINUTE_MS / 2:
             return
-        if each.begins_at < wanted.until and wanted.begins_at < each.until:
+        if window.begins_at < wanted.until and wanted.begins_at < window.until:
             raise BeginError(
                 "this overlaps other maintenance: end or cancel that first, or choose another time"
             )
@@ -79,16 +76,11 @@ def end(cluster: Asker, follower: str, begins_at: int) -> None:
     """End or cancel the window that begins at this moment, unless it is over."""
     try:
         if _has_window(cluster, follower, begins_at):
-            cluster.ask("FOLLOWER", "BACK", follower, str(begins_at))
+            LedgerClient(cluster).follower.back(follower, begins_at)
     except ClusterError:
         if _has_window(cluster, follower, begins_at):  # otherwise a retry found it gone
             raise
 
 
 def _has_window(cluster: Asker, follower: str, begins_at: int) -> bool:
-    return any(each.begins_at == begins_at for each in _windows(cluster, follower))
-
-
-def _windows(cluster: Asker, follower: str) -> list[Window]:
-    info = fields(cluster.ask("FOLLOWER", "INFO", follower))
-    return [msgspec.convert(fields(each), Window) for each in info["away"]]
+    return any(window.begins_at == begins_at for window in LedgerClient(cluster).follower.info(follower).away)

@@ -1,17 +1,18 @@
-"""Creates, changes and revokes a service's push token. All operations raise ClusterError."""
+"""Creates and changes a service's push token. All operations raise ClusterError."""
 
 from __future__ import annotations
 
 import secrets
 import shlex
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-import msgspec
-
-from super_node.ledger.measurement.pushes import EXCUSES, NO_TOKEN, ON_TIME, OVERDUE, WAITING, default_grace_s
+from super_node.ledger.measurement.pushes import EXCUSES, default_grace_s
+from super_node.ledger.measurement.uptime_replies import PushState, PushStatus
+from super_node.ledger.views.follower_replies import FollowerInfo
+from super_node.ledger_client import LedgerClient
 from super_node.operations.people import site_needs_ca, site_url
-from super_node.runtime.asking import Asker, ClusterError, fields
+from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import utc_minute
 from super_node.security.users import hash_of
 from super_node.settings import Settings
@@ -23,27 +24,11 @@ EXCUSE_SETUP = (
     "REWARD ADJUST can refund penalties. To excuse the downtime, run:"
 )
 _STATES = {
-    ON_TIME: "on time",
-    OVERDUE: "overdue, or the last push had status=down",
+    PushState.ON_TIME: "on time",
+    PushState.OVERDUE: "overdue, or the last push had status=down",
     **EXCUSES,
-    WAITING: "waiting for regular pushes",
+    PushState.WAITING: "waiting for regular pushes",
 }
-
-
-class Status(msgspec.Struct, frozen=True):
-    """The field `push` of FOLLOWER INFO."""
-
-    state: str
-    every_s: int
-    grace_s: int
-    issued_at: int | None
-    pushed_at: int | None
-
-    def describe(self, moment: Callable[[int], str] = utc_minute) -> str:
-        """Return the schedule and the state as sentences."""
-        last = "" if self.pushed_at is None else f" The last push arrived at {moment(self.pushed_at)}."
-        schedule = f"every {as_typed(self.every_s)}, with a grace time of {as_typed(self.grace_s)}"
-        return f"A push is expected {schedule}.{last} State: {_STATES[self.state]}."
 
 
 class Service(NamedTuple):
@@ -51,13 +36,13 @@ class Service(NamedTuple):
 
     name: str
     has_check: bool
-    push: Status | None
+    push: PushStatus | None
     excuse: str
 
     @property
     def has_token(self) -> bool:
         """Whether the cluster accepts a token for this service."""
-        return self.push is not None and self.push.state != NO_TOKEN
+        return self.push is not None and self.push.state != PushState.NO_TOKEN
 
 
 class Issued(NamedTuple):
@@ -78,40 +63,49 @@ class Issued(NamedTuple):
 
 def as_typed(seconds: int) -> str:
     """Format a duration exactly, as in "90s" or "5m"."""
-    size, unit = next(each for each in ((3600, "h"), (60, "m"), (1, "s")) if seconds % each[0] == 0)
-    return f"{seconds // size}{unit}"
+    if seconds % 3600 == 0:
+        return f"{seconds // 3600}h"
+    if seconds % 60 == 0:
+        return f"{seconds // 60}m"
+    return f"{seconds}s"
+
+
+def describe_status(status: PushStatus, moment: Callable[[int], str] = utc_minute) -> str:
+    """Return the schedule and the state as sentences."""
+    schedule = f"every {as_typed(status.every_s)}, with a grace time of {as_typed(status.grace_s)}"
+    sentences = [f"A push is expected {schedule}."]
+    if status.pushed_at is not None:
+        sentences.append(f"The last push arrived at {moment(status.pushed_at)}.")
+    sentences.append(f"State: {_STATES[status.state]}.")
+    return " ".join(sentences)
 
 
 def read_service(cluster: Asker, follower: str) -> Service:
     """Return a follower's name and the status of its pushes."""
-    info = fields(cluster.ask("FOLLOWER", "INFO", follower))
-    push = msgspec.convert(fields(info["push"]), Status) if info.get("push") else None
-    return Service(info.get("name", follower), bool(info.get("check")), push, _excuse(info, push))
+    info = LedgerClient(cluster).follower.info(follower)
+    return Service(
+        name=info.name or follower, has_check=info.check is not None, push=info.push, excuse=_excuse(info)
+    )
 
 
-def _excuse(info: dict[str, Any], push: Status | None) -> str:
+def _excuse(info: FollowerInfo) -> str:
     """Return the command that excuses the time before the token, if the service has only ever been down."""
-    if not push or push.state != WAITING or info["check"] or float(info["up_s"]) or not float(info["down_s"]):
+    push = info.push
+    if push is None or push.state != PushState.WAITING:
         return ""
+    if info.check or info.up_s or not info.down_s:
+        return ""
+
     return (
-        f"super-node fleet excuse setup-{push.issued_at} --follower={shlex.quote(info['node'])} "
-        f"--from {info['joined_at']} --until {push.issued_at} --reason 'waiting for a push token'"
+        f"super-node fleet excuse setup-{push.issued_at} --follower={shlex.quote(info.id)} "
+        f"--from {info.joined_at} --until {push.issued_at} --reason 'waiting for a push token'"
     )
 
 
 def reschedule(cluster: Asker, follower: str, every_s: int | None, grace_s: int | None) -> None:
     """Change the values that are given, and keep the token."""
-    if options := _options(every_s, grace_s):
-        cluster.ask("FOLLOWER", "PUSH", follower, *options)
-
-
-def _options(every_s: int | None, grace_s: int | None) -> list[str]:
-    return ["EVERY", str(every_s)] * bool(every_s) + ["GRACE", str(grace_s)] * bool(grace_s)
-
-
-def revoke(cluster: Asker, follower: str) -> None:
-    """End a follower's push reports."""
-    cluster.ask("FOLLOWER", "PUSH", follower, "OFF")
+    if every_s or grace_s:
+        LedgerClient(cluster).follower.push(follower, every_s=every_s, grace_s=grace_s)
 
 
 def issue(
@@ -119,7 +113,7 @@ def issue(
 ) -> Issued:
     """Create a token, which replaces the follower's former token."""
     token = secrets.token_hex(24)
-    cluster.ask("FOLLOWER", "PUSH", follower, "TOKEN", hash_of(token), *_options(every_s, grace_s))
+    LedgerClient(cluster).follower.push(follower, token_hash=hash_of(token), every_s=every_s, grace_s=grace_s)
     if (status := read_service(cluster, follower).push) is None:
         raise ClusterError(f"another user has just revoked the token of {follower}: create it again")
     return instructions(settings, token, status.every_s, status.grace_s)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -14,9 +14,8 @@ from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, Share
 from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger_client import LedgerClient
 from super_node.operations.effects import Preview, Pricing, compared
-from super_node.operations.payouts.lookups import list_periods, read_owners
-from super_node.operations.payouts.old_books import read_balances, read_payments, read_payout_state
 from super_node.pay.compute import PlanError
 from super_node.pay.money import to_money, to_units
 from super_node.runtime.asking import Asker
@@ -50,29 +49,40 @@ class AccountEffect(NamedTuple):
 
 def account_effect(cluster: Asker, owner: str) -> AccountEffect:
     """Return the money that a change of account concerns. Raises ClusterError."""
-    effect = AccountEffect(
-        [it for it in read_balances(cluster, "OWNER", owner) if exact(it.owed) > 0], [], []
-    )
-    for each in read_payments(cluster, "OWNER", owner, "OPEN"):
-        payout = read_payout_state(cluster, each.payout) if each.state == PaymentState.DUE else None
-        (effect.due if payout and not payout.is_imported else effect.sent).append(each)
-    return effect
+    money = LedgerClient(cluster).money
+    owed = [balance for balance in money.all_balances(owner=owner) if exact(balance.owed) > 0]
+
+    due = []
+    sent = []
+    for payment in money.all_payments(owner=owner, only_open=True):
+        payout = money.payout(payment.payout) if payment.state == PaymentState.DUE else None
+        if payout and not payout.is_imported:
+            due.append(payment)
+        else:
+            sent.append(payment)
+    return AccountEffect(owed=owed, due=due, sent=sent)
 
 
 def dispute_costs(
     cluster: Asker, requests: Sequence[ListedRequest], progress: Progress = quiet
 ) -> dict[str, list[Cost]]:
     """Return the costs by request, as if each were the only one accepted. Raises ClusterError."""
-    costs: dict[str, list[Cost]] = {each.id: [] for each in requests}
-    for period in reversed(list_periods(cluster)) if any(each.downtime for each in requests) else ():
-        disputes = [each for each in requests if _downtime_ms(each, period)]
+    costs: dict[str, list[Cost]] = {request.id: [] for request in requests}
+    if not any(request.downtime for request in requests):
+        return costs
+
+    for period in reversed(LedgerClient(cluster).period.all_periods()):
+        disputes = [request for request in requests if _downtime_ms(request, period)]
+        if not disputes:
+            continue
         try:
-            pricing = _Pricing(cluster, period, progress) if disputes else None
+            pricing = _DisputePricing(cluster, period, progress)
         except PlanError:
             pricing = None
-        for done, each in enumerate(disputes):
+
+        for done, dispute in enumerate(disputes):
             progress("computing what the disputes cost", done, len(disputes))
-            costs[each.id].append(pricing.cost(each) if pricing else Cost(period))
+            costs[dispute.id].append(pricing.cost(dispute) if pricing else Cost(period))
     return costs
 
 
@@ -80,43 +90,60 @@ def _downtime_ms(request: ListedRequest, period: ListedPeriod) -> int:
     return overlap_ms(request.downtime, period.until) - overlap_ms(request.downtime, period.begins_at)
 
 
-class _Pricing(Pricing):
+class _DisputePricing(Pricing):
     """Reads a period once for all of its disputes. The constructor raises PlanError."""
 
     def __init__(self, cluster: Asker, period: ListedPeriod, progress: Progress) -> None:
         super().__init__(cluster, period, progress)
-        self._names = {each.id: each.name for each in read_owners(cluster)}
+        self._names = {owner.id: owner.name for owner in LedgerClient(cluster).owner.list_all()}
         self._shares = self.settlement.shares()
         self._before = self.amounts(self._shares)
 
     def cost(self, request: ListedRequest) -> Cost:
-        plan, before, shares, group = self.plan, self._before, [*self._shares], ""
-        for at, share in enumerate(shares):
-            if (share.follower, share.owner) == (request.follower, request.owner):
-                shares[at], group = _excused(share, _downtime_ms(request, self.period)), share.group
-        after, budgets = self.amounts(shares), plan.by_group()
+        """Return what accepting one dispute changes in this period."""
+        shares = list(self._shares)
+        group = ""
+        for position, share in enumerate(shares):
+            if share.follower == request.follower and share.owner == request.owner:
+                shares[position] = _excused(share, _downtime_ms(request, self.period))
+                group = share.group
+        after = self.amounts(shares)
+
         # Back pay goes to the payee that a service had at the payout.
-        owners = request.owner, UNOWNED + request.follower
-        gain = max(0, sum(after.get(each, 0) - before.get(each, 0) for each in owners))
-        if self.paid is None:
-            from_budget = sum(after.values()) - sum(before.values())
-        elif budgets.get(group, budgets[""]).pool is None:
-            from_budget = gain
-        else:
-            from_budget = to_units(self.paid.totals.remainder, plan.decimals) - sum(before.values())
-        from_budget = min(max(from_budget, 0), gain)
-        total, others, budget = (
-            to_money(it, plan.decimals) for it in (gain, gain - from_budget, from_budget)
+        payees = [request.owner, UNOWNED + request.follower]
+        change = sum(after.get(payee, 0) - self._before.get(payee, 0) for payee in payees)
+        gain = max(0, change)
+        from_budget = self._from_budget(gain, group, after)
+
+        decimals = self.plan.decimals
+        return Cost(
+            period=self.period,
+            is_paid=self.paid is not None,
+            currency=self.plan.currency,
+            gain=to_money(gain, decimals),
+            from_others=to_money(gain - from_budget, decimals),
+            from_budget=to_money(from_budget, decimals),
+            preview=compared(self.period.name, self.basis, self.plan, self._before, after, self._names),
         )
-        preview = compared(self.period.name, self.basis, plan, before, after, self._names)
-        return Cost(self.period, self.paid is not None, plan.currency, total, others, budget, preview)
+
+    def _from_budget(self, gain: int, group: str, after: Mapping[str, int]) -> int:
+        """Return the part of an owner's gain that the payer spends in addition."""
+        budgets = self.plan.by_group()
+        if self.paid is None:  # the growth of the period's total
+            available = sum(after.values()) - sum(self._before.values())
+        elif budgets.get(group, budgets[""]).pool is None:  # no pool limits the pay
+            available = gain
+        else:  # what the payout and the earlier back pay have left of the pool
+            available = to_units(self.paid.totals.remainder, self.plan.decimals) - sum(self._before.values())
+        return min(max(available, 0), gain)
 
 
 def _excused(share: Share, downtime_ms: int) -> Share:
-    ms = min(downtime_ms, share.down_ms)
+    """Return a share in which this much downtime has become maintenance."""
+    excused_ms = min(downtime_ms, share.down_ms)
     return replace(
         share,
-        down_ms=share.down_ms - ms,
-        maintenance_ms=share.maintenance_ms + ms,
-        excused_ms=share.excused_ms + ms,
+        down_ms=share.down_ms - excused_ms,
+        maintenance_ms=share.maintenance_ms + excused_ms,
+        excused_ms=share.excused_ms + excused_ms,
     )

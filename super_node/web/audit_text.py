@@ -6,93 +6,105 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.enrollment.owner_fields import OwnerField
+from super_node.ledger.enrollment.requests import RequestState
 from super_node.ledger.money.plans import read_plan
-from super_node.pay.history import Entry
+from super_node.ledger.points.claims import AuditedPayoutState
+from super_node.operations.fleet.owner_columns import owner_column
 from super_node.pay.plan import in_words
 from super_node.runtime.formatting import duration
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
 OTHER = "Other"
+
+
+def _detail_sentence(field: OwnerField) -> str:
+    """Return the template for a change of an owner's detail."""
+    if field == OwnerField.NAME:
+        return "renamed {owner}"
+    return "{did} the " + owner_column(field).noun + " of {owner}"
+
+
 # What the user did, by topic and action. A sentence can use the keys of the entry's values.
 SENTENCES = {
     "Money": {
-        "payout": "{did} payout {name}",
-        "payout.approve": "approved payout {name}",
-        "payout.token": "approved the token of payout {name}",
-        "payout.export": "downloaded a payment file of payout {name}",
-        "payout.pool": "set another pool for payout {name}",
-        "payout.plan": "set another plan for payout {name}",
-        "plan": "set the pay plan from {period} on",
-        "money.adjust": "adjusted the balance of {owner} by {amount} {currency}",
-        "money.move": "moved money, which changed the balance of {owner} by {amount} {currency}",
-        "money.reopen": "put {amount} {currency} for {owner} in payout {name} back from paid to pending",
-        "period.expire": "dropped the figures of period {period}, which had no payout",
-        "correction": "excused a past time",
-        "excuse": "excused downtime of {service}",
-        "excuse.again": "excused downtime of {service} that another excuse covers too",
-        "correct": "corrected a past time of {service}",
-        "withdraw": "withdrew the {kind} of {service}",
-        "adjustment": "adjusted the points of {service}",
-        "claim": "marked a claim of {service} as paid",
+        AuditAction.PAYOUT: "{did} payout {name}",
+        AuditAction.PAYOUT_APPROVE: "approved payout {name}",
+        AuditAction.PAYOUT_TOKEN: "approved the token of payout {name}",
+        AuditAction.PAYOUT_EXPORT: "downloaded a payment file of payout {name}",
+        AuditAction.PAYOUT_POOL: "set another pool for payout {name}",
+        AuditAction.PAYOUT_PLAN: "set another plan for payout {name}",
+        AuditAction.PLAN: "set the pay plan from {period} on",
+        AuditAction.MONEY_ADJUST: "adjusted the balance of {owner} by {amount} {currency}",
+        AuditAction.MONEY_MOVE: "moved money, which changed the balance of {owner} by {amount} {currency}",
+        AuditAction.MONEY_REOPEN: (
+            "put {amount} {currency} for {owner} in payout {name} back from paid to pending"
+        ),
+        AuditAction.PERIOD_EXPIRE: "dropped the figures of period {period}, which had no payout",
+        AuditAction.EXCUSE_BEGIN: "excused a past time",
+        AuditAction.EXCUSE: "excused downtime of {service}",
+        AuditAction.EXCUSE_AGAIN: "excused downtime of {service} that another excuse covers too",
+        AuditAction.CORRECT: "corrected a past time of {service}",
+        AuditAction.WITHDRAW: "withdrew the {kind} of {service}",
+        AuditAction.POINTS_ADJUST: "adjusted the points of {service}",
+        AuditAction.CLAIM: "marked a claim of {service} as paid",
     },
     "Services": {
-        "add": "added {service} for {owner}",
-        "name": "renamed {service}",
-        "owner": "changed the owner of {service}",
-        "group": "changed the group of {service}",
-        "weight": "changed the weight of {service}",
-        "check": "{did} the health check of {service}",
-        "notify": "{did} the notification address of {service}",
-        "push": "{did} the push URL of {service}",
-        "retire": "retired {service}",
-        "remove": "removed {service}",
-        "enroll": "enrolled {service} again",
-        "pardon": "pardoned {service}",
-        "maintenance": "{did} maintenance for {service}",
-        "window": "{did} a maintenance window",
+        AuditAction.ADD: "added {service} for {owner}",
+        AuditAction.NAME: "renamed {service}",
+        AuditAction.OWNER: "changed the owner of {service}",
+        AuditAction.GROUP: "changed the group of {service}",
+        AuditAction.WEIGHT: "changed the weight of {service}",
+        AuditAction.CHECK: "{did} the health check of {service}",
+        AuditAction.NOTIFY: "{did} the notification address of {service}",
+        AuditAction.PUSH: "{did} the push URL of {service}",
+        AuditAction.RETIRE: "retired {service}",
+        AuditAction.REMOVE: "removed {service}",
+        AuditAction.ENROLL: "enrolled {service} again",
+        AuditAction.PARDON: "pardoned {service}",
+        AuditAction.MAINTENANCE: "{did} maintenance for {service}",
+        AuditAction.WINDOW: "{did} a maintenance window",
     },
     "Owners": {
-        "owner.add": "added the owner {owner}",
-        "owner.name": "renamed {owner}",
-        "owner.email": "{did} the email address of {owner}",
-        "owner.account": "{did} the account of {owner}",
-        "owner.holder": "{did} the account holder of {owner}",
-        "owner.address": "{did} the postal address of {owner}",
-        "owner.request": "{did} a request of {owner}",
-        "owner.erase": "erased the personal details of {owner}",
+        AuditAction.OWNER_ADD: "added the owner {owner}",
+        **{field.action: _detail_sentence(field) for field in OwnerField},
+        AuditAction.OWNER_REQUEST: "{did} a request of {owner}",
+        AuditAction.OWNER_ERASE: "erased the personal details of {owner}",
     },
     "Logins": {
-        "user": "{did} the user {name}",
-        "user.email": "changed the email address of {name}",
-        "user.link": "created a login link for {name}",
-        "user.logout": "logged {name} out",
-        "user.propose": "asked a second user to confirm the invitation of {name}",
-        "user.confirm": "confirmed the invitation of {name}",
-        "user.reject": "rejected the invitation of {name}",
+        AuditAction.USER: "{did} the user {name}",
+        AuditAction.USER_EMAIL: "changed the email address of {name}",
+        AuditAction.USER_LINK: "created a login link for {name}",
+        AuditAction.USER_LOGOUT: "logged {name} out",
+        AuditAction.USER_PROPOSE: "asked a second user to confirm the invitation of {name}",
+        AuditAction.USER_CONFIRM: "confirmed the invitation of {name}",
+        AuditAction.USER_REJECT: "rejected the invitation of {name}",
     },
     OTHER: {
-        "settings": "changed the settings",
-        "announcement": "{did} the announcement “{title}”",
-        "site": "changed the site name of node {node}",
-        "invite node": "invited a machine to join the cluster",
-        "superseded": "found that this cluster has been restored elsewhere, and stopped paying",
-        "overruled": "overruled the restored cluster, so that this cluster pays again",
+        AuditAction.SETTINGS: "changed the settings",
+        AuditAction.ANNOUNCEMENT: "{did} the announcement “{title}”",
+        AuditAction.SITE: "changed the site name of node {node}",
+        AuditAction.INVITE_NODE: "invited a machine to join the cluster",
+        AuditAction.SUPERSEDED: "found that this cluster has been restored elsewhere, and stopped paying",
+        AuditAction.OVERRULED: "overruled the restored cluster, so that this cluster pays again",
     },
 }
 _TOPICS = {action: topic for topic, actions in SENTENCES.items() for action in actions}
-_VERBS = {  # by the new state of a payout or a request
-    "begun": "began",
-    "complete": "made",
-    "paid": "confirmed the payments of",
-    "being undone": "began to cancel",
-    "undone": "cancelled",
-    "open": "sent",
-    "withdrawn": "withdrew",
+_VERBS: dict[str, str] = {  # by the new state of a payout or a request
+    AuditedPayoutState.BEGUN: "began",
+    AuditedPayoutState.COMPLETE: "made",
+    AuditedPayoutState.PAID: "confirmed the payments of",
+    AuditedPayoutState.BEING_UNDONE: "began to cancel",
+    AuditedPayoutState.UNDONE: "cancelled",
+    RequestState.OPEN: "sent",
+    RequestState.WITHDRAWN: "withdrew",
 }
 _HIDDEN = {"id", "serial", "state", "at", "user", "secrets_index", "usual_weight", "outages"}
 _HIDDEN_IN = {
-    "payout": {"followers", "points", "rules", "plan"},
-    "owner.request": {"closed_at", "closed_by"},
+    AuditAction.PAYOUT: {"followers", "points", "rules", "plan"},
+    AuditAction.OWNER_REQUEST: {"closed_at", "closed_by"},
 }
 _LABELS = {
     "down_s": "downtime",
@@ -112,35 +124,40 @@ class Told(NamedTuple):
     details: list[str]
 
 
-def topic_of(entry: Entry) -> str:
+def topic_of(entry: ListedAuditEntry) -> str:
     """Return the entry's key of SENTENCES."""
     return _TOPICS.get(entry.action, OTHER)
 
 
-def tell(entry: Entry) -> Told:
+def tell(entry: ListedAuditEntry) -> Told:
     """Describe an entry, with names and times as the current page shows them."""
     template = SENTENCES[topic_of(entry)].get(entry.action)
     if template is None:
         template = "recorded “{action}”"
         if entry.follower or entry.owner:
             template += " for {service}" if entry.follower else " for {owner}"
-    old, new = _by_key(entry.action, entry.old), _by_key(entry.action, entry.new)
-    words = defaultdict(str, old | new, action=entry.action, did=_verb(old, new))
-    words["owner"] = owner_label(entry.owner) if entry.owner else "no owner"
-    words["service"] = service_label(entry.follower) if entry.follower else ""
-    hidden = _HIDDEN | _HIDDEN_IN.get(entry.action, set()) if entry.action in _TOPICS else set()
-    keys = [each for each in old | new if each not in hidden and f"{{{each}}}" not in template]
-    return Told(entry.at, entry.user, template.format_map(words), [*_details(keys, old, new)])
+
+    old = _by_key(entry.action, entry.old)
+    new = _by_key(entry.action, entry.new)
+    values = defaultdict(str, old | new, action=entry.action, did=_verb(old, new))
+    values["owner"] = owner_label(entry.owner) if entry.owner else "no owner"
+    values["service"] = service_label(entry.follower) if entry.follower else ""
+
+    hidden = {key for key in old | new if "{" + key + "}" in template}
+    if entry.action in _TOPICS:
+        hidden |= _HIDDEN | _HIDDEN_IN.get(entry.action, set())
+    keys = [key for key in old | new if key not in hidden]
+    return Told(entry.at, entry.user, template.format_map(values), list(_details(keys, old, new)))
 
 
-def _by_key(action: str, value: Any) -> dict[str, Any]:
-    if value is None or action in ("retire", "remove", "enroll"):
+def _by_key(action: AuditAction, value: Any) -> dict[str, Any]:
+    if value is None or action in (AuditAction.RETIRE, AuditAction.REMOVE, AuditAction.ENROLL):
         return {}
     return value if isinstance(value, dict) else {action.rpartition(".")[2]: value}
 
 
 def _verb(old: dict[str, Any], new: dict[str, Any]) -> str:
-    if (old.get("state"), new.get("state")) == ("paid", "complete"):
+    if old.get("state") == AuditedPayoutState.PAID and new.get("state") == AuditedPayoutState.COMPLETE:
         return "put back the payments of"
     if state := str(new.get("state", "")):
         return _VERBS.get(state, state)

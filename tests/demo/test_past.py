@@ -14,10 +14,11 @@ from super_node.demo.fleet import ANN, OWNERS, PROBED, followers_of, relays
 from super_node.demo.past import seed_nodes, simulate
 from super_node.demo.plan import plan_members, plan_settings
 from super_node.ledger.measurement.uptime import DOWN, MAINTENANCE, UP
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import list_periods
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.plans import choose_plan
-from super_node.operations.requests import all_open_requests, decide
+from super_node.operations.requests import all_open_requests
 from super_node.restore.verification import load_file
 from super_node.settings import settings_from
 
@@ -54,7 +55,7 @@ def test_a_healthy_fleet_has_a_closed_period_and_a_dispute_that_matters(
         each for each in all_open_requests(cluster) if period.begins_at <= each.begins_at < period.until
     )
     assert request.probes
-    decide(cluster, request.id, "", accept=True)
+    LedgerClient(cluster).request.accept(request.id, "")
     assert earned()[ANN.id] > before[ANN.id] + 5
 
     seed_nodes(settings, cluster.machine)

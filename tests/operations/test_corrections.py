@@ -18,6 +18,7 @@ from super_node.ledger.enrollment.erasure import erase
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.corrections import Values
 from super_node.ledger.state import Context
+from super_node.ledger_client import LedgerClient
 from super_node.operations import corrections, requests
 from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.effects import Preview
@@ -26,7 +27,6 @@ from super_node.operations.fleet.forecast import NewTerms
 from super_node.operations.fleet.maintenance import (
     announce_window,
     excuse_downtime,
-    list_windows,
     window_warnings,
 )
 from super_node.operations.fleet.roster import read_roster
@@ -248,8 +248,8 @@ def test_the_right_owner_can_dispute_an_outage_from_the_time_of_a_wrong_transfer
     fleet.live(1, "a")
     fleet.live(1)
     fleet.correct(Values(owner="ann"), onward=True)
-    (outage,) = requests.read_outages(fleet, "a")
-    requests.dispute(fleet, "d", "a", outage.begins_at, outage.until, "not my fault")
+    (outage,) = LedgerClient(fleet).follower.outages("a")
+    LedgerClient(fleet).request.dispute("d", "a", outage.begins_at, outage.until, "not my fault")
     assert requests.find_request(fleet, "d").owner == "ann"
 
 
@@ -271,7 +271,7 @@ def test_a_withdrawal_ends_the_maintenance_that_continues_the_excuse() -> None:
     announce_window(fleet, "storm", "now", "3d", "a storm", follower="a")
     fleet.excuse(fleet.period(1).begins_at, fleet.now_ms)
     fleet.withdraw("storm")
-    assert list_windows(fleet) == []
+    assert LedgerClient(fleet).fleet.windows() == []
 
 
 def test_both_owners_are_notified_of_a_backdated_transfer() -> None:
@@ -383,9 +383,9 @@ def test_an_accepted_dispute_can_be_withdrawn_until_its_back_pay(is_settled: boo
     fleet.live(5)
     fleet.pay(1)
     fleet.live(1)
-    (outage,) = requests.read_outages(fleet, "a")
-    requests.dispute(fleet, "d", "a", outage.begins_at, outage.until, "your fault")
-    requests.decide(fleet, "d", "", accept=True)
+    (outage,) = LedgerClient(fleet).follower.outages("a")
+    LedgerClient(fleet).request.dispute("d", "a", outage.begins_at, outage.until, "your fault")
+    LedgerClient(fleet).request.accept("d", "")
     (listed,) = corrections.list_corrections(fleet)
     if is_settled:
         assert fleet.pay(2).result.back_pay

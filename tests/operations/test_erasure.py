@@ -14,7 +14,8 @@ from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger import paged_list
 from super_node.ledger.projection import rewrite_batch
-from super_node.operations import books, people, requests, work
+from super_node.ledger_client import LedgerClient
+from super_node.operations import books, people, work
 from super_node.operations.leaving import read_departure
 from super_node.operations.payouts import recompute
 from super_node.operations.payouts.lookups import list_periods
@@ -59,7 +60,7 @@ class Network(FragileCluster):
         self.ok("~BY", "otto", "browser:admin", "OWNER", "SET", "o-1", "NAME", NAME)
         self.ok("LOGIN", "INVITE", people.add_owner(self, "o-1"))
         self.ok("~FORMDONE", "otto", "ab" * 32, '["private is saved", "/"]')
-        requests.propose_account(self, "r", "o-1", PROPOSED, "private", "private")
+        LedgerClient(self).request.account("r", "o-1", PROPOSED, "private", "private")
         self.close_period()
         self.period = list_periods(self)[1].name
 
@@ -176,7 +177,7 @@ def test_a_former_service_a_dispute_and_back_pay_are_not_stranded(net: Network) 
     begins_at = net.now_ms
     net.close_period({"s-1": 3})
     period = list_periods(net)[1].name
-    requests.dispute(net, "d", "s-1", begins_at, net.now_ms, "it was up")
+    LedgerClient(net).request.dispute("d", "s-1", begins_at, net.now_ms, "it was up")
     net.ok("FOLLOWER", "SET", "s-1", "OWNER", "o-2")
     left = read_departure(net, "o-1").unsettled
     assert (left.services, left.disputes, left.periods[0]) == ([], ["d"], period)

@@ -12,6 +12,7 @@ import pytest
 from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger_client import LedgerClient
 from super_node.operations import requests
 from super_node.operations.books import read_totals
 from super_node.operations.payouts.lookups import list_periods
@@ -35,8 +36,8 @@ def disputed(uri: str = "", client: Any = None, **plan: Any) -> tuple[FragileClu
         cluster.ok("OWNER", "SET", owner, "ACCOUNT", f"{owner}@example.org")
         cluster.ok("FOLLOWER", "SET", owner[0], "ENROLL", "OWNER", owner)
     cluster.close_period({"a": 1})
-    (outage,) = requests.read_outages(cluster, "a")
-    requests.dispute(cluster, "d", "a", outage.begins_at, outage.until, "your fault")
+    (outage,) = LedgerClient(cluster).follower.outages("a")
+    LedgerClient(cluster).request.dispute("d", "a", outage.begins_at, outage.until, "your fault")
     return cluster, settings
 
 
@@ -64,7 +65,7 @@ def test_the_cost_is_what_the_payout_then_pays(plan: Any, expected: tuple[int, .
     (cost,) = dispute_costs(cluster, requests.all_open_requests(cluster))["d"]
     assert [*map(float, cost[3:6])] == pytest.approx(expected, abs=0.011)
     before = anns()
-    requests.decide(cluster, "d", "", accept=True)
+    LedgerClient(cluster).request.accept("d", "")
     assert (anns() - before, cost.is_paid) == (Decimal(cost.gain), is_paid)
 
 
@@ -72,8 +73,8 @@ def test_a_restore_recovers_later_requests_and_decisions(server: EmbeddedServer)
     with new_client(server.uri) as client:
         cluster, _ = disputed(server.uri, client, pool="300")
         cluster.back_up()
-        requests.decide(cluster, "d", "sorry", accept=True)
-        requests.propose_account(cluster, "r", "ann", "new@example.org", "Ann Ltd", "")
+        LedgerClient(cluster).request.accept("d", "sorry")
+        LedgerClient(cluster).request.account("r", "ann", "new@example.org", "Ann Ltd", "")
         before = requests.read_requests(cluster).requests
         cluster.ok("FOLLOWER", "CHECK", "b", "https://b.example")
         requests.propose_url(cluster, "u", "b", "https://b.example/?key=1", "", ["public"])
@@ -81,7 +82,7 @@ def test_a_restore_recovers_later_requests_and_decisions(server: EmbeddedServer)
         cluster.restore()
     without_query, *others = requests.read_requests(cluster).requests
     assert (without_query.state, others) == ("rejected", before)
-    assert requests.read_outages(cluster, "a") == []
+    assert LedgerClient(cluster).follower.outages("a") == []
 
 
 def test_the_yearly_statement_has_the_totals_of_the_books() -> None:

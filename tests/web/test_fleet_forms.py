@@ -12,9 +12,10 @@ from zoneinfo import ZoneInfo
 import pytest
 from playwright.sync_api import Page, expect
 
-from super_node.operations.announcements import list_announcements
-from super_node.operations.fleet.maintenance import list_windows
-from super_node.operations.fleet.roster import Follower, Owner, read_roster
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.owner_replies import ListedOwner
+from super_node.ledger_client import LedgerClient
+from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import read_sheet
 from tests.support.local_cluster import IBAN, OTHER_IBAN
 from tests.support.local_network import LocalNetwork, local_network
@@ -40,10 +41,10 @@ class Operator(Visitor):
     def preview(self, text: str, **options: str) -> Document:
         return self.send("/sheet", "Show", file=("f.csv", text.replace("URL", self.url).encode()), **options)
 
-    def service(self, name: str) -> Follower:
+    def service(self, name: str) -> ListedFollower:
         return read_roster(self.net.cluster).follower(name)
 
-    def owner(self, name: str) -> Owner:
+    def owner(self, name: str) -> ListedOwner:
         return read_roster(self.net.cluster).owner(name)
 
 
@@ -135,7 +136,7 @@ def test_a_stale_form_changes_only_what_it_touched(olga: Operator) -> None:
     assert page.invalid == ["group"] and olga.service("roof").group == "east"
     olga.send(page, "Save")
     roof = olga.service("roof")
-    assert (roof.weight, roof.group, roof.check["within_ms"], roof.check["redirects"]) == (7, "west", 900, 1)
+    assert (roof.weight, roof.group, roof.check.within_ms, roof.check.redirects) == (7, "west", 900, 1)
 
 
 def test_a_form_warns_when_fresh_spans_groups(olga: Operator) -> None:
@@ -160,9 +161,14 @@ def test_an_announcement_is_posted_corrected_and_removed(olga: Operator) -> None
     olga.send(page, "Post", text="one")
     form = olga.get(olga.send(page, "Post", text="one").links["Correct or remove <b>News"])
     olga.send(form, "Save", text="two")
-    assert [(each.title, each.text) for each in list_announcements(olga.net.cluster)] == [("<b>News", "two")]
+    assert [
+        (each.title, each.text) for each in LedgerClient(olga.net.cluster).fleet.posts().announcements
+    ] == [("<b>News", "two")]
     olga.send(form, "Remove")
-    assert olga.send(form, "Save", text="three").code == 404 and not list_announcements(olga.net.cluster)
+    assert (
+        olga.send(form, "Save", text="three").code == 404
+        and not LedgerClient(olga.net.cluster).fleet.posts().announcements
+    )
 
 
 def test_maintenance_is_planned_in_local_time_and_canceled(olga: Operator) -> None:
@@ -176,22 +182,22 @@ def test_maintenance_is_planned_in_local_time_and_canceled(olga: Operator) -> No
     ]
     page = olga.send(page, "Preview", ends=f"{noon:%F}T13:00")
     assert "will not be measured for 1 h" in page.text and "in every week" in page.text
-    assert not list_windows(olga.net.cluster)
+    assert not LedgerClient(olga.net.cluster).fleet.windows()
     page = olga.send(page, "Apply")
-    (window,) = list_windows(olga.net.cluster)
-    assert [window[each] for each in ("group", "from", "seconds", "weekly")] == [
+    (window,) = LedgerClient(olga.net.cluster).fleet.windows()
+    assert [window.group, window.begins_at, window.seconds, window.weekly] == [
         "north",
         noon.timestamp() * 1000,
         3600,
         ZONE.key,
     ]
-    assert olga.send(page, "Cancel").code == 200 and not list_windows(olga.net.cluster)
+    assert olga.send(page, "Cancel").code == 200 and not LedgerClient(olga.net.cluster).fleet.windows()
 
 
 def test_the_released_address_plans_maintenance_in_one_request(olga: Operator) -> None:
     ends = f"{datetime.now(ZONE) + timedelta(days=2):%F}T12:00"
     page = olga.send("/announcements/maintenance", "Plan maintenance", reason="power", ends=ends)
-    assert len(list_windows(olga.net.cluster)) == 1
+    assert len(LedgerClient(olga.net.cluster).fleet.windows()) == 1
     olga.send(page, "Cancel")
 
 

@@ -14,6 +14,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from super_node.ledger.state import Context
+from super_node.ledger_client import LedgerClient
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.downloads import known_details
 from super_node.operations.payouts.exports import draft_files
@@ -23,7 +24,6 @@ from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import find_plan
-from super_node.operations.requests import dispute
 from super_node.pay import safe
 from super_node.pay.record import verify
 from super_node.restore.roll_forward import _add_lists
@@ -198,7 +198,7 @@ def test_the_review_has_warnings_first_and_the_change(club: Club, tess: Visitor)
     club.day(s_2=3)
     period, before = list_periods(club)[1], click(tess, "/payouts", "Review")
     assert "300.00 +200.00" in before.text and "0.00 -200.00" in before.text
-    dispute(club, "d", "s-2", period.begins_at, period.until, "it was up")
+    LedgerClient(club).request.dispute("d", "s-2", period.begins_at, period.until, "it was up")
     assert tess.send(before, MAKE).invalid == ["understood"]
     club.ok("OWNER", "SET", "o-1", "ACCOUNT", "")
     assert re.search(f"without an account.*{ANN}.*open dispute.*{BOB}.*To pay", tess.get(before.url).text)
@@ -207,7 +207,7 @@ def test_the_review_has_warnings_first_and_the_change(club: Club, tess: Visitor)
 def test_a_payout_tells_of_a_dispute_that_was_accepted_since(club: Club, tess: Visitor) -> None:
     club.day(s_2=3)
     payout, period = make(tess), list_periods(club)[1]
-    dispute(club, "d", "s-2", period.begins_at, period.until, "it was up")
+    LedgerClient(club).request.dispute("d", "s-2", period.begins_at, period.until, "it was up")
     club.ok("REQUEST", "ACCEPT", "d")
     assert "was excused after" in tess.get(payout).text
     tess.send(click(tess, payout, "Undo"), "Undo")

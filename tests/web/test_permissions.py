@@ -11,8 +11,8 @@ import pytest
 
 from super_node.clients.request import Request
 from super_node.commands import COMMANDS, READ
+from super_node.ledger_client import LedgerClient
 from super_node.operations import people
-from super_node.operations.requests import propose_account
 from super_node.security.users import User
 from super_node.settings import Settings, WebSettings
 from super_node.web import app
@@ -84,7 +84,7 @@ def with_owners(net: Network) -> Network:
     net.cluster.ask("OWNER", "SET", "ann", "NAME", "Ann Meyer", "EMAIL", "ann@example.org", "ACCOUNT", IBAN)
     net.cluster.ask("OWNER", "SET", "bob")
     net.cluster.ask("FOLLOWER", "SET", "roof", "ENROLL", "OWNER", "ann")
-    propose_account(net.cluster, "of-ann", "ann", PROPOSED, "", "")
+    LedgerClient(net.cluster).request.account("of-ann", "ann", PROPOSED, "", "")
     return net
 
 

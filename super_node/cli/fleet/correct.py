@@ -63,6 +63,10 @@ def run(options: argparse.Namespace) -> int:
         if not options.dry_run:
             corrections.send(cluster, correction.commands(by_service), bar)
     print_outcome(
-        options, previews + coming, f"The correction {options.correction} is applied.", warnings + more
+        options,
+        options.correction,
+        previews + coming,
+        f"The correction {options.correction} is applied.",
+        warnings + more,
     )
     return 0

@@ -31,15 +31,19 @@ def print_previews(previews: Sequence[Preview]) -> None:
 
 
 def print_outcome(
-    options: argparse.Namespace, previews: Sequence[Preview], applied: str = "", warnings: Sequence[str] = ()
+    options: argparse.Namespace,
+    record_id: str,
+    previews: Sequence[Preview],
+    applied: str = "",
+    warnings: Sequence[str] = (),
 ) -> None:
     """Print the result of a command with an ID, --dry-run and --json. applied: its last line."""
-    for each in warnings:
-        print(printable(f"warning: {each}"), file=sys.stderr)
+    for warning in warnings:
+        print(printable(f"warning: {warning}"), file=sys.stderr)
     if options.json:
         print_json(
             {
-                "id": options.correction,
+                "id": record_id,
                 "applied": not options.dry_run,
                 "effects": previews,
                 "warnings": warnings,

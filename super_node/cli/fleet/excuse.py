@@ -26,9 +26,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "Turn the downtime in a past window into maintenance. `fleet withdraw` takes that back until its "
         "payout. Points do not change. Each ID applies once, so you can safely repeat the command."
     )
-    parser.add_argument(
-        "correction", metavar="ID", help="a name for this correction, such as a ticket number"
-    )
+    parser.add_argument("excuse", metavar="ID", help="a name for this correction, such as a ticket number")
     parser.add_argument(
         "--from", dest="begin", required=True, metavar="TIME", help=f"{EXAMPLES}, or '2h ago'"
     )
@@ -46,7 +44,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Make the correction, and print what it has changed. Raises ClusterError and ConfigError."""
+    """Excuse the downtime, and print what it has changed. Raises ClusterError and ConfigError."""
     now = datetime.now(UTC)
     begin = moment("--from", options.begin, options.timezone, now)
     until = moment("--until", options.until, options.timezone, now)
@@ -55,7 +53,7 @@ def run(options: argparse.Namespace) -> int:
     with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
         excuse = excuse_downtime(
             cluster,
-            options.correction,
+            options.excuse,
             begin,
             until,
             options.reason,
@@ -63,10 +61,12 @@ def run(options: argparse.Namespace) -> int:
             group=options.group,
             progress=bar,
         )
-    seconds, incomplete = excuse.excused_ms / 1000, excuse.incomplete
-    window = f"from {utc_minute(excuse.from_ms)} until {utc_minute(excuse.until_ms)}"
+
+    seconds = excuse.excused_ms / 1000
+    incomplete = excuse.incomplete
+    window = f"from {utc_minute(excuse.begins_at)} until {utc_minute(excuse.until)}"
     if options.json:
-        result = {"id": options.correction, "from": excuse.from_ms, "until": excuse.until_ms}
+        result = {"id": options.excuse, "from": excuse.begins_at, "until": excuse.until}
         print_json({**result, "followers": excuse.followers, "incomplete": incomplete, "excused_s": seconds})
     elif excuse.followers:
         print(f"The downtime {window} now counts as maintenance:")
@@ -74,7 +74,7 @@ def run(options: argparse.Namespace) -> int:
     else:
         print(f"There is no downtime {window}, so no uptime has changed.")
     if excuse.repeated and not options.json:
-        print(f"The correction {options.correction} was already complete, so this run changed nothing.")
+        print(f"The correction {options.excuse} was already complete, so this run changed nothing.")
     if incomplete:
         return failed(
             "fleet excuse",
@@ -94,5 +94,5 @@ def _dry_run(options: argparse.Namespace, begin_ms: int, until_ms: int) -> int:
         previews = preview_excuse(
             cluster, services, begin_ms, None if options.until == "now" else until_ms, bar
         )
-    print_outcome(options, previews, warnings=warnings)
+    print_outcome(options, options.excuse, previews, warnings=warnings)
     return 0

@@ -8,7 +8,10 @@ from typing import Any
 
 from super_node.cli.options import add_json
 from super_node.cli.output import print_json, print_table, progress_bar
-from super_node.operations.fleet.roster import RETRY_S, Follower, Roster, read_roster
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.followers import FollowerState
+from super_node.ledger.measurement.uptime_replies import ServiceHealth
+from super_node.operations.fleet.roster import RETRY_S, Roster, read_roster
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import counted, utc_minute
@@ -51,7 +54,7 @@ def print_list(roster: Roster, options: argparse.Namespace) -> None:
     print(counted(len(followers), "follower"), *(f"{count:,} {name}" for name, count in healths), sep=", ")
 
 
-def _as_json(roster: Roster, follower: Follower) -> dict[str, Any]:
+def _as_json(roster: Roster, follower: ListedFollower) -> dict[str, Any]:
     owner = roster.owner_of(follower)
     return {
         "id": follower.id,
@@ -72,18 +75,29 @@ def _as_json(roster: Roster, follower: Follower) -> dict[str, Any]:
     }
 
 
-def _as_cells(roster: Roster, follower: Follower) -> tuple[str, ...]:
+def _state_cell(follower: ListedFollower) -> str:
+    if follower.retired:
+        return "retired"
+    if follower.removed:
+        return "removed"
+    return "" if follower.state == FollowerState.ACTIVE else follower.state
+
+
+def _as_cells(roster: Roster, follower: ListedFollower) -> tuple[str, ...]:
     owner = roster.owner_of(follower)
-    state = "retired" if follower.retired else "removed" if follower.removed else follower.state
+    since = ""
+    if follower.health_since and follower.health != ServiceHealth.UP:
+        since = utc_minute(follower.health_since)
+
     return (
         follower.name,
         "" if follower.id == follower.name else follower.id,
         owner.name if owner else "",
         follower.group,
         f"{follower.weight:,}",
-        "" if state == "active" else state,
+        _state_cell(follower),
         follower.health,
-        utc_minute(follower.health_since) if follower.health_since and follower.health != "up" else "",
+        since,
         "" if follower.uptime_percent is None else f"{follower.uptime_percent:.2f} %",
         follower.why or "",
     )

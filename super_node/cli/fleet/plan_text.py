@@ -9,9 +9,10 @@ from typing import Any, TextIO
 
 from super_node.cli.fleet.effects import print_previews
 from super_node.ledger.enrollment.edits import EditSubject
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.fleet.check_change import COUNT
 from super_node.operations.fleet.conflicts import Conflict
-from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FREE, RETIRE, Change, Plan
+from super_node.operations.fleet.plan import Change, ChangeAction, Plan
 from super_node.operations.fleet.sheet import Problem
 from super_node.runtime.formatting import printable, utc_minute
 
@@ -20,25 +21,28 @@ _ACCOUNTS, _TRANSFERS = "! Changed payment accounts", "! Transfers to another ow
 _RENAMED_OWNERS = "! Renamed owners (they keep their followers' history)"
 _RENAMED = "Renamed followers (they keep their id, history and balance)"
 _MISSING = "Missing from the file (they stay enrolled; --prune retires them)"
-_TITLES: dict[tuple[str, str], str] = {
-    (EditSubject.OWNER, ADD): "New owners",
-    (EditSubject.FOLLOWER, ADD): "New followers",
-    (EditSubject.OWNER, CHANGE): "Changed owners",
-    (EditSubject.FOLLOWER, CHANGE): "Changed followers",
-    (EditSubject.FOLLOWER, ENROLL): "Retired followers that are enrolled again",
-    (EditSubject.FOLLOWER, RETIRE): "Followers to retire",
-    (EditSubject.FOLLOWER, FREE): "Retired followers that lose their check, to make room for new checks",
+_TITLES: dict[tuple[EditSubject, ChangeAction], str] = {
+    (EditSubject.OWNER, ChangeAction.ADD): "New owners",
+    (EditSubject.FOLLOWER, ChangeAction.ADD): "New followers",
+    (EditSubject.OWNER, ChangeAction.CHANGE): "Changed owners",
+    (EditSubject.FOLLOWER, ChangeAction.CHANGE): "Changed followers",
+    (EditSubject.FOLLOWER, ChangeAction.ENROLL): "Retired followers that are enrolled again",
+    (EditSubject.FOLLOWER, ChangeAction.RETIRE): "Followers to retire",
+    (
+        EditSubject.FOLLOWER,
+        ChangeAction.REMOVE_CHECK,
+    ): "Retired followers that lose their check, to make room for new checks",
 }
-_OWN_SECTIONS: dict[tuple[str, str], str] = {
+_OWN_SECTIONS: dict[tuple[EditSubject, str], str] = {
     (EditSubject.FOLLOWER, "name"): _RENAMED,
     (
         EditSubject.FOLLOWER,
         COUNT,
     ): "! Number of checks (rows with the same name are one follower, which is paid once)",
-    (EditSubject.OWNER, "name"): _RENAMED_OWNERS,
+    (EditSubject.OWNER, OwnerField.NAME): _RENAMED_OWNERS,
     (EditSubject.FOLLOWER, "owner"): _TRANSFERS,
-    (EditSubject.OWNER, "email"): "! Changed e-mail addresses",
-    (EditSubject.OWNER, "account"): _ACCOUNTS,
+    (EditSubject.OWNER, OwnerField.EMAIL): "! Changed e-mail addresses",
+    (EditSubject.OWNER, OwnerField.ACCOUNT): _ACCOUNTS,
 }
 _ORDER = (*_TITLES.values(), _MISSING, *_OWN_SECTIONS.values())  # what moves money is nearest to the prompt
 
@@ -62,18 +66,20 @@ def print_plan(plan: Plan, *, prune: bool) -> None:
 
 def _lines(change: Change) -> Iterator[tuple[str, str]]:
     """Yield the lines that describe a change, each with the title of its section."""
-    label, details = _label(change.name, change.id), []
+    label = _label(change.name, change.id)
+    details = []
     for column, (old, new) in change.fields.items():
         step = f"{old or '(none)'} -> {new or '(none)'}"
-        if change.action == ADD and column != COUNT:
-            details += [f"{column} {new}"] * (column != "name")
+        if change.action == ChangeAction.ADD and column != COUNT:
+            if column != "name":
+                details.append(f"{column} {new}")
         elif title := _OWN_SECTIONS.get((change.kind, column)):
             yield title, f"{step} [{change.id}]" if column == "name" else f"{label}: {step}"
         else:
             details.append(f"{column} changed (not shown)" if old == new else f"{column} {step}")
-    if (change.kind, change.action) == (EditSubject.FOLLOWER, ADD) and change.check is None:
+    if (change.kind, change.action) == (EditSubject.FOLLOWER, ChangeAction.ADD) and change.check is None:
         details.append("self-reporting")
-    if details or change.action != CHANGE:
+    if details or change.action != ChangeAction.CHANGE:
         yield _TITLES[change.kind, change.action], f"{label}: {', '.join(details)}" if details else label
 
 
@@ -116,9 +122,13 @@ def as_json(plan: Plan, variables: Iterable[str], *, applied: bool) -> dict[str,
     """Return what --json prints."""
     changes = [
         {
-            **{name: getattr(change, name) for name in ("kind", "action", "id", "name", "row")},
+            "kind": change.kind,
+            "action": change.action,
+            "id": change.id,
+            "name": change.name,
+            "row": change.row,
             "fields": {
-                column: {"old": None if change.action == ADD else old, "new": new}
+                column: {"old": None if change.action == ChangeAction.ADD else old, "new": new}
                 for column, (old, new) in change.fields.items()
             },
         }

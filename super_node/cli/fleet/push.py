@@ -8,9 +8,12 @@ import sys
 
 from super_node.cli.options import Between, add_json
 from super_node.cli.output import print_json
-from super_node.ledger.measurement.pushes import LONGEST_S, ON_TIME, OVERDUE
+from super_node.ledger.measurement.pushes import LONGEST_S
+from super_node.ledger.measurement.uptime_replies import PushState, PushStatus
+from super_node.ledger_client import LedgerClient
 from super_node.operations import pushes
 from super_node.operations.fleet.roster import RETRY_S, read_roster
+from super_node.operations.fleet.trial import TrialVerdict
 from super_node.operations.settings import in_force
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
@@ -40,11 +43,12 @@ def run(options: argparse.Namespace) -> int:
     """Only a new cron line goes to stdout, so it can be piped. Raises ConfigError and ClusterError."""
     if options.revoke and (options.every or options.grace):
         raise ConfigError("", "--revoke takes neither --every nor --grace", "fleet push")
-    settings, issued = client_settings(options.config), None
+    settings = client_settings(options.config)
+    issued = None
     with connect(settings, RETRY_S) as cluster:
         follower = read_roster(cluster).follower(options.service).id
         if options.revoke:
-            pushes.revoke(cluster, follower)
+            LedgerClient(cluster).follower.push_off(follower)
         elif options.replace or not pushes.read_service(cluster, follower).has_token:
             settings = in_force(cluster, settings, keys_in(os.environ))
             issued = pushes.issue(cluster, settings, follower, options.every, options.grace)
@@ -61,7 +65,7 @@ def run(options: argparse.Namespace) -> int:
         if issued:
             print(issued.cron or issued.command, flush=True)
         advice = issued.advice() if issued else "The token is unchanged. --replace prints a new cron line."
-        print(advice, service.push.describe(), sep="\n", file=sys.stderr)
+        print(advice, pushes.describe_status(service.push), sep="\n", file=sys.stderr)
     if service.excuse:
         print(pushes.EXCUSE_SETUP, service.excuse, sep="\n  ", file=sys.stderr)
     if service.push and service.has_check:
@@ -69,11 +73,13 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def print_trial(follower: str, status: pushes.Status, *, as_json: bool) -> int:
+def print_trial(follower: str, status: PushStatus, *, as_json: bool) -> int:
     """Print the result of `fleet test` for a service that pushes, and return the exit code."""
-    result = {ON_TIME: "passed", OVERDUE: "failed"}.get(status.state, "undecided")
+    verdicts = {PushState.ON_TIME: TrialVerdict.PASSED, PushState.OVERDUE: TrialVerdict.FAILED}
+    result = verdicts.get(status.state, TrialVerdict.UNDECIDED)
     if as_json:
         print_json({"follower": follower, "result": result, "nodes": [], "warnings": [], "push": status})
     else:
-        print(f"{result.capitalize()}: this service pushes, so no node probes it.\n{status.describe()}")
-    return 0 if result == "passed" else 1
+        print(f"{result.capitalize()}: this service pushes, so no node probes it.")
+        print(pushes.describe_status(status))
+    return 0 if result == TrialVerdict.PASSED else 1

@@ -6,6 +6,7 @@ import argparse
 import os
 import sys
 from collections.abc import Sequence
+from typing import assert_never
 
 from super_node.cli.fleet.push import print_trial
 from super_node.cli.options import add_json
@@ -16,18 +17,12 @@ from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.operations.fleet.roster import RETRY_S
-from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, decide, tested_follower
+from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, TrialVerdict, decide, tested_follower
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.remote.trials import probe_everywhere
 from super_node.runtime.formatting import printable
 from super_node.runtime.rules import Rules
-
-_VERDICTS = {
-    "passed": "Passed: a majority of the nodes found the service up.",
-    "failed": "Failed: a majority of the nodes found the service down.",
-    "undecided": "Undecided: too few nodes could probe the service, or the nodes disagree.",
-}
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -47,10 +42,12 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Probe from all nodes and print the results. Raises ConfigError and ClusterError."""
-    settings, words, follower = client_settings(options.config), [options.service, *options.check], None
+    settings = client_settings(options.config)
+    arguments = [options.service, *options.check]
+    follower = None
     if "://" in options.service or options.check:
-        meant = words_as_meant([os.fsencode(each) for each in words])
-        words = [os.fsdecode(each) for each in meant]
+        meant = words_as_meant([os.fsencode(each) for each in arguments])
+        arguments = [os.fsdecode(each) for each in meant]
         try:
             warnings = list(check_warnings(parse_check(meant[0], meant[1:])))
         except RefusedError as refused:
@@ -64,10 +61,10 @@ def run(options: argparse.Namespace) -> int:
             return print_trial(follower, push, as_json=options.json)
     with progress_bar() as (stage, _advance):
         stage("probing", None)
-        seen = probe_everywhere(settings, [follower] if follower else words, fresh_state=bool(follower))
+        seen = probe_everywhere(settings, [follower] if follower else arguments, fresh_state=bool(follower))
     if all(each.code == ERROR and "NOPERM" in each.saw for each in seen):
         return failed("fleet test", "this user lacks the permission: log in as an admin")
-    if not follower and any(each.code == ERROR for each in seen) and not _fits_version_9(words):
+    if not follower and any(each.code == ERROR for each in seen) and not _fits_version_9(arguments):
         print("note: this URL or option requires release 0.10.0: upgrade any older node", file=sys.stderr)
     result = decide(seen)
     if options.json:
@@ -76,18 +73,32 @@ def run(options: argparse.Namespace) -> int:
         _print(seen, result)
         for warning in warnings:
             print(printable(f"warning: {warning}"), file=sys.stderr)
-    return 0 if result == "passed" else 1
+    return 0 if result == TrialVerdict.PASSED else 1
 
 
-def _fits_version_9(words: Sequence[str]) -> bool:
+def _fits_version_9(arguments: Sequence[str]) -> bool:
     try:
-        parse_check(os.fsencode(words[0]), [os.fsencode(each) for each in words[1:]], Rules.CHECK_OPTIONS)
+        parse_check(
+            os.fsencode(arguments[0]), [os.fsencode(each) for each in arguments[1:]], Rules.CHECK_OPTIONS
+        )
     except RefusedError:
         return False
     return True
 
 
-def _print(seen: Sequence[Seen], result: str) -> None:
+def _caption(verdict: TrialVerdict) -> str:
+    match verdict:
+        case TrialVerdict.PASSED:
+            return "Passed: a majority of the nodes found the service up."
+        case TrialVerdict.FAILED:
+            return "Failed: a majority of the nodes found the service down."
+        case TrialVerdict.UNDECIDED:
+            return "Undecided: too few nodes could probe the service, or the nodes disagree."
+        case _:
+            assert_never(verdict)
+
+
+def _print(seen: Sequence[Seen], result: TrialVerdict) -> None:
     rows = []
     for each in seen:
         without_probe = each.code if each.code in (UNREACHABLE, ERROR) else "not probed"
@@ -96,4 +107,4 @@ def _print(seen: Sequence[Seen], result: str) -> None:
         # Without a probe, the note is the same reason in more detail.
         saw = "; ".join(filter(None, (None if each.note and each.passed is None else each.saw, each.note)))
         rows.append((node, outcome, "" if each.ms is None else f"{each.ms:,} ms", saw))
-    print_table(("node", "result", "time", "details"), rows, right=("time",), caption=_VERDICTS[result])
+    print_table(("node", "result", "time", "details"), rows, right=("time",), caption=_caption(result))

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import argparse
 from datetime import UTC, datetime
-from typing import Any
 from zoneinfo import ZoneInfo
 
 from super_node.cli.fleet.moments import EXAMPLES, add_timezone, moment
 from super_node.cli.options import add_json
 from super_node.cli.output import print_json, print_table
-from super_node.operations.fleet.maintenance import announce_window, cancel_window, list_windows
+from super_node.ledger.measurement.uptime_replies import ListedWindow
+from super_node.ledger_client import LedgerClient
+from super_node.operations.fleet.maintenance import announce_window
 from super_node.operations.fleet.roster import RETRY_S
 from super_node.remote.cluster import ClusterClient, connect
 from super_node.remote.link import client_settings
@@ -45,16 +46,16 @@ def run(options: argparse.Namespace) -> int:
     _check(options)
     with connect(client_settings(options.config), RETRY_S) as cluster:
         if options.cancel:
-            cancel_window(cluster, options.window)
+            LedgerClient(cluster).fleet.cancel(options.window)
         elif options.window is not None:
             _announce(cluster, options)
-        windows = list_windows(cluster)
+        windows = LedgerClient(cluster).fleet.windows()
     if options.json:
         print_json({"windows": windows})
     else:
         if options.window is not None:
             print(f"The window {options.window} is {'canceled' if options.cancel else 'announced'}.")
-        print_table(_HEAD, [_cells(each) for each in windows])
+        print_table(_HEAD, [_cells(window) for window in windows])
         print(counted(len(windows), "window"))
     return 0
 
@@ -86,16 +87,17 @@ def _announce(cluster: ClusterClient, options: argparse.Namespace) -> None:
     )
 
 
-def _cells(window: dict[str, Any]) -> tuple[str, ...]:
+def _cells(window: ListedWindow) -> tuple[str, ...]:
     repeats = ""
-    if zone := window["weekly"]:
-        repeats = f"{datetime.fromtimestamp(window['from'] / 1000, ZoneInfo(zone)):%A %H:%M} {zone}"
-    length = duration(str(window["seconds"]))
+    if window.weekly:
+        first = datetime.fromtimestamp(window.begins_at / 1000, ZoneInfo(window.weekly))
+        repeats = f"{first:%A %H:%M} {window.weekly}"
+
     return (
-        window["id"],
-        window.get("follower") or window["group"] or "all",
-        utc_minute(window["next"]),
-        length,
+        window.id,
+        window.follower or window.group or "all",
+        utc_minute(window.next or window.begins_at),
+        duration(str(window.seconds)),
         repeats,
-        window["reason"],
+        window.reason,
     )

@@ -22,7 +22,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "Withdraw an excuse or a correction, for the periods that no payout has paid with it. Without ID, "
         "list those that can be withdrawn."
     )
-    parser.add_argument("correction", nargs="?", metavar="ID", help="the id of the excuse or correction")
+    parser.add_argument("record", nargs="?", metavar="ID", help="the id of the excuse or correction")
     parser.add_argument("--reason", metavar="TEXT", help="the reason, which owners can see")
     add_dry_run(parser)
     add_json(parser)
@@ -30,20 +30,20 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Withdraw or list. Raises ClusterError and ConfigError."""
-    if options.correction and not (options.reason or options.dry_run):
+    if options.record and not (options.reason or options.dry_run):
         raise ConfigError("", "add --reason", "fleet withdraw")
     with connect(client_settings(options.config), RETRY_S) as cluster:
-        if options.correction is None:
+        if options.record is None:
             in_force = [each for each in corrections.list_corrections(cluster) if not each.first.withdrawal]
             _print_list(in_force, as_json=options.json)
             return 0
         with step_bar() as bar:
-            listed = corrections.find_correction(cluster, options.correction)
+            listed = corrections.find_correction(cluster, options.record)
             previews = corrections.preview_withdrawal(cluster, listed, bar)
             warnings = corrections.withdrawal_warnings(cluster, listed, previews)
             if not options.dry_run:
                 corrections.withdraw(cluster, listed, options.reason, bar)
-    print_outcome(options, previews, f"{options.correction} is withdrawn.", warnings)
+    print_outcome(options, options.record, previews, f"{options.record} is withdrawn.", warnings)
     return 0
 
 

@@ -9,20 +9,22 @@ that is read, an invalid cell is an error.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from msgspec.structs import replace
 
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.measurement.check_parser import SCHEMES_9
+from super_node.ledger.measurement.check_replies import EndpointReply
 from super_node.ledger.measurement.check_types import TYPES, target_of
 from super_node.operations.fleet.cells import (
-    ADDRESS_COLUMNS,
     AMBIGUOUS_COLUMNS,
     EXPLICIT_NAMES,
-    PAYEE_COLUMNS,
     RENAME_COLUMN,
 )
-from super_node.operations.fleet.roster import Follower, Roster
+from super_node.operations.fleet.owner_columns import ADDRESS_COLUMNS, PAYEE_COLUMNS
+from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import Entry, Problem
 
 _UNMISTAKABLE = ("age", "pin")  # other data does not resemble a JSONPath or a digest
@@ -31,8 +33,15 @@ _EFFECTS = {  # of the options that other data can be valid for
     "insecure": "the certificate is not verified",
     "age": "the response must have a timestamp at this JSONPath",
 }
+_STORED_OPTIONS: dict[str, Callable[[EndpointReply], object]] = {
+    "peers": lambda check: check.peers,
+    "age": lambda check: check.age,
+    "connect": lambda check: check.connect,
+    "pin": lambda check: check.pin,
+    "insecure": lambda check: check.insecure,
+}
 
-Services = Sequence[tuple[Entry, Follower]]
+Services = Sequence[tuple[Entry, ListedFollower]]
 
 
 def ignored_options(
@@ -78,12 +87,15 @@ def ignored_payee_columns(
     services: Services, roster: Roster, explicit: Collection[str], warnings: list[Problem]
 ) -> set[str]:
     """Return those of the PAYEE_COLUMNS to ignore, and append a warning for each."""
+    old_services = [(entry, roster.owner_of(current)) for entry, current in services if current.from_0_9]
+
     ignored = set()
-    old = [(entry, roster.owner_of(current)) for entry, current in services if current.from_0_9]
-    for column in (each for each in PAYEE_COLUMNS if each not in explicit):
-        field = "town" if column in ADDRESS_COLUMNS else "holder"  # every address has a town
-        for entry, owner in old:
-            if owner and entry.fields.get(column) and not getattr(owner, field):
+    for column, field in PAYEE_COLUMNS.items():
+        if column in explicit:
+            continue
+        indicator = OwnerField.TOWN if column in ADDRESS_COLUMNS else field  # every address has a town
+        for entry, owner in old_services:
+            if owner and entry.fields.get(column) and not indicator.of(owner):
                 why = f"an earlier release ignored it, and it would change the transfers to {owner.name!r}"
                 ignored.add(column)
                 warnings.append(_ignoring(entry, column, why))
@@ -96,8 +108,9 @@ def _ignoring(row: Entry, column: str, why: str) -> Problem:
     return Problem(row.row, column, f"the whole column is ignored, because {why}. {fix}")
 
 
-def _has(column: str, follower: Follower) -> bool:
-    return any(each.get(column) for each in follower.checks)
+def _has(column: str, follower: ListedFollower) -> bool:
+    """Return whether a follower uses the option in one of the AMBIGUOUS_COLUMNS."""
+    return any(map(_STORED_OPTIONS[column], follower.checks))
 
 
 def without(entry: Entry, columns: set[str]) -> Entry:
@@ -115,7 +128,7 @@ def _is_recent(entry: Entry) -> bool:
     return bool(entry.also or (entry.url and target_of(entry.url).scheme not in SCHEMES_9))
 
 
-def _misfit(column: str, row: Entry, current: Follower) -> str:
+def _misfit(column: str, row: Entry, current: ListedFollower) -> str:
     """Return why a filled cell is probably not the option, or ""."""
     resembles, error, _ = row.doubts[column]
     if not resembles:
@@ -126,6 +139,6 @@ def _misfit(column: str, row: Entry, current: Follower) -> str:
         return "it requires a URL"
     if column.upper() not in TYPES[scheme := target_of(url).scheme].options:
         return f"{scheme}:// does not support it"
-    if column == "peers" and not row.options.get("fresh", any(each["fresh"] for each in current.checks)):
+    if column == "peers" and not row.options.get("fresh", any(check.fresh for check in current.checks)):
         return "it requires a value in the column fresh"
     return ""

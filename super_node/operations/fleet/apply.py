@@ -6,23 +6,24 @@ apart. The cluster keeps no record of a run: repeating an interrupted run finish
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.enrollment.terms import MAX_POINTS
+from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.fleet.conflicts import Overwrite, keep_all
 from super_node.operations.fleet.lease import Lease, RejectedError
 from super_node.operations.fleet.pay_changes import add_previews, backdate
-from super_node.operations.fleet.plan import Plan, make_plan
+from super_node.operations.fleet.plan import Change, Plan, make_plan
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import Problem, Sheet
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.operations.plans import find_plan
-from super_node.runtime.asking import BatchAsker, ClusterError, fields
+from super_node.runtime.asking import BatchAsker, ClusterError
 from super_node.runtime.formatting import counted
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.settings import PayoutSettings, Settings
@@ -91,17 +92,27 @@ def apply_sheet(
         on_plan(plan)
         if plan.errors:
             return plan
-        steps = [(each, it) for each in plan.changes for it in (each.correction, each.command) if it]
-        commands = [command for _, command in steps]
-        try:
-            lease.apply(commands, begin_step(progress, "applying", len(commands)))
-        except RejectedError as error:
-            change, _ = steps[error.position]
-            message = f"the cluster rejected {change.name!r}: {error}"
-            raise PartlyAppliedError(message, Problem(change.row, None, message)) from error
-        except ClusterError as error:
-            raise PartlyAppliedError(str(error)) from error
+        _send_changes(lease, plan, progress)
     return plan
+
+
+def _send_changes(lease: Lease, plan: Plan, progress: Progress) -> None:
+    """Send the plan's commands. Raises PartlyAppliedError."""
+    steps: list[tuple[Change, Sequence[str]]] = []
+    for change in plan.changes:
+        if change.correction:
+            steps.append((change, change.correction))
+        steps.append((change, change.command))
+
+    commands = [command for _, command in steps]
+    try:
+        lease.apply(commands, begin_step(progress, "applying", len(commands)))
+    except RejectedError as error:
+        change, _ = steps[error.position]
+        message = f"the cluster rejected {change.name!r}: {error}"
+        raise PartlyAppliedError(message, Problem(change.row, None, message)) from error
+    except ClusterError as error:
+        raise PartlyAppliedError(str(error)) from error
 
 
 def _compare(
@@ -114,7 +125,8 @@ def _compare(
     progress: Progress,
 ) -> tuple[Plan, Roster]:
     advance = begin_step(progress, "reading the cluster's fleet")
-    uncapped, roster = _highest_uncapped_weight(cluster, settings), read_roster(cluster, advance)
+    uncapped = _highest_uncapped_weight(cluster, settings)
+    roster = read_roster(cluster, advance)
     max_weight = roster.max_weight or min(MAX_WEIGHT_9, uncapped)
     advance = begin_step(progress, "comparing", len(sheet.entries))
     plan = make_plan(
@@ -148,10 +160,11 @@ def _price(
 def _highest_uncapped_weight(cluster: BatchAsker, settings: Settings) -> int:
     """Return the highest weight whose points are not capped under the reward policy in force, which any
     member's FOLLOWER INFO has."""
-    commands = [("FOLLOWER", "INFO", member_name(each.id)) for each in settings.cluster.nodes]
-    for info in cluster.ask_all(commands):
-        if policy := fields(fields(info).get("policy")):
-            return MAX_POINTS // max(1, int(policy["reward"]), int(policy["penalty"]))
+    commands = [info_command(member_name(node.id)) for node in settings.cluster.nodes]
+    for reply in cluster.ask_all(commands):
+        if not isinstance(reply, ClusterError):
+            policy = decode_info(reply).policy
+            return MAX_POINTS // max(1, policy.reward, policy.penalty)
     return MAX_POINTS
 
 

@@ -17,10 +17,10 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 from super_node.ledger.measurement.check_options import OPTIONS, uses_of
 from super_node.ledger.measurement.check_spelling import OTHER_OPERATORS
 from super_node.ledger.measurement.check_types import Endpoint
+from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, PAYEE_COLUMNS, owner_column
 
 _OPTION_SYNONYMS = {
     "status": ("status code", "http status", "expected status"),
@@ -33,26 +33,13 @@ OPTION_COLUMNS = {name.lower(): option for name, option in OPTIONS.items()}
 COLUMNS: dict[str, tuple[str, ...]] = {
     "name": ("follower", "service", "gateway", "node", "follower name", "service name", "gateway name"),
     "url": ("endpoint", "link", "check", "check url", "health check"),
-    "owner": ("owner name", "operator"),
-    "email": ("e-mail", "mail", "email address", "e-mail address", "owner email", "owner e-mail"),
-    "account": ("iban", "wallet", "paypal", "wallet address", "bank account", "payment account"),
-    # Each name says whose it is: a column "country" or "address" may describe the service.
-    "account holder": ("account holder name", "bank account holder", "iban holder", "payee name"),
-    "owner street": ("payee street",),
-    "owner building": ("owner building number", "owner house number", "payee building", "payee house number"),
-    "owner postcode": ("owner postal code", "owner zip", "owner zip code", "payee postcode", "payee zip"),
-    "owner town": ("owner city", "payee town", "payee city"),
-    "owner country": ("owner country code", "payee country"),
+    **{column: owner_column(field).synonyms for column, field in OWNER_COLUMNS.items()},
     "weight": ("size",),
     "id": ("follower id",),
     "owner id": (),
     "group": (),
     **{column: _OPTION_SYNONYMS.get(column, ()) for column in OPTION_COLUMNS},
 }
-# The owner's field in each column. Releases up to 0.9.0 ignored these columns, so a file that has them must
-# still apply: an invalid cell causes only a warning.
-ADDRESS_COLUMNS = {f"owner {part}": part for part in ADDRESS_LENGTHS}
-PAYEE_COLUMNS = {"account holder": "holder", **ADDRESS_COLUMNS}
 SPLIT_COLUMNS = ("account",)  # a file may have a column for each kind, such as iban and paypal
 SECRET_COLUMNS = ("url", "header", "body", "send")
 ADD_SCHEME = (

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.commands import RefusedError
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.roster import own_digest
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS, SCHEMES_9, parse_change, parse_check
 from super_node.ledger.measurement.check_spelling import condition_warning, conditions_as_meant, url_warning
@@ -23,8 +24,7 @@ from super_node.operations.fleet.cells import (
     join_option,
     options_of,
 )
-from super_node.operations.fleet.pairing import Pair, Stored, differing, pair, stored_checks
-from super_node.operations.fleet.roster import Follower
+from super_node.operations.fleet.pairing import Pair, Stored, current_check, differing, pair, stored_checks
 from super_node.operations.fleet.sheet import Entry, Problem, as_bytes, follower_noun, reason
 from super_node.runtime.wording import worded
 
@@ -44,63 +44,90 @@ class CheckError(Exception):
 
 
 class CheckChange(NamedTuple):
-    """`words` end a FOLLOWER SET, and are empty if nothing changes. `check` lacks kept secrets."""
+    """How a follower's checks change."""
 
-    check: Check | None
-    words: list[str]
+    check: Check | None  # without the secrets that are kept
+    arguments: list[str]  # of the option CHECK of FOLLOWER SET; empty if nothing changes
     fields: Fields
+    keeps_secrets: bool = False  # of the first endpoint
 
 
 class _Wanted(NamedTuple):
-    """A row's check. `endpoint` and `words` lack kept secrets, which are those of `source`."""
+    """A row's check. `endpoint` and `arguments` lack kept secrets, which are those of `source`."""
 
     row: Entry
     stored: Stored | None
     endpoint: Check
-    words: list[str]
+    arguments: list[str]
     source: Stored | None
     options: Options
     digest: str | None
 
 
-def check_change(entry: Entry, current: Follower, *, is_upgraded: bool = True) -> CheckChange:
+def check_change(entry: Entry, current: ListedFollower, *, is_upgraded: bool = True) -> CheckChange:
     """Return how a follower's rows change its checks. is_upgraded: see Roster. Raises CheckError."""
     if is_upgraded and (plain := _plain_change(entry, current)):
         return plain
-    rows, stored = _rows_as_meant(entry, current), stored_checks(current)
-    if len(stored) >= max(2, len(rows)) and all("url" not in each.fields for each in rows):
+
+    rows = _rows_as_meant(entry, current)
+    stored = stored_checks(current)
+    if len(stored) >= max(2, len(rows)) and all("url" not in row.fields for row in rows):
         _refuse_changes_without_url(rows, stored)
-        return CheckChange(Check.from_shown(current.check or {}), [], {})
+        return CheckChange(current_check(current), [], {})
     if entry.also:
         _require_urls(rows)
     elif not entry.fields.get("url", current.url):
-        if column := next(filter(entry.options.get, entry.options), None):
-            raise CheckError(entry, column, f"requires a URL: add one, or {_clear()}")
-        if not stored:
-            return CheckChange(None, [], {})
-        removal: Fields = {"url": (_hide_query(current.url), None)}
-        return CheckChange(None, ["CHECK", "OFF"], removal | _count(len(stored), 0))
-    wanted = [_wanted(each, at, stored, current) for at, each in enumerate(pair(rows, stored))]
-    words = list(wanted[0].words)
-    for each in wanted[1:]:
-        words += ["AND", *["KEEPSECRETS"] * bool(each.source), *each.words]
-    check = _together(wanted, words) if entry.also else wanted[0].endpoint
+        return _removal(entry, current)
+
+    wanted = [
+        _wanted(paired, position, stored, current) for position, paired in enumerate(pair(rows, stored))
+    ]
+    arguments = _joined_arguments(wanted)
+    check = _together(wanted, arguments) if entry.also else wanted[0].endpoint
+
     fields = _all_changes(wanted, stored)
-    if current.check and current.check["secrets_lost"] and not any(each.source for each in wanted):
+    if current.check and current.check.secrets_lost and not any(new.source for new in wanted):
         fields = fields or {"secrets": (HIDDEN, HIDDEN)}
     if not fields:
         return CheckChange(check, [], {})
+
     if not is_upgraded:
         _refuse_newer_features(wanted)
-    return CheckChange(check, ["KEEPSECRETS"] * bool(wanted[0].source) + ["CHECK", *words], fields)
+    return CheckChange(check, arguments, fields, keeps_secrets=wanted[0].source is not None)
 
 
-def _rows_as_meant(entry: Entry, current: Follower) -> Sequence[Entry]:
+def _removal(entry: Entry, current: ListedFollower) -> CheckChange:
+    """Return the change for a row without a URL. Raises CheckError."""
+    for column, uses in entry.options.items():
+        if uses:
+            raise CheckError(entry, column, f"requires a URL: add one, or {_clear()}")
+    if current.check is None:
+        return CheckChange(None, [], {})
+
+    fields: Fields = {"url": (_hide_query(current.url), None)}
+    return CheckChange(None, ["OFF"], fields | _count(len(current.checks), 0))
+
+
+def _joined_arguments(wanted: Sequence[_Wanted]) -> list[str]:
+    """Return the arguments of CHECK for all of a follower's rows."""
+    arguments = list(wanted[0].arguments)
+    for further in wanted[1:]:
+        arguments.append("AND")
+        if further.source:
+            arguments.append("KEEPSECRETS")
+        arguments += further.arguments
+    return arguments
+
+
+def _rows_as_meant(entry: Entry, current: ListedFollower) -> Sequence[Entry]:
     """Rewrite the conditions that are new, so that an export applies without a change."""
     if not any(row.options.get("json") for row in entry.rows):
         return entry.rows
-    endpoints = Check.from_shown(current.check).endpoints if current.check else ()
-    stored = {condition for each in endpoints for condition in each.comparisons}
+
+    check = current_check(current)
+    endpoints = check.endpoints if check else ()
+    stored = {condition for endpoint in endpoints for condition in endpoint.comparisons}
+
     rows = []
     for row in entry.rows:
         typed = row.options.get("json")
@@ -109,7 +136,7 @@ def _rows_as_meant(entry: Entry, current: Follower) -> Sequence[Entry]:
     return rows
 
 
-def spelling_warnings(entry: Entry, current: Follower) -> Iterator[Problem]:
+def spelling_warnings(entry: Entry, current: ListedFollower) -> Iterator[Problem]:
     """Yield the warnings about the URLs and conditions in a follower's rows."""
     for row in _rows_as_meant(entry, current):
         if warning := url_warning(row.url):
@@ -118,15 +145,19 @@ def spelling_warnings(entry: Entry, current: Follower) -> Iterator[Problem]:
             yield Problem(row.row, "json", warning)
 
 
-def _plain_change(entry: Entry, current: Follower) -> CheckChange | None:
+def _plain_change(entry: Entry, current: ListedFollower) -> CheckChange | None:
     """Return the change for a bare URL that is new or unchanged. Most rows of a large file end here."""
     check = entry.bare_check
     if not check or check.has_secrets or entry.keeps_credentials or entry.also or any(entry.options.values()):
         return None
     if current.check is None:
         fields: Fields = {"url": (None, _hide_query(entry.secret_url or check.url))}
-        return CheckChange(check, ["CHECK", entry.fields["url"]], fields)
-    return CheckChange(check, [], {}) if list(filter(None, current.check.values())) == [check.url] else None
+        return CheckChange(check, [entry.fields["url"]], fields)
+
+    values_in_use = list(filter(None, msgspec.structs.astuple(current.check)))
+    if values_in_use == [check.url]:
+        return CheckChange(check, [], {})
+    return None
 
 
 def _refuse_changes_without_url(rows: Sequence[Entry], stored: Sequence[Stored]) -> None:
@@ -150,7 +181,7 @@ def _require_urls(rows: Sequence[Entry]) -> None:
         raise CheckError(rows[MAX_ENDPOINTS], "name", f"{message}: rename or delete some")
 
 
-def _wanted(paired: Pair, position: int, stored: Sequence[Stored], current: Follower) -> _Wanted:
+def _wanted(paired: Pair, position: int, stored: Sequence[Stored], current: ListedFollower) -> _Wanted:
     row, old, is_guess = paired
     if is_guess:
         raise CheckError(
@@ -169,16 +200,19 @@ def _wanted(paired: Pair, position: int, stored: Sequence[Stored], current: Foll
     source = _source(paired, check, options.get("header", []), stored)
     if source is None:
         shown = options_of(check) if options else {}
-        return _Wanted(row, old, check, [url, *_words(options)], None, shown, own_digest(check, current.id))
+        return _Wanted(
+            row, old, check, [url, *_option_arguments(options)], None, shown, own_digest(check, current.id)
+        )
     if options.pop("header", None):
         check = _parse(row, url, options)
-    if stored[1:]:  # the ledger makes its own choice
-        before = Check.from_shown(current.check or {})
+    if len(stored) > 1 and (before := current_check(current)):  # the ledger makes its own choice
         chosen = before.source_of_secrets(check, position)
-        if any(it is chosen and stored[at].digest != source.digest for at, it in enumerate(before.endpoints)):
-            raise _unclear_secrets(row)
+        for endpoint, stored_check in zip(before.endpoints, stored, strict=True):
+            if endpoint is chosen and stored_check.digest != source.digest:
+                raise _unclear_secrets(row)
+
     shown = options_of(check) | {name: uses for name, uses in source.options.items() if name == "header"}
-    return _Wanted(row, old, check, [url, *_words(options)], source, shown, source.digest)
+    return _Wanted(row, old, check, [url, *_option_arguments(options)], source, shown, source.digest)
 
 
 def _with_short_headers(options: Options) -> Options:
@@ -187,7 +221,7 @@ def _with_short_headers(options: Options) -> Options:
     return options | {"header": [(name, "x" if value == UNCHANGED else value) for name, value in headers]}
 
 
-def _together(wanted: Sequence[_Wanted], words: list[str]) -> Check:
+def _together(wanted: Sequence[_Wanted], arguments: list[str]) -> Check:
     """Return the check of several rows. Duplicates that the cluster has may stay, so an export applies."""
     for one, other in combinations(sorted(wanted, key=lambda each: each.row.row), 2):
         is_same = (one.endpoint.target, one.options, one.digest) == (
@@ -201,7 +235,7 @@ def _together(wanted: Sequence[_Wanted], words: list[str]) -> Check:
             message = f"is also the name in row {one.row.row}, with the same check: rename or delete one row"
             raise CheckError(other.row, "name", message)
     try:
-        return parse_change([as_bytes(word) for word in words])[0]
+        return parse_change([as_bytes(argument) for argument in arguments])[0]
     except RefusedError as error:
         raise CheckError(wanted[-1].row, "url", reason(error)) from None
 
@@ -227,18 +261,19 @@ def _clear() -> str:
     return worded("clear this cell", page="remove this value")
 
 
-def _words(options: Options) -> list[str]:
-    return [
-        word
-        for column, uses in options.items()
-        for at, values in enumerate(uses)
-        for word in (*["AND"] * (at > 0 and column == "text"), column.upper(), *values)
-    ]
+def _option_arguments(options: Options) -> list[str]:
+    arguments = []
+    for column, uses in options.items():
+        for position, values in enumerate(uses):
+            if position > 0 and column == "text":
+                arguments.append("AND")
+            arguments += [column.upper(), *values]
+    return arguments
 
 
 def _parse(row: Entry, url: str, options: Options) -> Check:
     try:
-        return parse_check(as_bytes(url), [as_bytes(word) for word in _words(options)])
+        return parse_check(as_bytes(url), [as_bytes(argument) for argument in _option_arguments(options)])
     except RefusedError as error:
         named = (word.lower() for word in reason(error).split() if word.isupper())
         raise CheckError(row, next(filter(options.get, named), "url"), reason(error)) from None

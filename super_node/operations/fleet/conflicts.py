@@ -11,14 +11,15 @@ from typing import NamedTuple
 
 from super_node.ledger.enrollment.edit_record import Edit
 from super_node.ledger.enrollment.edits import EditSubject
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.operations.fleet.check_change import Fields
-from super_node.operations.fleet.roster import Follower, Owner
 
 
 class Conflict(NamedTuple):
     """fields: the cluster's value and the file's value, by column, without secrets."""
 
-    kind: str
+    kind: EditSubject
     id: str
     name: str
     row: int | None
@@ -41,22 +42,26 @@ def keep_all(_conflict: Conflict) -> bool:
 
 
 class Conflicts:
-    """Decides the conflicts of one plan, and appends them to `found`."""
+    """Decides the conflicts of one plan, and appends them to `conflicts`."""
 
-    def __init__(self, found: list[Conflict], overwrite: Overwrite) -> None:
-        self._found, self._overwrite = found, overwrite
+    def __init__(self, conflicts: list[Conflict], overwrite: Overwrite) -> None:
+        self._conflicts = conflicts
+        self._overwrite = overwrite
 
-    def keeps(self, current: Follower | Owner, field: str, row: int | None, fields: Fields) -> bool:
+    def keeps(
+        self, current: ListedFollower | ListedOwner, field: str, row: int | None, fields: Fields
+    ) -> bool:
         """Return whether the plan must leave out these changes to a field."""
-        edit = next((each for each in current.edits if each.field == field), None)
+        edit = next((edit for edit in current.edits if edit.field == field), None)
         if edit is None or not fields:
             return False
-        kind = EditSubject.OWNER if isinstance(current, Owner) else EditSubject.FOLLOWER
+        kind = EditSubject.OWNER if isinstance(current, ListedOwner) else EditSubject.FOLLOWER
         conflict = Conflict(kind, current.id, current.name, row, edit, fields)
-        self._found.append(conflict._replace(is_kept=not self._overwrite(conflict)))
-        return self._found[-1].is_kept
+        is_kept = not self._overwrite(conflict)
+        self._conflicts.append(conflict._replace(is_kept=is_kept))
+        return is_kept
 
 
-def replaced(current: Follower | Owner, field: str) -> tuple[str, ...]:
+def replaced(current: ListedFollower | ListedOwner, field: str) -> tuple[str, ...]:
     """Return the names or the owner ids that were replaced in a browser."""
     return tuple(value for each in current.edits if each.field == field for value in each.former)

@@ -12,23 +12,27 @@ from typing import Any
 import yaml
 
 from super_node.database.xlsx import to_xlsx
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.owner_fields import OwnerField
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.operations.fleet.cells import (
     AMBIGUOUS_COLUMNS,
     COLUMNS,
     OPTION_COLUMNS,
-    PAYEE_COLUMNS,
     UNCHANGED,
     encode,
     join_option,
     quoted,
     resembles_option,
 )
+from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, OWNER_COLUMNS
 from super_node.operations.fleet.pairing import stored_checks
-from super_node.operations.fleet.roster import Follower, Owner, Roster, folded
+from super_node.operations.fleet.roster import Roster, folded
 from super_node.operations.fleet.yaml_table import LISTS
 from super_node.tables.reader import protect
 
 Cells = dict[str, str | int]
+_VERBATIM = (OwnerField.EMAIL, OwnerField.ACCOUNT)
 _DUMPER: Any = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 
@@ -45,20 +49,49 @@ def export(roster: Roster, suffix: str) -> bytes:
     An owner's id is written only if their name is not unique. So a transfer is an edit of the owner's
     own cells, and a forgotten id cannot turn it into a rename of the former owner.
     Each check has a row with all cells of its follower, so that any row can be deleted."""
-    names = Counter(folded(each.name) for each in roster.owners.values())
-    rows = []
-    for follower in roster.followers.values():
-        if not follower.retired:
-            owner = roster.owner_of(follower) or Owner("")
-            cells = cells_of(follower, owner, owner.id if names[folded(owner.name)] > 1 else "")
-            rows += [cells | each for each in check_cells(follower, for_file=True)] or [cells]
-    optional = {
-        "owner id",
-        *PAYEE_COLUMNS,
-        *(OPTION_COLUMNS if _WRITERS[suffix] is _yaml else AMBIGUOUS_COLUMNS),
-    }
+    write = _WRITERS[suffix]
+    rows = _rows(roster)
+
+    optional = {"owner id", *OPTIONAL_COLUMNS}
+    optional.update(OPTION_COLUMNS if write is _yaml else AMBIGUOUS_COLUMNS)
     head = [column for column in COLUMNS if column not in optional or any(row.get(column) for row in rows)]
-    return _WRITERS[suffix](head, [[row.get(column, "") for column in head] for row in rows])
+    return write(head, [[row.get(column, "") for column in head] for row in rows])
+
+
+def _rows(roster: Roster) -> list[Cells]:
+    """Return a row for each check, and for each follower without a check."""
+    name_counts = Counter(folded(owner.name) for owner in roster.owners.values())
+    cells_by_owner: dict[str, Cells] = {}
+
+    rows = []
+    for follower in roster.select():
+        if follower.owner not in cells_by_owner:
+            owner = roster.owner_of(follower) or ListedOwner("")
+            owner_id = owner.id if name_counts[folded(owner.name)] > 1 else ""
+            cells_by_owner[follower.owner] = {**owner_cells(owner), "owner id": owner_id}
+
+        cells = follower_cells(follower) | cells_by_owner[follower.owner]
+        rows += [cells | check for check in check_cells(follower, for_file=True)] or [cells]
+    return rows
+
+
+def follower_cells(follower: ListedFollower) -> Cells:
+    """Return a follower's cells by column, without those of its owner and its checks."""
+    return {
+        "name": encode("name", follower.name),
+        "group": encode("group", follower.group),
+        "weight": follower.weight,
+        "id": follower.id,
+    }
+
+
+def owner_cells(owner: ListedOwner) -> dict[str, str]:
+    """Return the cell of each of the OWNER_COLUMNS."""
+    cells = {}
+    for column, field in OWNER_COLUMNS.items():
+        value = field.of(owner)
+        cells[column] = value if field in _VERBATIM else encode(column, value)
+    return cells
 
 
 def example_file() -> bytes:
@@ -73,16 +106,7 @@ def example_file() -> bytes:
     return as_csv(head, rows)
 
 
-def cells_of(follower: Follower, owner: Owner, owner_id: str = "") -> Cells:
-    """Return a follower's cells by column, without those of its checks."""
-    texts = {"name": follower.name, "owner": owner.name, "group": follower.group}
-    texts |= {column: getattr(owner, field) for column, field in PAYEE_COLUMNS.items()}
-    cells: Cells = {column: encode(column, text) for column, text in texts.items()}
-    cells |= {"email": owner.email, "account": owner.account, "weight": follower.weight}
-    return cells | {"id": follower.id, "owner id": owner_id}
-
-
-def check_cells(follower: Follower, *, for_file: bool = False) -> list[Cells]:
+def check_cells(follower: ListedFollower, *, for_file: bool = False) -> list[Cells]:
     """Return the filled cells of each check. for_file: quote an option that would be taken for other data."""
     rows = []
     for _, endpoint, options, _ in stored_checks(follower):

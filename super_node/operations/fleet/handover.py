@@ -10,24 +10,29 @@ from __future__ import annotations
 import shlex
 from collections.abc import Collection, Iterable, Iterator
 
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.owner_fields import OwnerField
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.operations.fleet.conflicts import replaced
-from super_node.operations.fleet.roster import Follower, Owner, Roster, folded
+from super_node.operations.fleet.owner_columns import owner_column
+from super_node.operations.fleet.roster import Roster, folded
 from super_node.operations.fleet.sheet import Problem
 from super_node.runtime.wording import worded
 
 # A row's number, its follower as the cluster has it, and its owner as the file has it.
-Move = tuple[int, Follower | None, Owner | None]
+Move = tuple[int, ListedFollower | None, ListedOwner | None]
 
-_DETAILS = {"account": "account", "email": "e-mail address"}
+_DETAILS = {OwnerField.ACCOUNT: "account", OwnerField.EMAIL: "e-mail address"}
 
 
 def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
     """Yield an error for each transfer that gives the new owner a detail of the former owner."""
     in_file = {owner.id: owner for _, _, owner in moves if owner}
     for row, seller, buyer in _sales(moves, roster, sharing):
-        for column, noun in _DETAILS.items():
-            theirs = {getattr(each, column).lower() for each in (seller, in_file.get(seller.id, seller))}
-            if (value := _new_value(buyer, roster, column)) and value in theirs:
+        seller_in_file = in_file.get(seller.id, seller)
+        for field, noun in _DETAILS.items():
+            value = _new_value(buyer, roster, field)
+            if value and value in (field.of(seller).lower(), field.of(seller_in_file).lower()):
                 allow = worded(
                     f"add --allow-shared {shlex.quote(buyer.name)} once",
                     page=f"enter {buyer.name} as “Owners who share an account” under “More options”",
@@ -38,48 +43,55 @@ def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str])
                 )
                 if seller.id not in in_file:
                     message += f". If the owner is only renamed, enter {seller.id} in the column owner id"
-                yield Problem(row, column, message)
+                yield Problem(row, owner_column(field).name, message)
 
 
 def inherited_details(moves: Iterable[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
     """Yield a warning for each transfer that gives the new owner the former owner's holder or street."""
     for row, seller, buyer in _sales(moves, roster, sharing):
-        for column, field in (("account holder", "holder"), ("owner street", "street")):
-            if (value := _new_value(buyer, roster, field)) and value == getattr(seller, field).lower():
+        for field in (OwnerField.HOLDER, OwnerField.STREET):
+            value = _new_value(buyer, roster, field)
+            if value and value == field.of(seller).lower():
                 message = f"{buyer.name!r} gets the same {field} as the former owner {seller.name!r}"
-                yield Problem(row, column, f"{message}: check that this is intended")
+                yield Problem(row, owner_column(field).name, f"{message}: check that this is intended")
 
 
 def newly_shared(moves: Iterable[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
     """Yield a warning for each account of the cluster that another owner gets, as from a copied row."""
-    holders = {each.account.lower(): each for each in roster.owners.values() if each.account}
+    holders = {owner.account.lower(): owner for owner in roster.owners.values() if owner.account}
     for row, _, owner in moves:
-        holder = holders.pop(_new_value(owner, roster, "account"), None) if owner else None
-        if owner and holder and not may_share(owner, sharing):
+        if owner is None or not owner.account:
+            continue
+        holder = holders.pop(_new_value(owner, roster, OwnerField.ACCOUNT), None)
+        if holder and not may_share(owner, sharing):
             message = f"{owner.name!r} gets the same account as {holder.name!r}: check that this is intended"
             yield Problem(row, "account", message)
 
 
-def renamed(row: int, old: Owner, new: Owner) -> Iterator[Problem]:
+def renamed(row: int, old: ListedOwner, new: ListedOwner) -> Iterator[Problem]:
     """Yield a warning if an owner gets another name, because a sale of all its followers looks the same."""
     if folded(old.name) != folded(new.name):
-        kept = [noun for it, noun in _DETAILS.items() if getattr(new, it) == getattr(old, it) != ""]
+        kept = ""
+        for field, noun in _DETAILS.items():
+            if field.of(old) and field.of(new) == field.of(old):
+                kept += f"{noun}, "
+
         message = (
-            f"{old.name!r} is renamed to {new.name!r}, and keeps their {''.join(f'{it}, ' for it in kept)}"
+            f"{old.name!r} is renamed to {new.name!r}, and keeps their {kept}"
             "history and pay. If this is a sale, give the buyer their own e-mail address and account, and no "
             f"owner id. If the rename is already applied, first apply the file with {old.name!r} again"
         )
         yield Problem(row, "owner", message)
 
 
-def may_share(owner: Owner, sharing: Collection[str]) -> bool:
+def may_share(owner: ListedOwner, sharing: Collection[str]) -> bool:
     """Whether --allow-shared has the owner's name or id."""
     return any(each == owner.id or folded(each) == folded(owner.name) for each in sharing)
 
 
 def _sales(
     moves: Iterable[Move], roster: Roster, sharing: Collection[str]
-) -> Iterator[tuple[int, Owner, Owner]]:
+) -> Iterator[tuple[int, ListedOwner, ListedOwner]]:
     """Yield each row with a seller and the buyer. The transfer may have been made in the browser already."""
     for row, follower, buyer in moves:
         if follower and buyer and not may_share(buyer, sharing):
@@ -88,7 +100,10 @@ def _sales(
                     yield row, seller, buyer
 
 
-def _new_value(owner: Owner, roster: Roster, column: str) -> str:
+def _new_value(owner: ListedOwner, roster: Roster, field: OwnerField) -> str:
     """Return an owner's field in lower case, or "" if the cluster already has it."""
-    value: str = getattr(owner, column).lower()
-    return "" if value == getattr(roster.owners.get(owner.id, Owner("")), column).lower() else value
+    value = field.of(owner).lower()
+    stored = roster.owners.get(owner.id)
+    if stored and field.of(stored).lower() == value:
+        return ""
+    return value

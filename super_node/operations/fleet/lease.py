@@ -8,6 +8,8 @@ from collections.abc import Callable, Sequence
 from typing import TypeVar
 
 from super_node.ledger.enrollment.roster import RENEWED_MS
+from super_node.ledger_client import LedgerClient
+from super_node.ledger_client.fleet import apply_command, lease_command
 from super_node.runtime.asking import BatchAsker, ClusterError
 
 LEASE_MS = RENEWED_MS  # how long a run waits for a run that was killed
@@ -35,7 +37,9 @@ class Lease:
         clock: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], None] = time.sleep,
     ) -> None:
-        self._cluster, self._clock, self._sleep = cluster, clock, sleep
+        self._cluster = cluster
+        self._clock = clock
+        self._sleep = sleep
         self._run = secrets.token_hex(8)
         self._asked_at: float | None = None  # when the last successful request for the lease was sent
         self._lapsed = False
@@ -45,7 +49,7 @@ class Lease:
 
     def __exit__(self, *_: object) -> None:
         if self._asked_at is not None:  # the lease expires sooner than retries would end
-            self._cluster.try_once("FLEET", "LEASE", self._run, "0")
+            self._cluster.try_once(*lease_command(self._run, 0))
 
     def hold(self, work: Callable[[], _Result], waiting: Callable[[], None]) -> _Result:
         """Take the lease, and return the result of `work`, during which no other run has changed the fleet.
@@ -74,7 +78,7 @@ class Lease:
 
     def _ask(self) -> bool:
         now = self._clock()
-        is_ours: bool = self._cluster.ask("FLEET", "LEASE", self._run, str(LEASE_MS)) == 0
+        is_ours = LedgerClient(self._cluster).fleet.lease(self._run, LEASE_MS) == 0
         if is_ours:
             self._asked_at = now
         return is_ours
@@ -82,7 +86,7 @@ class Lease:
     def apply(self, commands: Sequence[Sequence[str]], advance: Callable[[int], None]) -> None:
         """Run the commands in order. They are idempotent, so a batch is sent again after a failover."""
         for start in range(0, len(commands), _BATCH):
-            batch = [("FLEET", "APPLY", self._run, *each) for each in commands[start : start + _BATCH]]
+            batch = [apply_command(self._run, command) for command in commands[start : start + _BATCH]]
             for position, reply in enumerate(self._cluster.ask_all(batch), start):
                 if not isinstance(reply, ClusterError):
                     continue

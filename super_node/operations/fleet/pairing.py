@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.measurement.check_types import TYPES, Check, Endpoint
 from super_node.operations.fleet.cells import OPTION_COLUMNS, UNCHANGED, Options, Values, options_of
-from super_node.operations.fleet.roster import Follower
 from super_node.operations.fleet.sheet import Entry, as_bytes
 
 
@@ -32,11 +32,25 @@ class Pair(NamedTuple):
     is_guess: bool = False
 
 
-def stored_checks(follower: Follower) -> list[Stored]:
+def stored_checks(follower: ListedFollower) -> list[Stored]:
     """Return a follower's checks."""
-    endpoints = Check.from_shown(follower.check).endpoints if follower.check else ()
+    check = current_check(follower)
+    if check is None:
+        return []
+
+    endpoints = check.endpoints
     digests = follower.check_secrets or [follower.secrets] * len(endpoints)
-    return [Stored(at, each, options_of(each), digests[at]) for at, each in enumerate(endpoints)]
+    return [
+        Stored(position, endpoint, options_of(endpoint), digests[position])
+        for position, endpoint in enumerate(endpoints)
+    ]
+
+
+def current_check(follower: ListedFollower) -> Check | None:
+    """Return a follower's check with empty secrets; None if the follower sends its own reports."""
+    if follower.check is None:
+        return None
+    return Check.from_shown(follower.check.as_dict())
 
 
 def pair(rows: Sequence[Entry], stored: Sequence[Stored]) -> list[Pair]:

@@ -6,14 +6,16 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edits import EditSubject
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.corrections import Values
 from super_node.operations.corrections import CorrectionRequest, preview_correction, span_of
 from super_node.operations.effects import Basis
 from super_node.operations.fleet.forecast import SAME_TERMS, forecast
-from super_node.operations.fleet.plan import ADD, RETIRE, Plan
+from super_node.operations.fleet.plan import ChangeAction, Plan
 from super_node.operations.fleet.regrouping import lost_maintenance
-from super_node.operations.fleet.roster import Owner, Roster
+from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import Problem
 from super_node.operations.payouts.money_list import some
 from super_node.operations.payouts.statement_facts import read_audit
@@ -26,11 +28,17 @@ from super_node.runtime.wording import worded
 
 def add_previews(cluster: Asker, roster: Roster, plan: Plan, progress: Progress = quiet) -> None:
     """Set the plan's `previews`, and warn of what they cannot show. Raises ClusterError."""
-    owners = {each.id: Owner(each.id, each.name) for each in plan.changes if each.kind == EditSubject.OWNER}
-    changes = {each.id: each.terms for each in plan.changes if each.terms != SAME_TERMS}
-    plan.previews = forecast(cluster, replace(roster, owners=roster.owners | owners), changes, progress)
-    groups = {its_id: each.group for its_id, each in changes.items()}
-    plan.warnings += [Problem(None, None, each) for each in lost_maintenance(cluster, roster, groups)]
+    owners = dict(roster.owners)
+    new_terms = {}
+    for change in plan.changes:
+        if change.kind == EditSubject.OWNER:
+            owners[change.id] = ListedOwner(change.id, change.name)
+        if change.terms != SAME_TERMS:
+            new_terms[change.id] = change.terms
+    plan.previews = forecast(cluster, replace(roster, owners=owners), new_terms, progress)
+
+    groups = {service_id: terms.group for service_id, terms in new_terms.items()}
+    plan.warnings += [Problem(None, None, warning) for warning in lost_maintenance(cluster, roster, groups)]
 
 
 def backdate(
@@ -45,46 +53,52 @@ def backdate(
     added = _added_since(cluster, span_of(cluster, correction)[0])
     for change in plan.changes:
         weight, group, owner, enrolled = change.terms
-        if change.action == RETIRE and change.id in added:
+        if change.action == ChangeAction.RETIRE and change.id in added:
             weight = 0
         values = Values(weight, group, owner, bool(enrolled))
-        if change.action == ADD or values == Values():
+        if change.action == ChangeAction.ADD or values == Values():
             continue
         if owner is not None and owner not in roster.owners:
             problem = "a correction needs an owner who already exists: apply this row without a correction"
             plan.errors.append(Problem(change.row, "owner", problem))
         change.correction = correction.command(change.id, values)
         corrected[change.id] = values
+
     scope = (
         f"the correction covers {counted(len(corrected), 'service')}: those that this sheet changes. "
         "Its additions count from now on. For any other service, use "
         + worded("`fleet correct`", page="“Correct a period”")
     )
-    plan.warnings += [Problem(None, None, each) for each in (scope, *_retirement_warnings(plan))]
+    plan.warnings += [Problem(None, None, warning) for warning in (scope, *_retirement_warnings(plan))]
+
     if corrected and not plan.errors:
-        later = [each for each in plan.previews if each.basis == Basis.NEXT]
+        later = [preview for preview in plan.previews if preview.basis == Basis.NEXT]
         past, warnings = preview_correction(cluster, correction, corrected, progress)
         plan.previews = past + later
-        plan.warnings += [Problem(None, None, each) for each in warnings]
+        plan.warnings += [Problem(None, None, warning) for warning in warnings]
 
 
 def _added_since(cluster: Asker, since_ms: int) -> set[str]:
     """Return the services that were not enrolled at a moment, and have been enrolled only once since."""
     entries, _ = read_audit(cluster, since_ms)
-    added, retired = set[str](), set[str]()
-    for each in entries:
-        if each.follower and each.at >= since_ms:
-            if each.action == "add" or (each.action, each.old) == ("enroll", "retired"):
-                added.add(each.follower)
-            elif each.action == "retire":
-                retired.add(each.follower)
+    added = set()
+    retired = set()
+    for entry in entries:
+        if not entry.follower or entry.at < since_ms:
+            continue
+        has_returned = entry.action == AuditAction.ENROLL and entry.old == "retired"
+        if entry.action == AuditAction.ADD or has_returned:
+            added.add(entry.follower)
+        elif entry.action == AuditAction.RETIRE:
+            retired.add(entry.follower)
+
     free_in_steps(entries)
     return added - retired
 
 
 def _retirement_warnings(plan: Plan) -> Iterator[str]:
-    retired = [each for each in plan.changes if each.action == RETIRE]
-    if names := [each.name for each in retired if each.correction]:
+    retired = [change for change in plan.changes if change.action == ChangeAction.RETIRE]
+    if names := [change.name for change in retired if change.correction]:
         yield f"these services were added after the start, and lose their pay since then: {some(names)}"
-    if names := [each.name for each in retired if not each.correction]:
+    if names := [change.name for change in retired if not change.correction]:
         yield f"these services are retired from now on, and keep what they have earned: {some(names)}"

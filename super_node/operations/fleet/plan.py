@@ -7,23 +7,30 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator
+from enum import StrEnum
 
 import msgspec
 
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.edits import ADDRESS, ENROLLED, RETIRED
-from super_node.ledger.enrollment.edits import EditSubject as EditSubject
+from super_node.ledger.enrollment.edits import ADDRESS, ENROLLED, RETIRED, EditSubject
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.followers import LEFT
 from super_node.ledger.enrollment.owner_commands import MAX_OWNERS
+from super_node.ledger.enrollment.owner_fields import OwnerField
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
+from super_node.ledger_client import follower as follower_commands
+from super_node.ledger_client import owner as owner_commands
+from super_node.ledger_client.section import CommandWords
 from super_node.operations.effects import Preview
 from super_node.operations.fleet.ambiguous import ignored_options, ignored_payee_columns, without
-from super_node.operations.fleet.cells import PAYEE_COLUMNS, has_variable
+from super_node.operations.fleet.cells import has_variable
 from super_node.operations.fleet.check_change import (
     HIDDEN,
+    CheckChange,
     CheckError,
     Fields,
     check_change,
@@ -50,24 +57,35 @@ from super_node.operations.fleet.matching import (
     likeness,
     similar,
 )
+from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, PAYEE_COLUMNS
+from super_node.operations.fleet.pairing import current_check
 from super_node.operations.fleet.payees import payee_fields
-from super_node.operations.fleet.roster import Follower, Owner, Roster
+from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.rows import doubtful_join, join_rows
 from super_node.operations.fleet.sheet import STEP, Entry, Problem, Sheet, follower_noun
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import worded
 from super_node.tables.encodings import SAVE_AS_UTF_8, depends_on_guess
 
-ADD, CHANGE, ENROLL, RETIRE, FREE = "add", "change", "enroll", "retire", "remove_check"
 _FOLLOWERS = Kind(EditSubject.FOLLOWER, "name", "id", "URL", arguments.outside_id)
 _OWNERS = Kind(EditSubject.OWNER, "owner", "owner id", "e-mail address", arguments.owner_id)
+
+
+class ChangeAction(StrEnum):
+    """What a change does. `fleet apply --json` prints the values."""
+
+    ADD = "add"
+    CHANGE = "change"
+    ENROLL = "enroll"  # a retired follower
+    RETIRE = "retire"
+    REMOVE_CHECK = "remove_check"  # of a retired follower, to make room for new checks
 
 
 class Change(msgspec.Struct, gc=False):
     """One command and what it does. `command` and `check` have secrets; `fields` may be printed."""
 
-    kind: str
-    action: str
+    kind: EditSubject
+    action: ChangeAction
     id: str
     name: str
     command: list[str]
@@ -75,7 +93,7 @@ class Change(msgspec.Struct, gc=False):
     row: int | None = None
     check: Check | None = None  # that the command sets
     terms: NewTerms = SAME_TERMS
-    correction: list[str] = []  # a command that precedes `command`
+    correction: CommandWords = ()  # a command that precedes `command`
 
     def __repr__(self) -> str:
         return f"Change({self.action} {self.kind} {self.id})"
@@ -85,7 +103,7 @@ class Plan(msgspec.Struct):
     """`changes` are in the order in which they must run, and must not run if there are `errors`."""
 
     changes: list[Change] = []
-    missing: list[Follower] = []  # enrolled, but not in the file
+    missing: list[ListedFollower] = []  # enrolled, but not in the file
     unchanged: int = 0  # rows
     errors: list[Problem] = []
     warnings: list[Problem] = []
@@ -108,8 +126,8 @@ class _Row(msgspec.Struct, gc=False):
 
     entry: Entry
     id: str
-    current: Follower | None
-    owner: Owner | None
+    current: ListedFollower | None
+    owner: ListedOwner | None
     matched_by_url: bool  # neither the id nor the name has matched
     stays_retired: bool = False
 
@@ -179,7 +197,7 @@ def _match_followers(plan: Plan, entries: list[Entry], roster: Roster, *, prune:
     return matching
 
 
-def _traits(entries: list[Entry], followers: Collection[Follower]) -> tuple[list[str], list[str]]:
+def _traits(entries: list[Entry], followers: Collection[ListedFollower]) -> tuple[list[str], list[str]]:
     """Return what identifies each entry and each follower after a rename: the URLs, and also CONNECT unless
     an entry with those URLs lacks that column."""
     in_file = [_trait([it.url for it in each.rows]) if each.also else each.url for each in entries]
@@ -194,7 +212,7 @@ def _traits(entries: list[Entry], followers: Collection[Follower]) -> tuple[list
             in_file[at] = _trait([f"{it.url} {it.connect}" for it in entry.rows])
     for at, follower in enumerate(followers):
         if in_cluster[at] not in by_url:
-            in_cluster[at] = _trait([f"{it['url']} {it.get('connect', '')}" for it in follower.checks])
+            in_cluster[at] = _trait([f"{check.url} {check.connect or ''}" for check in follower.checks])
     return in_file, in_cluster
 
 
@@ -209,7 +227,7 @@ def _without_other_data(plan: Plan, sheet: Sheet, entries: list[Entry], roster: 
     if not doubts_payees and not any(row.doubts for each in entries for row in each.rows):
         return entries
     ids = _match_followers(Plan(), [without(each, {"connect"}) for each in entries], roster, prune=False).ids
-    current = (roster.followers.get(each) or Follower(each) for each in ids)
+    current = (roster.followers.get(each) or ListedFollower(each) for each in ids)
     services = list(zip(entries, current, strict=True))
     ignored = ignored_options(services, sheet.explicit, plan.errors, plan.warnings)
     ignored |= ignored_payee_columns(services, roster, sheet.explicit, plan.warnings)
@@ -218,32 +236,43 @@ def _without_other_data(plan: Plan, sheet: Sheet, entries: list[Entry], roster: 
 
 def _compared(plan: Plan, rows: list[_Row], roster: Roster) -> Iterator[Compared]:
     """Yield the services that may have FRESH after the plan, including those that the file lacks."""
-    changes = {each.id: each for each in plan.changes if each.kind == EditSubject.FOLLOWER}
-    lines = {each.id: each.entry.row for each in rows}
-    for its_id in roster.followers | changes:
-        old = roster.followers.get(its_id) or Follower(its_id)
-        had_fresh = any(each["fresh"] for each in old.checks)
-        if not had_fresh and its_id not in changes:
+    changes = {change.id: change for change in plan.changes if change.kind == EditSubject.FOLLOWER}
+    row_numbers = {row.id: row.entry.row for row in rows}
+    for follower_id in roster.followers | changes:
+        old = roster.followers.get(follower_id) or ListedFollower(follower_id)
+        had_fresh = any(endpoint.fresh for endpoint in old.checks)
+        if not had_fresh and follower_id not in changes:
             continue
-        change = changes.get(its_id) or Change(EditSubject.FOLLOWER, CHANGE, its_id, old.name, [])
-        if change.action in (RETIRE, FREE) or (
-            change.action == CHANGE and (old.retired or old.state == LEFT)
-        ):
+
+        change = changes.get(follower_id) or Change(
+            EditSubject.FOLLOWER, ChangeAction.CHANGE, follower_id, old.name, []
+        )
+        if change.action in (ChangeAction.RETIRE, ChangeAction.REMOVE_CHECK):
             continue
+        if (old.retired or old.state == LEFT) and change.action == ChangeAction.CHANGE:
+            continue
+
         check = change.check
         if not check and "url" not in change.fields and had_fresh:
-            check = Check.from_shown(old.checks[0])
+            check = current_check(old)
         if check and (check.fresh or check.also):
-            group = change.fields.get("group", (None, old.group))[1] or ""
-            yield Compared(its_id, change.name, group, check, lines.get(its_id), change.check is not None)
+            _, group = change.fields.get("group", (None, old.group))
+            yield Compared(
+                id=follower_id,
+                name=change.name,
+                group=group or "",
+                check=check,
+                row=row_numbers.get(follower_id),
+                is_set=change.check is not None,
+            )
 
 
-def _keep_edits(row: _Row, current: Follower, roster: Roster, conflicts: Conflicts) -> None:
+def _keep_edits(row: _Row, current: ListedFollower, roster: Roster, conflicts: Conflicts) -> None:
     """Remove the cells from a row that must not replace a change from the browser."""
     row.entry = entry = msgspec.structs.replace(row.entry, fields=dict(row.entry.fields))
     trial = Plan()
     change = _plan_follower(trial, row, roster)
-    if change.action == ENROLL:
+    if change.action == ChangeAction.ENROLL:
         row.stays_retired = conflicts.keeps(current, RETIRED, entry.row, {"state": (RETIRED, ENROLLED)})
 
     def keeps(field: str) -> bool:
@@ -260,8 +289,11 @@ def _keep_edits(row: _Row, current: Follower, roster: Roster, conflicts: Conflic
     check: Fields = {"check": (HIDDEN, HIDDEN)} if trial.errors else change.fields
     if conflicts.keeps(current, "check", entry.row, check):
         entry.fields.pop("url", None)
-        entry.options, entry.bare_check, entry.keeps_credentials = {}, None, False
-        entry.also, entry.whole_send = (), ""
+        entry.options = {}
+        entry.bare_check = None
+        entry.keeps_credentials = False
+        entry.also = ()
+        entry.whole_send = ""
 
 
 def _keep_additions(plan: Plan, matching: Matching, conflicts: Conflicts) -> None:
@@ -291,7 +323,9 @@ def _plan_followers(
     """Return the changes by the index of their rows, and count the other rows in `plan.unchanged`."""
     changes = {}
     for at, row in enumerate(rows):
-        entry, current, change = row.entry, row.current, _plan_follower(plan, row, roster, is_upgraded)
+        entry = row.entry
+        current = row.current
+        change = _plan_follower(plan, row, roster, is_upgraded)
         if row.matched_by_url and current and current.owner and "owner" in change.fields:
             message = (
                 f"{change.name!r} has the URL of {current.name!r}, but a different owner. To rename and "
@@ -304,7 +338,7 @@ def _plan_followers(
         if "weight" in change.fields and (entry.weight or 0) > max_weight:
             message = f"is too high: the maximum is {max_weight:,} until all nodes are upgraded to 0.10.0"
             plan.errors.append(Problem(entry.row, "weight", message))
-        if change.fields or change.action != CHANGE:
+        if change.fields or change.action != ChangeAction.CHANGE:
             changes[at] = change
         if at % STEP == STEP - 1:
             advance(STEP)
@@ -371,7 +405,7 @@ def _warn_of_visible_urls(plan: Plan, rows: list[_Row], changes: Iterable[Change
 
 def _warn_of_missing_urls(plan: Plan, changes: Iterable[Change]) -> None:
     """A note below the table looks like such a row."""
-    added = [each for each in changes if each.action == ADD and not each.check]
+    added = [each for each in changes if each.action == ChangeAction.ADD and not each.check]
     if added and not plan.errors:
         others = f" (and {len(added) - 1:,} more)" if len(added) > 1 else ""
         how = worded("run `super-node fleet push NAME`", page="choose “Push reports” on its page")
@@ -390,11 +424,9 @@ def _note(plan: Plan, matching: Matching) -> Matching:
 
 def plan_owners(
     plan: Plan, entries: list[Entry], roster: Roster, sharing: Collection[str], overwrite: Overwrite
-) -> list[Owner | None]:
+) -> list[ListedOwner | None]:
     """Add the owners' changes to the plan, and return each entry's owner as it will be."""
-    with_ids = grouped((each for each in entries if each.fields.get("owner id")), _owner_name)
-    ids = {name: {each.fields["owner id"] for each in rows} for name, rows in with_ids.items()}
-    id_by_name = {name: min(found) for name, found in ids.items() if name and len(found) == 1}
+    id_by_name = _owner_ids_by_name(entries)
 
     def identity(entry: Entry) -> tuple[str, str]:
         owner_id = entry.fields.get("owner id") or id_by_name.get(_owner_name(entry), "")
@@ -402,48 +434,83 @@ def plan_owners(
 
     rows_of = grouped(entries, identity)
     rows_of.pop(("", ""), None)
-    cells = [_owner_cells(plan, rows) for rows in rows_of.values()]
-    wanted = [
-        Wanted(rows[0].row, owner_id, each.get("owner", ""), each.get("email", "").lower())
-        for ((owner_id, _), rows), each in zip(rows_of.items(), cells, strict=True)
-    ]
-    # An owner that shares an e-mail address is not the address's other owner under a new name.
-    wanted = [it._replace(trait="") if may_share(Owner(it.id, it.name), sharing) else it for it in wanted]
-    known = (
-        Known(each.id, each.name, each.email.lower(), former_names=replaced(each, "name"))
-        for each in roster.owners.values()
-    )
-    matching = _note(plan, Matching(_OWNERS, wanted, known, prune=False))
-    if len(roster.owners.keys() | matching.ids) > MAX_OWNERS:
-        plan.errors.append(
-            Problem(None, "owner", f"exceeds the limit of {MAX_OWNERS:,} owners: split the fleet")
-        )
+    cells_of = {key: _owner_cells(plan, rows) for key, rows in rows_of.items()}
+
+    wanted = []
+    for key, cells in cells_of.items():
+        owner_id, _ = key
+        name = cells.get("owner", "")
+        email = cells.get("email", "").lower()
+        # An owner that shares an e-mail address is not the address's other owner under a new name.
+        if may_share(ListedOwner(owner_id, name), sharing):
+            email = ""
+        wanted.append(Wanted(rows_of[key][0].row, owner_id, name, email))
+
     owners = {}
-    for key, owner_id, each, given in zip(rows_of, matching.ids, wanted, cells, strict=True):
-        old = roster.owners.get(owner_id) or Owner(owner_id)
-        values = {
-            "name": each.name or old.name,
-            "email": given.get("email", old.email),
-            "account": given.get("account", old.account),
-            **payee_fields(rows_of[key], old, plan.warnings),
-        }
-        if old.edits:
-            values = _without_kept(values, old, each.row, Conflicts(plan.conflicts, overwrite))
-        owners[key] = new = msgspec.structs.replace(old, **values)
-        if owner_id in roster.owners:
-            plan.warnings += renamed(each.row, old, new)
-        fields = _differences(old, {**values})
-        action = CHANGE if owner_id in roster.owners else ADD
-        if fields or action == ADD:
-            command = ["OWNER", "SET", owner_id, *_words(fields)]
-            plan.changes.append(
-                Change(EditSubject.OWNER, action, owner_id, new.name, command, fields, each.row)
-            )
-            plan.warnings += _returning(each.row, new, roster)
-    return [owners.get(identity(each)) for each in entries]
+    for key, owner_id in zip(rows_of, _match_owners(plan, wanted, roster), strict=True):
+        owners[key] = _plan_owner(plan, owner_id, rows_of[key], cells_of[key], roster, overwrite)
+    return [owners.get(identity(entry)) for entry in entries]
 
 
-def _returning(row: int, new: Owner, roster: Roster) -> Iterator[Problem]:
+def _owner_ids_by_name(entries: list[Entry]) -> dict[str, str]:
+    """Return the id of each owner's name that has exactly one id in the file."""
+    with_ids = [entry for entry in entries if entry.fields.get("owner id")]
+    id_by_name = {}
+    for name, rows in grouped(with_ids, _owner_name).items():
+        ids = {entry.fields["owner id"] for entry in rows}
+        if name and len(ids) == 1:
+            id_by_name[name] = ids.pop()
+    return id_by_name
+
+
+def _match_owners(plan: Plan, wanted: list[Wanted], roster: Roster) -> list[str]:
+    """Return the existing or new id of each owner in the file."""
+    in_cluster = (
+        Known(owner.id, owner.name, owner.email.lower(), former_names=replaced(owner, "name"))
+        for owner in roster.owners.values()
+    )
+    matching = _note(plan, Matching(_OWNERS, wanted, in_cluster, prune=False))
+    if len(roster.owners.keys() | matching.ids) > MAX_OWNERS:
+        message = f"exceeds the limit of {MAX_OWNERS:,} owners: split the fleet"
+        plan.errors.append(Problem(None, "owner", message))
+    return matching.ids
+
+
+def _plan_owner(
+    plan: Plan, owner_id: str, rows: list[Entry], cells: dict[str, str], roster: Roster, overwrite: Overwrite
+) -> ListedOwner:
+    """Add one owner's change to the plan, and return the owner as they will be. cells: see _owner_cells."""
+    row = rows[0].row
+    is_new = owner_id not in roster.owners
+    old = roster.owners.get(owner_id) or ListedOwner(owner_id)
+
+    details = {OWNER_COLUMNS[column]: value for column, value in cells.items()}
+    if cells.get("owner") == "":  # an empty cell keeps the name
+        del details[OwnerField.NAME]
+    details |= payee_fields(rows, old, plan.warnings)
+    changed = {field: value for field, value in details.items() if value != field.of(old)}
+    if old.edits:
+        changed = _without_kept(changed, old, row, Conflicts(plan.conflicts, overwrite))
+
+    new = msgspec.structs.replace(old, **{str(field): value for field, value in changed.items()})
+    if not is_new:
+        plan.warnings += renamed(row, old, new)
+    if changed or is_new:
+        change = Change(
+            kind=EditSubject.OWNER,
+            action=ChangeAction.ADD if is_new else ChangeAction.CHANGE,
+            id=owner_id,
+            name=new.name,
+            command=list(owner_commands.set_command(owner_id, changed)),
+            fields=_owner_differences(old, changed),
+            row=row,
+        )
+        plan.changes.append(change)
+        plan.warnings += _returning(row, new, roster)
+    return new
+
+
+def _returning(row: int, new: ListedOwner, roster: Roster) -> Iterator[Problem]:
     """Warn if a row seems to have an erased owner's details. Only the id is left to compare."""
     former = roster.owners.get(new.id) or roster.owners.get(new_ids([new.name], (), arguments.owner_id)[0])
     if former and former.erased:
@@ -454,16 +521,21 @@ def _returning(row: int, new: Owner, roster: Roster) -> Iterator[Problem]:
         yield Problem(row, "owner", message)
 
 
-def _without_kept(values: dict[str, str], old: Owner, row: int, conflicts: Conflicts) -> dict[str, str]:
-    """Return an owner's new values without those that must not replace a change from the browser."""
-    changed = _differences(old, {**values})
-    by_field = grouped(changed, lambda name: ADDRESS if name in ADDRESS_LENGTHS else name)
-    return {
-        name: values[name]
-        for field, names in by_field.items()
-        if not conflicts.keeps(old, field, row, {name: changed[name] for name in names})
-        for name in names
-    }
+def _without_kept(
+    changed: dict[OwnerField, str], old: ListedOwner, row: int, conflicts: Conflicts
+) -> dict[OwnerField, str]:
+    """Return an owner's changed details without those that must not replace a change from the browser."""
+    by_edit = grouped(changed, lambda field: ADDRESS if field in ADDRESS_LENGTHS else field.value)
+    remaining: dict[OwnerField, str] = {}
+    for edited_field, fields in by_edit.items():
+        details = {field: changed[field] for field in fields}
+        if not conflicts.keeps(old, edited_field, row, _owner_differences(old, details)):
+            remaining |= details
+    return remaining
+
+
+def _owner_differences(old: ListedOwner, changed: dict[OwnerField, str]) -> Fields:
+    return {str(field): (field.of(old) or None, value or None) for field, value in changed.items()}
 
 
 def _owner_name(entry: Entry) -> str:
@@ -478,7 +550,9 @@ def _owner_cells(plan: Plan, rows: list[Entry]) -> dict[str, str]:
         for entry in rows:
             value = entry.fields.get(column)
             if value is not None and not first_row:
-                cells[column], first_row = value, entry.row if value else 0
+                cells[column] = value
+                if value:
+                    first_row = entry.row
             elif value and value != cells[column]:
                 fix = "or change the owner id" if column == "owner" else "because an owner has only one"
                 message = f"{value!r} differs from {cells[column]!r} in row {first_row} for the same owner"
@@ -486,59 +560,104 @@ def _owner_cells(plan: Plan, rows: list[Entry]) -> dict[str, str]:
     return cells
 
 
-def _differences(old: Follower | Owner, new: dict[str, str | int | None]) -> Fields:
-    """Return the fields that change. A new value of None leaves its field unchanged."""
-    return {
-        name: (getattr(old, name) or None, value or None)
-        for name, value in new.items()
-        if value is not None and value != getattr(old, name)
-    }
-
-
-def _words(fields: Fields) -> list[str]:
-    return [word for name, (_, new) in fields.items() for word in (name.upper(), str(new or ""))]
-
-
 def _plan_follower(plan: Plan, row: _Row, roster: Roster, is_upgraded: bool = True) -> Change:
-    entry, follower_id, current, owner = row.entry, row.id, row.current, row.owner
-    old, cells = current or Follower(follower_id), entry.fields
-    returns = old.retired and not old.removed and not row.stays_retired
-    action = ADD if current is None else ENROLL if returns else CHANGE
-    name = cells.get("name") or old.name
-    owner_id = owner.id if owner else "" if "owner" in cells or "owner id" in cells else None
-    new = {"name": name, "group": cells.get("group"), "owner": owner_id, "weight": entry.weight}
-    fields = _differences(old, new)
-    command = ["FOLLOWER", "SET", follower_id, *["ENROLL"] * (action != CHANGE), *_words(fields)]
-    change = Change(EditSubject.FOLLOWER, action, follower_id, name, command, fields, entry.row)
-    change.terms = NewTerms(
-        entry.weight if "weight" in fields else None,
-        cells["group"] if "group" in fields else None,
-        owner_id if "owner" in fields else None,
-        None if action == CHANGE else True,
-    )
-    if "owner" in fields:
+    """Return a row's change, which may be empty, and add its problems to the plan."""
+    old = row.current or ListedFollower(row.id)
+    name = row.entry.fields.get("name") or old.name
+    terms = _new_terms(row, old)
+
+    if row.current is None:
+        action = ChangeAction.ADD
+    elif terms.enrolled:
+        action = ChangeAction.ENROLL
+    else:
+        action = ChangeAction.CHANGE
+        if not row.stays_retired and (old.removed or old.state == LEFT):
+            plan.warnings.append(Problem(row.entry.row, None, _why_not_scored(old, name)))
+
+    fields: Fields = {}
+    if name != old.name:
+        fields["name"] = (old.name, name)
+    if terms.group is not None:
+        fields["group"] = (old.group or None, terms.group or None)
+    if terms.owner is not None:
         former = roster.owner_of(old)
-        fields["owner"] = (former and former.name, owner and owner.name)
-    if action == CHANGE and not row.stays_retired and (old.removed or old.state == LEFT):
-        how = "was removed by an admin" if old.removed else "has left"
-        command_name = "PARDON" if old.removed else "CHECK" if old.check else "JOIN"
-        fix = worded(
-            f"send FOLLOWER {command_name} {follower_id} …", page="choose “Enroll again” in its form"
-        )
-        message = f"{name!r} {how} and is not scored: to reinstate it, {fix}"
-        plan.warnings.append(Problem(entry.row, None, message))
+        fields["owner"] = (former.name if former else None, row.owner.name if row.owner else None)
+    if terms.weight is not None:
+        fields["weight"] = (old.weight, terms.weight)
+
+    checks = _plan_checks(plan, row.entry, old, name, is_upgraded)
+    command = follower_commands.set_command(
+        row.id,
+        enroll=bool(terms.enrolled),
+        name=None if name == old.name else name,
+        group=terms.group,
+        owner=terms.owner,
+        weight=terms.weight,
+        keep_secrets=checks.keeps_secrets,
+        check=checks.arguments,
+    )
+    return Change(
+        kind=EditSubject.FOLLOWER,
+        action=action,
+        id=row.id,
+        name=name,
+        command=list(command),
+        fields=fields | checks.fields,
+        row=row.entry.row,
+        check=checks.check if checks.arguments else None,
+        terms=terms,
+    )
+
+
+def _new_terms(row: _Row, old: ListedFollower) -> NewTerms:
+    """Return what a row changes of the values that decide its follower's pay."""
+    cells = row.entry.fields
+    weight = row.entry.weight
+    group = cells.get("group")
+
+    owner_id = None
+    if row.owner:
+        owner_id = row.owner.id
+    elif "owner" in cells or "owner id" in cells:
+        owner_id = ""
+
+    returns = old.retired and not old.removed and not row.stays_retired
+    return NewTerms(
+        weight=None if weight == old.weight else weight,
+        group=None if group == old.group else group,
+        owner=None if owner_id == old.owner else owner_id,
+        enrolled=True if row.current is None or returns else None,
+    )
+
+
+def _why_not_scored(follower: ListedFollower, name: str) -> str:
+    """Return the warning about a follower that has left or was removed."""
+    if follower.removed:
+        how = "was removed by an admin"
+        command_name = "PARDON"
+    else:
+        how = "has left"
+        command_name = "CHECK" if follower.check else "JOIN"
+
+    fix = worded(f"send FOLLOWER {command_name} {follower.id} …", page="choose “Enroll again” in its form")
+    return f"{name!r} {how} and is not scored: to reinstate it, {fix}"
+
+
+def _plan_checks(plan: Plan, entry: Entry, old: ListedFollower, name: str, is_upgraded: bool) -> CheckChange:
+    """Return how a follower's checks change, and add their problems to the plan."""
+    if any(row.has_invalid_url for row in entry.rows):
+        return CheckChange(None, [], {})
     try:
-        if not any(each.has_invalid_url for each in entry.rows):
-            check, words, check_fields = check_change(entry, old, is_upgraded=is_upgraded)
-            plan.warnings += spelling_warnings(entry, old)
-            command += words
-            fields |= check_fields
-            change.check = check if words else None
-            if check and not words and old.check and old.check["secrets_lost"]:
-                message = f"a restore lost the secrets of {name!r}, so it is not probed: enter all again"
-                plan.warnings.append(Problem(entry.row, None, message))
+        change = check_change(entry, old, is_upgraded=is_upgraded)
     except CheckError as error:
         plan.errors.append(error.problem)
+        return CheckChange(None, [], {})
+
+    plan.warnings += spelling_warnings(entry, old)
+    if change.check and not change.arguments and old.check and old.check.secrets_lost:
+        message = f"a restore lost the secrets of {name!r}, so it is not probed: enter all again"
+        plan.warnings.append(Problem(entry.row, None, message))
     return change
 
 
@@ -546,7 +665,7 @@ def _refuse_similar_groups(plan: Plan, rows: list[_Row], roster: Roster, *, prun
     spellings: dict[str, Spelling] = {}
     others = {each.id: each.group for each in roster.followers.values() if not (prune or each.retired)}
     for row in rows:
-        entry, current = row.entry, row.current or Follower(row.id)
+        entry, current = row.entry, row.current or ListedFollower(row.id)
         group = entry.fields.get("group", current.group)
         others.pop(row.id, None)
         if group == current.group or group not in spellings:
@@ -563,12 +682,18 @@ def _order(
     plan: Plan, changes: dict[int, Change], matching: Matching, roster: Roster, *, prune: bool
 ) -> None:
     """Add the followers' changes to the plan, so that the number of checks never exceeds its limit."""
-    checked = {each.id for each in roster.followers.values() if each.check}
-    gaining = sum(each.check is not None and each.id not in checked for each in changes.values())
-    losing = [at for at, each in changes.items() if each.check is None and "url" in each.fields]
-    excess = len(checked) + gaining - len(losing) - MAX_CHECKS
-    absent = [roster.followers[each] for each in matching.absent]
-    spare = [each for each in absent if each.check and (prune or each.retired)]
+    checked = {follower.id for follower in roster.followers.values() if follower.check}
+    gaining = []
+    losing = []
+    for position, change in changes.items():
+        if change.check is not None and change.id not in checked:
+            gaining.append(position)
+        elif change.check is None and "url" in change.fields:
+            losing.append(position)
+
+    excess = len(checked) + len(gaining) - len(losing) - MAX_CHECKS
+    absent = [roster.followers[follower_id] for follower_id in matching.absent]
+    spare = [follower for follower in absent if follower.check and (prune or follower.retired)]
     if excess > len(spare):
         retire = worded(
             "add --prune to retire followers that are not in the file", page="retire some services"
@@ -577,15 +702,33 @@ def _order(
         needed = MAX_CHECKS + excess - len(spare)
         message = f"the cluster would have {needed:,} checks, but the limit is {MAX_CHECKS:,}: {fix}"
         plan.errors.append(Problem(None, None, message))
+
     # Once some followers with its URL are retired, a doubtful row could look like a rename of the last one.
-    plan.changes += [changes.pop(at) for at in sorted(matching.doubtful)[: max(0, MAX_CHECKS - len(checked))]]
-    for each in plan.missing if prune else ():
-        command = ["FOLLOWER", "RETIRE", each.id]
-        plan.changes.append(
-            Change(EditSubject.FOLLOWER, RETIRE, each.id, each.name, command, terms=NewTerms(enrolled=False))
-        )
-    for each in spare[: max(0, excess)]:
-        command = ["FOLLOWER", "SET", each.id, "CHECK", "OFF"]
-        plan.changes.append(Change(EditSubject.FOLLOWER, FREE, each.id, each.name, command))
-    plan.changes += [changes.pop(at) for at in losing]
+    room = max(0, MAX_CHECKS - len(checked))
+    plan.changes += [changes.pop(position) for position in sorted(matching.doubtful)[:room]]
+    if prune:
+        plan.changes += [_retirement(follower) for follower in plan.missing]
+    plan.changes += [_check_removal(follower) for follower in spare[: max(0, excess)]]
+    plan.changes += [changes.pop(position) for position in losing]
     plan.changes += changes.values()
+
+
+def _retirement(follower: ListedFollower) -> Change:
+    return Change(
+        kind=EditSubject.FOLLOWER,
+        action=ChangeAction.RETIRE,
+        id=follower.id,
+        name=follower.name,
+        command=list(follower_commands.retire_command(follower.id)),
+        terms=NewTerms(enrolled=False),
+    )
+
+
+def _check_removal(follower: ListedFollower) -> Change:
+    return Change(
+        kind=EditSubject.FOLLOWER,
+        action=ChangeAction.REMOVE_CHECK,
+        id=follower.id,
+        name=follower.name,
+        command=list(follower_commands.set_command(follower.id, check=["OFF"])),
+    )

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.operations.fleet.maintenance import list_windows
+from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import some
 from super_node.operations.payouts.statement_facts import read_audit
@@ -20,16 +20,19 @@ from super_node.runtime.wording import moment_label, service_label
 def lost_maintenance(cluster: Asker, roster: Roster, groups: Mapping[str, str | None]) -> Iterator[str]:
     """Yield the windows that services leave. groups: the new group by service; None for no change."""
     leaving: dict[str, list[str]] = defaultdict(list)
-    for its_id, group in groups.items():
-        service = roster.followers.get(its_id)
+    for service_id, group in groups.items():
+        service = roster.followers.get(service_id)
         if service and service.group and group not in (None, service.group):
             leaving[service.group].append(service.name)
+    if not leaving:
+        return
+
     with suppress(NoPermissionError):
-        for window in list_windows(cluster) if leaving else ():
-            if names := leaving.get(window["group"]):
+        for window in LedgerClient(cluster).fleet.windows():
+            if window.group in leaving:
                 yield (
-                    f"the planned maintenance “{window['reason']}” of group {window['group']} no longer "
-                    f"covers {some(names)}: plan it again if it should"
+                    f"the planned maintenance “{window.reason}” of group {window.group} no longer "
+                    f"covers {some(leaving[window.group])}: plan it again if it should"
                 )
 
 
@@ -39,20 +42,37 @@ def mismatched_excuses(
     """Yield the excuses that would have covered other services with the corrected groups.
 
     entries: the audit trail since the start of `span`. groups: as for `lost_maintenance`."""
-    covered = {
-        (it.new["id"], it.follower) for it in entries if it.action in ("excuse", AuditAction.EXCUSE_AGAIN)
-    }
-    withdrawn = {it.new["id"] for it in entries if it.action == AuditAction.WITHDRAW}
-    for excuse in (it.new for it in entries if it.action == "correction"):
-        its_id, group = excuse["id"], excuse["group"]
-        if not group or its_id in withdrawn or excuse["until"] <= span[0] or span[1] <= excuse["from"]:
+    excuses = []
+    covered = set()
+    withdrawn = set()
+    for entry in entries:
+        match entry.action:
+            case AuditAction.EXCUSE_BEGIN:
+                excuses.append(entry.new)
+            case AuditAction.EXCUSE | AuditAction.EXCUSE_AGAIN:
+                covered.add((entry.new["id"], entry.follower))
+            case AuditAction.WITHDRAW:
+                withdrawn.add(entry.new["id"])
+
+    for excuse in excuses:
+        excuse_id = excuse["id"]
+        group = excuse["group"]
+        if not group or excuse_id in withdrawn or excuse["until"] <= span[0] or span[1] <= excuse["from"]:
             continue
         subject = (
             f"the excuse “{excuse['reason']}” for group {group}, from {moment_label(excuse['from'])} "
             f"until {moment_label(excuse['until'])},"
         )
-        joining = [it for it, new in groups.items() if new == group and (its_id, it) not in covered]
-        leaving = [it for it, new in groups.items() if new not in (None, group) and (its_id, it) in covered]
+
+        joining = []
+        leaving = []
+        for service, new_group in groups.items():
+            is_covered = (excuse_id, service) in covered
+            if new_group == group and not is_covered:
+                joining.append(service)
+            elif new_group not in (None, group) and is_covered:
+                leaving.append(service)
+
         if joining:
             yield f"{subject} does not cover {some(joining, service_label)}: enter it again afterwards"
         if leaving:
@@ -69,13 +89,14 @@ def changed_members(cluster: Asker, roster: Roster, group: str | None, since_ms:
     former: dict[str, str | None] = {}
     with suppress(NoPermissionError):
         entries, _ = read_audit(cluster, since_ms)
-        for each in entries:
-            if each.action == "group" and each.follower and each.at >= since_ms:
-                former.setdefault(each.follower, each.old)
+        for entry in entries:
+            if entry.action == AuditAction.GROUP and entry.follower and entry.at >= since_ms:
+                former.setdefault(entry.follower, entry.old)
         free_in_steps(entries)
+
     group = roster.group(group)
-    moved = [each for each in roster.followers.values() if each.id in former]
-    if left := [each.name for each in moved if former[each.id] == group != each.group]:
+    moved = [service for service in roster.followers.values() if service.id in former]
+    if left := [service.name for service in moved if former[service.id] == group != service.group]:
         yield f"these services have left the group since, and need an excuse of their own: {some(left)}"
-    if joined := [each.name for each in moved if former[each.id] != group == each.group]:
+    if joined := [service.name for service in moved if former[service.id] != group == service.group]:
         yield f"these services have joined the group since, and are excused too: {some(joined)}"

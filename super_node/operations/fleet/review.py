@@ -8,31 +8,35 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from super_node.ledger.enrollment.edits import EditSubject
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.fleet.check_change import COUNT, Fields
 from super_node.operations.fleet.export import as_csv
-from super_node.operations.fleet.plan import ADD, CHANGE, ENROLL, FREE, RETIRE, Change, Plan
+from super_node.operations.fleet.plan import Change, ChangeAction, Plan
 from super_node.operations.fleet.sheet import follower_noun
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import moment_label
 
 _MISSING = "missing"
 # By the kind of the subject, and the action or the changed field.
-_TITLES: dict[tuple[str, str], str] = {
-    (EditSubject.OWNER, "account"): "Changed payment accounts",
-    (EditSubject.FOLLOWER, RETIRE): "Services to retire",
+_TITLES: dict[tuple[EditSubject, str], str] = {
+    (EditSubject.OWNER, OwnerField.ACCOUNT): "Changed payment accounts",
+    (EditSubject.FOLLOWER, ChangeAction.RETIRE): "Services to retire",
     (EditSubject.FOLLOWER, "owner"): "Transfers to another owner",
-    (EditSubject.OWNER, "email"): "Changed email addresses",
-    (EditSubject.OWNER, "name"): "Renamed owners",
+    (EditSubject.OWNER, OwnerField.EMAIL): "Changed email addresses",
+    (EditSubject.OWNER, OwnerField.NAME): "Renamed owners",
     (
         EditSubject.FOLLOWER,
         COUNT,
     ): "Number of checks: rows with the same name are one service, which is paid once",
-    (EditSubject.OWNER, ADD): "New owners",
-    (EditSubject.FOLLOWER, ADD): "New services",
-    (EditSubject.FOLLOWER, ENROLL): "Retired services to enroll again",
-    (EditSubject.FOLLOWER, CHANGE): "Changed services",
-    (EditSubject.OWNER, CHANGE): "Changed owners",
-    (EditSubject.FOLLOWER, FREE): "Retired services that lose their check, to make room for new checks",
+    (EditSubject.OWNER, ChangeAction.ADD): "New owners",
+    (EditSubject.FOLLOWER, ChangeAction.ADD): "New services",
+    (EditSubject.FOLLOWER, ChangeAction.ENROLL): "Retired services to enroll again",
+    (EditSubject.FOLLOWER, ChangeAction.CHANGE): "Changed services",
+    (EditSubject.OWNER, ChangeAction.CHANGE): "Changed owners",
+    (
+        EditSubject.FOLLOWER,
+        ChangeAction.REMOVE_CHECK,
+    ): "Retired services that lose their check, to make room for new checks",
     (EditSubject.FOLLOWER, _MISSING): "Services that are missing from the sheet and stay enrolled",
 }
 
@@ -48,19 +52,19 @@ class Line(NamedTuple):
 
 def sections_of(plan: Plan, *, prune: bool) -> dict[str, list[Line]]:
     """Return the lines of each section that has any, by its title."""
-    sections: dict[tuple[str, str], list[Line]] = {key: [] for key in _TITLES}
+    sections: dict[tuple[EditSubject, str], list[Line]] = {key: [] for key in _TITLES}
     for change in plan.changes:
         for key, fields in _parts(change):
-            sections[change.kind, key].append(Line(change.name, change.row, fields, key == ADD))
+            sections[change.kind, key].append(Line(change.name, change.row, fields, key == ChangeAction.ADD))
     if not prune:
         sections[EditSubject.FOLLOWER, _MISSING] = [Line(each.name, None, {}) for each in plan.missing]
     return {_TITLES[key]: lines for key, lines in sections.items() if lines}
 
 
 def _parts(change: Change) -> Iterator[tuple[str, Fields]]:
-    if change.action == ADD:
+    if change.action == ChangeAction.ADD:
         yield (
-            ADD,
+            ChangeAction.ADD,
             {field: (None, new) for field, (_, new) in change.fields.items() if field not in ("name", COUNT)},
         )
         if COUNT in change.fields:
@@ -70,20 +74,26 @@ def _parts(change: Change) -> Iterator[tuple[str, Fields]]:
     for field in change.fields:
         if (change.kind, field) in _TITLES:
             yield field, {field: rest.pop(field)}
-    if rest or change.action != CHANGE:
+    if rest or change.action != ChangeAction.CHANGE:
         yield change.action, rest
 
 
 def summary(plan: Plan, *, prune: bool) -> str:
     """Return the plan in one line, such as "3 followers added, 1 owner changed, 20 unchanged"."""
-    counts = Counter((each.kind, each.action) for each in plan.changes)
-    verbs = {ADD: "added", CHANGE: "changed", ENROLL: "enrolled again", RETIRE: "retired"}
-    parts = [
-        f"{counted(counts[kind, action], noun)} {verb}"
-        for kind, noun in ((EditSubject.FOLLOWER, follower_noun()), (EditSubject.OWNER, EditSubject.OWNER))
-        for action, verb in verbs.items()
-        if counts[kind, action]
-    ]
+    counts = Counter((change.kind, change.action) for change in plan.changes)
+    verbs = {
+        ChangeAction.ADD: "added",
+        ChangeAction.CHANGE: "changed",
+        ChangeAction.ENROLL: "enrolled again",
+        ChangeAction.RETIRE: "retired",
+    }
+
+    parts = []
+    for kind, noun in ((EditSubject.FOLLOWER, follower_noun()), (EditSubject.OWNER, "owner")):
+        for action, verb in verbs.items():
+            if counts[kind, action]:
+                parts.append(f"{counted(counts[kind, action], noun)} {verb}")
+
     parts.append(f"{counted(plan.unchanged, follower_noun())} unchanged")
     if plan.missing and not prune:
         parts.append(f"{len(plan.missing):,} missing from the file")

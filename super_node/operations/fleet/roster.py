@@ -6,87 +6,34 @@ import difflib
 import unicodedata
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import TypeVar
 
 import msgspec
 
-from super_node.ledger.enrollment.edit_record import Edit
-from super_node.runtime.asking import Asker, ClusterError, Paged, ask_pages
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.owner_replies import ListedOwner, OwnerListPage
+from super_node.ledger.measurement.uptime_replies import ServiceHealth
+from super_node.ledger_client import LedgerClient
+from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.wording import worded
 
 RETRY_S = 15.0  # for each command: enough for an election
+
+
+Follower = ListedFollower  # TRANSITIONAL
+Owner = ListedOwner  # TRANSITIONAL
+RosterPage = OwnerListPage  # TRANSITIONAL
 
 
 class NotFoundError(ClusterError):
     """A name matches no follower, owner or group, or it matches several."""
 
 
-class Owner(msgspec.Struct, gc=False):
-    """An owner as OWNER LIST returns it. An owner without a name has its id as `name`."""
-
-    id: str
-    name: str = ""
-    email: str = ""
-    account: str = ""
-    account_changed_at: int | None = None
-    holder: str = ""
-    street: str = ""
-    building: str = ""
-    postcode: str = ""
-    town: str = ""
-    country: str = ""
-    edits: tuple[Edit, ...] = ()
-    erased: bool = False
-
-    def __post_init__(self) -> None:
-        self.name = self.name or self.id
-
-
-class Follower(msgspec.Struct, gc=False):
-    """A follower as FLEET LIST returns it. A follower without a name has its id as `name`."""
-
-    id: str
-    name: str = ""
-    group: str = ""
-    owner: str = ""  # the owner's id
-    weight: int = 1
-    state: str = "active"
-    retired: bool = False
-    removed: bool = False  # by an admin's LEAVE
-    health: str = "unknown"
-    health_since: int | None = None
-    why: str | None = None
-    uptime_percent: float | None = None
-    check: dict[str, Any] | None = None  # Check.shown
-    secrets: str | None = None  # Check.secrets_digest
-    check_secrets: tuple[str | None, ...] = ()  # the same for each check, if there are several
-    edits: tuple[Edit, ...] = ()
-    from_0_9: bool = False  # it was enrolled under 0.9.0, and the cluster has never run 0.10.0
-
-    def __post_init__(self) -> None:
-        self.name = self.name or self.id
-
-    @property
-    def url(self) -> str:
-        """The check's URL without credentials, or "" if the follower sends its own reports."""
-        return str(self.check["url"]) if self.check else ""
-
-    @property
-    def checks(self) -> list[dict[str, Any]]:
-        """Endpoint.shown of each check."""
-        return [self.check, *self.check.get("also", ())] if self.check else []
-
-    @property
-    def urls(self) -> list[str]:
-        """The URL of each check."""
-        return [each["url"] for each in self.checks]
-
-
 class Roster(msgspec.Struct):
     """The followers, in join order and without the cluster's members, and the owners. Both are by id."""
 
-    followers: dict[str, Follower] = {}
-    owners: dict[str, Owner] = {}
+    followers: dict[str, ListedFollower] = {}
+    owners: dict[str, ListedOwner] = {}
     max_weight: int | None = None  # None before Rules.LARGE_WEIGHTS
 
     @property
@@ -94,13 +41,13 @@ class Roster(msgspec.Struct):
         """Whether Rules.CHECK_TYPES is in force, which is the same version as Rules.LARGE_WEIGHTS."""
         return self.max_weight is not None
 
-    def follower(self, name: str) -> Follower:
+    def follower(self, name: str) -> ListedFollower:
         """Return the follower with this id or name; an enrolled one comes first. Raises NotFoundError."""
         return _find(
             worded("follower", page="service"), name, self.followers, prefer=lambda each: not each.retired
         )
 
-    def owner(self, name: str) -> Owner:
+    def owner(self, name: str) -> ListedOwner:
         """Return the owner with this id or name. Raises NotFoundError."""
         return _find("owner", name, self.owners, prefer=lambda _each: True)
 
@@ -122,52 +69,55 @@ class Roster(msgspec.Struct):
             return self.group(group)
         return group
 
-    def label(self, its_id: str) -> str:
+    def label(self, follower_id: str) -> str:
         """Return a follower's name if `follower` finds it by that, and otherwise its id."""
         with suppress(KeyError, NotFoundError):
-            if self.follower(self.followers[its_id].name).id == its_id:
-                return self.followers[its_id].name
-        return its_id
+            if self.follower(self.followers[follower_id].name).id == follower_id:
+                return self.followers[follower_id].name
+        return follower_id
 
     def select(
         self, *, owner: str | None = None, group: str | None = None, down: bool = False, retired: bool = False
-    ) -> list[Follower]:
+    ) -> list[ListedFollower]:
         """Return the followers of an owner (name or id) and a group. Raises NotFoundError.
 
         down: only those that are down. retired: include retired followers."""
         owner_id = None if owner is None else self.owner(owner).id
         group = None if group is None else self.group(group)
-        return [
-            each
-            for each in self.followers.values()
-            if (retired or not each.retired)
-            and (not down or each.health == "down")
-            and owner_id in (None, each.owner)
-            and group in (None, each.group)
-        ]
 
-    def owner_of(self, follower: Follower) -> Owner | None:
+        selected = []
+        for follower in self.followers.values():
+            if follower.retired and not retired:
+                continue
+            if down and follower.health != ServiceHealth.DOWN:
+                continue
+            if owner_id in (None, follower.owner) and group in (None, follower.group):
+                selected.append(follower)
+        return selected
+
+    def owner_names(self) -> dict[str, str]:
+        """Return the owners' names by id."""
+        return {owner.id: owner.name for owner in self.owners.values()}
+
+    def owner_of(self, follower: ListedFollower) -> ListedOwner | None:
         """Return the follower's owner, if it has one."""
-        return self.owners.get(follower.owner) or (Owner(follower.owner) if follower.owner else None)
-
-
-class RosterPage(Paged):
-    """A page of FLEET LIST or OWNER LIST."""
-
-    followers: tuple[Follower, ...] = ()
-    owners: tuple[Owner, ...] = ()
-    max_weight: int | None = None
+        return self.owners.get(follower.owner) or (ListedOwner(follower.owner) if follower.owner else None)
 
 
 def read_roster(cluster: Asker, advance: Callable[[int], None] = lambda _count: None) -> Roster:
     """Read all that the login may see. `advance` gets the size of each page. Raises ClusterError."""
+    client = LedgerClient(cluster)
     roster = Roster()
-    for command in ("FLEET", "OWNER"):  # in this order, so that every follower's owner is included
-        for page in ask_pages(cluster, RosterPage, command, "LIST"):
-            roster.followers.update((each.id, each) for each in page.followers)
-            roster.owners.update((each.id, each) for each in page.owners)
-            roster.max_weight = page.max_weight or roster.max_weight
-            advance(len(page.followers) + len(page.owners))
+    for fleet_page in client.fleet.list_pages():
+        roster.followers.update((follower.id, follower) for follower in fleet_page.followers)
+        roster.max_weight = fleet_page.max_weight or roster.max_weight
+        advance(len(fleet_page.followers))
+
+    # The owners are read second, so that every follower's owner is included.
+    for owner_page in client.owner.list_pages():
+        roster.owners.update((owner.id, owner) for owner in owner_page.owners)
+        advance(len(owner_page.owners))
+
     if not roster.is_upgraded:
         for follower in roster.followers.values():
             follower.from_0_9 = True
@@ -189,20 +139,23 @@ def did_you_mean(typed: str, known: Iterable[str]) -> str:
     return f"; did you mean {by_key[close[0]]!r}?" if close else ""
 
 
-_Named = TypeVar("_Named", Follower, Owner)
+_Named = TypeVar("_Named", ListedFollower, ListedOwner)
 
 
 def _find(kind: str, name: str, by_id: dict[str, _Named], prefer: Callable[[_Named], bool]) -> _Named:
-    if name in by_id and (prefer(by_id[name]) or all(each.name != name for each in by_id.values())):
+    """Return the follower or owner with this id or name. prefer: decides between equal names."""
+    if name in by_id and (prefer(by_id[name]) or all(other.name != name for other in by_id.values())):
         return by_id[name]
+
     key = folded(name)
-    found = [each for each in by_id.values() if folded(each.name) == key]
-    found = [each for each in found if prefer(each)] or found
-    found = [each for each in found if each.name == name] or found
-    if not found:
-        names = (each.name for each in by_id.values())
+    matches = [candidate for candidate in by_id.values() if folded(candidate.name) == key]
+    matches = [candidate for candidate in matches if prefer(candidate)] or matches
+    matches = [candidate for candidate in matches if candidate.name == name] or matches
+
+    if not matches:
+        names = (candidate.name for candidate in by_id.values())
         raise NotFoundError(f"there is no {kind} {name!r}{did_you_mean(name, names)}")
-    if len(found) > 1:
-        ids = ", ".join(each.id for each in found[:10])
-        raise NotFoundError(f"{len(found)} {kind}s are named {name!r}: use one of the ids {ids}")
-    return found[0]
+    if len(matches) > 1:
+        ids = ", ".join(candidate.id for candidate in matches[:10])
+        raise NotFoundError(f"{len(matches)} {kind}s are named {name!r}: use one of the ids {ids}")
+    return matches[0]

@@ -6,9 +6,10 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.measurement.check_types import target_of
 from super_node.operations.fleet.matching import grouped
-from super_node.operations.fleet.roster import Follower, Roster
+from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import Entry, Problem, follower_noun
 
 
@@ -23,7 +24,7 @@ def join_rows(rows: list[Entry], roster: Roster, errors: list[Problem]) -> list[
     return [_joined(each, errors) if each[1:] else each[0] for each in grouped(rows, identity).values()]
 
 
-def doubtful_join(entry: Entry, current: Follower | None) -> Problem | None:
+def doubtful_join(entry: Entry, current: ListedFollower | None) -> Problem | None:
     """Return a problem if only their name newly joins rows with different hosts, as after a copied row."""
     if not entry.also or not entry.url or entry.fields.get("id") or (current and current.checks[1:]):
         return None

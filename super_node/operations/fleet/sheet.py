@@ -23,7 +23,6 @@ from super_node.clients.accounts import email_warning, verify
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.account_syntax import parse_account, parse_email
-from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_parser import parse_check
@@ -32,12 +31,10 @@ from super_node.ledger.measurement.check_types import BYTE_STREAMS, Check
 from super_node.operations.fleet import yaml_table
 from super_node.operations.fleet.cells import (
     ADD_SCHEME,
-    ADDRESS_COLUMNS,
     AMBIGUOUS_COLUMNS,
     COLUMNS,
     EXPLICIT_NAMES,
     OPTION_COLUMNS,
-    PAYEE_COLUMNS,
     PLACEHOLDERS,
     SECRET_COLUMNS,
     SPLIT_COLUMNS,
@@ -48,6 +45,7 @@ from super_node.operations.fleet.cells import (
     resembles_option,
     split_option,
 )
+from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, owner_column
 from super_node.operations.fleet.roster import did_you_mean
 from super_node.runtime.numbers import parse_number, parse_whole
 from super_node.runtime.progress import Progress, begin_step, quiet
@@ -106,7 +104,7 @@ class Entry(msgspec.Struct, gc=False):
     keeps_credentials: bool = False  # the URL has ${unchanged}@, which `fields` leaves out
     has_invalid_url: bool = False
     secret_url: str | None = None  # the URL as typed but without credentials, if it has a variable
-    ignored: tuple[str, ...] = ()  # the PAYEE_COLUMNS whose cells are invalid
+    ignored: tuple[str, ...] = ()  # the OPTIONAL_COLUMNS whose cells are invalid
     has_weight: bool = False  # the cell is filled and valid
     whole_send: str = ""  # the cell send as one text
     doubts: Mapping[str, Doubt] = _NO_DOUBTS  # by column
@@ -315,8 +313,8 @@ class _RowReader:
     def entry(self, row: Row) -> Entry:
         entry = Entry(row.line, {}, {})
         for column, cell in row.cells.items():
-            if column in PAYEE_COLUMNS:
-                self._read_payee_cell(entry, row, column)
+            if column in OPTIONAL_COLUMNS:
+                self._read_optional_detail(entry, row, column)
                 continue
             try:
                 if column in row.zeros and column in ("owner", "email", "account"):
@@ -353,7 +351,8 @@ class _RowReader:
     def _reject(self, entry: Entry, column: str, message: str) -> None:
         self._sheet.errors.append(Problem(entry.row, column, message))
 
-    def _read_payee_cell(self, entry: Entry, row: Row, column: str) -> None:
+    def _read_optional_detail(self, entry: Entry, row: Row, column: str) -> None:
+        field = OPTIONAL_COLUMNS[column]
         cell = row.cells[column]
         try:
             if column in row.zeros:
@@ -362,10 +361,10 @@ class _RowReader:
                 raise ValueError(_NOT_TEXT)
             if cell and not row.cells.get("owner") and not row.cells.get("owner id"):
                 raise ValueError("belongs to an owner: enter the row's owner, or clear this cell")
-            entry.fields[column] = OwnerField(PAYEE_COLUMNS[column]).parse(as_bytes(decode(column, cell)))
+            entry.fields[column] = field.parse(as_bytes(decode(column, cell)))
         except (RefusedError, ValueError) as error:
             entry.ignored += (column,)
-            kept = "postal address" if column in ADDRESS_COLUMNS else column
+            kept = owner_column(field).noun
             self._sheet.warnings.append(
                 Problem(row.line, column, f"{reason(error)}. The {kept} is unchanged")
             )

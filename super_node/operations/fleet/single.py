@@ -12,17 +12,21 @@ from collections.abc import Mapping
 import msgspec
 
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.followers import ACTIVE
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
-from super_node.operations.fleet.cells import OPTION_COLUMNS, PAYEE_COLUMNS
+from super_node.ledger_client import LedgerClient
+from super_node.operations.fleet.cells import OPTION_COLUMNS
 from super_node.operations.fleet.check_change import CheckError, check_change, spelling_warnings
-from super_node.operations.fleet.export import cells_of, check_cells
+from super_node.operations.fleet.export import check_cells, follower_cells, owner_cells
 from super_node.operations.fleet.handover import newly_shared
 from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.lease import Lease
+from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, PAYEE_COLUMNS
 from super_node.operations.fleet.plan import Plan, make_plan, plan_owners
-from super_node.operations.fleet.roster import Follower, NotFoundError, Owner, Roster, folded
+from super_node.operations.fleet.roster import NotFoundError, Roster, folded
 from super_node.operations.fleet.sheet import Problem, Sheet, validate
 from super_node.operations.fleet.trial import Seen, probe_from_all
 from super_node.runtime.asking import Asker, BatchAsker
@@ -31,8 +35,7 @@ from super_node.tables.reader import Row, Table
 CHECK_COLUMNS = ("url", *OPTION_COLUMNS)
 SERVICE_COLUMNS = ("name", "owner", "group", "weight")
 CHECK_NUMBERS = range(1, MAX_ENDPOINTS + 1)
-OWNER_COLUMNS = ("owner", "email", "account", *PAYEE_COLUMNS)
-_DRAFT = Follower("draft")  # stands in where a row needs a service
+_DRAFT = ListedFollower("draft")  # stands in where a row needs a service
 
 Cells = Mapping[str, str]
 
@@ -50,16 +53,11 @@ def numbered(column: str, number: int) -> str:
     return f"{column} {number}" if number > 1 and column in CHECK_COLUMNS else column
 
 
-def service_cells(service: Follower, roster: Roster) -> dict[str, str]:
+def service_cells(service: ListedFollower, roster: Roster) -> dict[str, str]:
     """Return a service's SERVICE_COLUMNS and those of its checks, with ${unchanged} for each secret."""
-    cells = cells_of(service, roster.owner_of(service) or Owner(""))
+    owner = roster.owner_of(service) or ListedOwner("")
+    cells = follower_cells(service) | owner_cells(owner)
     return {column: str(cells.get(column, "")) for column in SERVICE_COLUMNS} | _check_cells(service)
-
-
-def owner_cells(owner: Owner) -> dict[str, str]:
-    """Return an owner's OWNER_COLUMNS."""
-    cells = cells_of(_DRAFT, owner)
-    return {column: str(cells[column]) for column in OWNER_COLUMNS}
 
 
 def new_service_id(roster: Roster, name: str) -> str:
@@ -76,20 +74,25 @@ def plan_service(roster: Roster, service_id: str, changed: Cells, *, new_owner: 
     """Return the plan that adds a service, or that changes only these cells. Raises CellsError.
 
     new_owner: whether an unknown name in the cell `owner` adds an owner, instead of being an error."""
-    cells, problems = {"id": service_id, **changed}, []
+    cells = {"id": service_id, **changed}
+    problems = []
     if current := roster.followers.get(service_id):
         cells = _check_cells(current) | cells
         # An edit does not enroll a retired service again, as a file's row does.
         enrolled = msgspec.structs.replace(current, retired=False, removed=False, state=ACTIVE)
         roster = msgspec.structs.replace(roster, followers=roster.followers | {service_id: enrolled})
+
     if cells.get("owner") and not new_owner:
         try:
             cells["owner id"] = roster.owner(cells.pop("owner")).id
         except NotFoundError as error:
             problems.append(Problem(1, "owner", str(error)))
     elif new_owner:  # the new owner may have a name that another owner had before
-        owners = {its_id: msgspec.structs.replace(each, edits=()) for its_id, each in roster.owners.items()}
+        owners = {
+            owner.id: msgspec.structs.replace(owner, edits_if_any=()) for owner in roster.owners.values()
+        }
         roster = msgspec.structs.replace(roster, owners=owners)
+
     max_weight = roster.max_weight or MAX_WEIGHT_9
     plan = make_plan(
         _sheet(cells),
@@ -109,7 +112,9 @@ def plan_owner(roster: Roster, owner_id: str, changed: Cells) -> Plan:
     of_cells = list(sheet.warnings)
     plan = Plan(errors=sheet.errors, warnings=sheet.warnings)
     (owner,) = plan_owners(plan, sheet.entries, roster, (), lambda _conflict: True)
-    if problems := plan.errors + [each for each in plan.warnings if each.column in PAYEE_COLUMNS]:
+
+    problems = plan.errors + [warning for warning in plan.warnings if warning.column in OPTIONAL_COLUMNS]
+    if problems:
         raise CellsError(*problems)
     plan.warnings = [*of_cells, *newly_shared([(1, None, owner)], roster, ())]
     return plan
@@ -122,7 +127,7 @@ def save(cluster: BatchAsker, plan: Plan) -> None:
 
 
 def probe_service(
-    cluster: Asker, current: Follower | None, changed: Cells
+    cluster: Asker, current: ListedFollower | None, changed: Cells
 ) -> tuple[list[Seen], list[Problem]]:
     """Return every node's probe and the warnings, as if the cells were saved. Raises CellsError."""
     service = current or _DRAFT
@@ -135,24 +140,22 @@ def probe_service(
         raise CellsError(Problem(1, "url", "is empty: enter the URL to test"))
     entry = msgspec.structs.replace(first, also=tuple(others))
     try:
-        words = check_change(entry, service).words
+        change = check_change(entry, service)
     except CheckError as error:
         raise CellsError(error.problem) from None
-    return probe_from_all(cluster, service.id, words), list(spelling_warnings(entry, service))
 
-
-def retire_service(cluster: Asker, service_id: str) -> None:
-    """End a service's enrollment. It keeps its history and what it has earned."""
-    cluster.ask("FOLLOWER", "RETIRE", service_id)
+    results = probe_from_all(cluster, service.id, change.arguments, keep_secrets=change.keeps_secrets)
+    return results, list(spelling_warnings(entry, service))
 
 
 def enroll_service(cluster: Asker, service_id: str) -> None:
     """Enroll a service again that was retired or removed, or that has left."""
-    cluster.ask("FOLLOWER", "SET", service_id)  # fails for an unknown id, which ENROLL would add
-    cluster.ask("FOLLOWER", "SET", service_id, "ENROLL")
+    client = LedgerClient(cluster)
+    client.follower.set(service_id)  # fails for an unknown id, which ENROLL would add
+    client.follower.set(service_id, enroll=True)
 
 
-def _check_cells(service: Follower) -> dict[str, str]:
+def _check_cells(service: ListedFollower) -> dict[str, str]:
     checks = dict(enumerate(check_cells(service), 1))
     return {
         numbered(column, number): str(checks.get(number, {}).get(column, ""))

@@ -7,6 +7,7 @@ which also works with older nodes, and with nodes that cannot reach each other.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from enum import StrEnum
 from typing import Any
 
 import msgspec
@@ -15,13 +16,24 @@ from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.measurement.check_spelling import check_warnings
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import FAILED, PASSED, Findings, Saw, pack
+from super_node.ledger.measurement.uptime_replies import PushStatus
 from super_node.operations.fleet.cells import ADD_SCHEME
 from super_node.operations.fleet.roster import NotFoundError, read_roster
-from super_node.operations.pushes import Status, read_service
+from super_node.operations.pushes import read_service
 from super_node.runtime.asking import Asker, ClusterError, fields
 
 UNREACHABLE, ERROR = "unreachable", "error"  # codes for a node that has not probed
-_RESULTS = {HIT: "passed", MISSED: "failed", EXCUSED: "undecided"}
+
+
+class TrialVerdict(StrEnum):
+    """The result of a trial on all nodes. `fleet test --json` prints the values."""
+
+    PASSED = "passed"
+    FAILED = "failed"
+    UNDECIDED = "undecided"
+
+
+_VERDICTS = {HIT: TrialVerdict.PASSED, MISSED: TrialVerdict.FAILED, EXCUSED: TrialVerdict.UNDECIDED}
 
 
 class Seen(msgspec.Struct):
@@ -37,25 +49,39 @@ class Seen(msgspec.Struct):
     site: str | None = None
 
 
-def tested_follower(cluster: Asker, name: str) -> tuple[str, Status | None, list[str]]:
+def tested_follower(cluster: Asker, name: str) -> tuple[str, PushStatus | None, list[str]]:
     """Return a follower's id, the status of its pushes unless it has a check, and its check's warnings.
 
     Raises ClusterError."""
     try:
         follower = read_roster(cluster).follower(name)
     except NotFoundError as error:
-        raise NotFoundError(f"{error}{f' ({ADD_SCHEME})' * ('.' in name or ':' in name)}") from None
-    push = None if follower.check else read_service(cluster, follower.id).push
-    if follower.check is None and push is None:
+        if "." in name or ":" in name:
+            raise NotFoundError(f"{error} ({ADD_SCHEME})") from None
+        raise
+
+    if follower.check:
+        check = Check.from_shown(follower.check.as_dict())
+        return follower.id, None, list(check_warnings(check))
+
+    push = read_service(cluster, follower.id).push
+    if push is None:
         raise ClusterError(f"{follower.name!r} has no health check: specify a URL instead")
-    warnings = list(check_warnings(Check.from_shown(follower.check))) if follower.check else []
-    return follower.id, push, warnings
+    return follower.id, push, []
 
 
-def probe_from_all(cluster: Asker, follower_id: str, check: Sequence[str] = ()) -> list[Seen]:
-    """Return each node's result. check: CheckChange.words, or else the stored check. Raises ClusterError."""
-    replies = map(fields, cluster.ask("FLEET", "TESTALL", follower_id, *check))
-    return [as_seen(each["node"], bool(each["voter"]), each) for each in replies]
+def probe_from_all(
+    cluster: Asker, follower_id: str, check: Sequence[str] = (), *, keep_secrets: bool = False
+) -> list[Seen]:
+    """Return each node's result for a URL with its options, or else the stored check. Raises ClusterError."""
+    command = ["FLEET", "TESTALL", follower_id]  # the nodes answer this themselves, without the ledger
+    if keep_secrets:
+        command.append("KEEPSECRETS")
+    if check:
+        command += ["CHECK", *check]
+
+    replies = map(fields, cluster.ask(*command))
+    return [as_seen(reply["node"], bool(reply["voter"]), reply) for reply in replies]
 
 
 def as_seen(node: int, voter: bool, reply: Any) -> Seen:
@@ -70,8 +96,9 @@ def _saw(code: str) -> Saw:
     return Saw.__members__.get(code.upper(), Saw.NOTHING)
 
 
-def decide(seen: Sequence[Seen]) -> str:
+def decide(seen: Sequence[Seen]) -> TrialVerdict:
     """Return what the ledger would make of these results. One service alone cannot show that a node is cut
     off, so every voter's result counts."""
-    found = {each.node: {"": pack(_saw(each.code), 0, 0, 0)} for each in seen if each.voter}
-    return _RESULTS[Findings.of([""], found).outcomes([])[""]]
+    by_node = {result.node: {"": pack(_saw(result.code), 0, 0, 0)} for result in seen if result.voter}
+    outcomes = Findings.of([""], by_node).outcomes([])
+    return _VERDICTS[outcomes[""]]

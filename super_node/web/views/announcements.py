@@ -9,8 +9,8 @@ from wtforms.validators import DataRequired
 
 from super_node.ledger.notification.announcement_commands import parse_text, parse_title
 from super_node.ledger.notification.announcements import MAX_ANNOUNCEMENTS
-from super_node.operations.announcements import list_announcements, post_announcement, remove_announcement
-from super_node.operations.fleet.maintenance import cancel_window, list_windows
+from super_node.ledger_client import LedgerClient
+from super_node.operations.fleet.maintenance import has_window
 from super_node.runtime.wording import service_label
 from super_node.web.forms import Form, done, refusals, show
 from super_node.web.routes import Needs, Routes
@@ -37,12 +37,12 @@ def index() -> Response:
     form = AnnouncementForm()
     if form.validate_on_submit() and _posted(form, visit.key):
         return _back("The announcement is posted.")
-    posts, windows = list_announcements(visit.cluster), list_windows(visit.cluster)
+    fleet = LedgerClient(visit.cluster).fleet
     return show(
         "announcements.html",
         form=form,
-        posts=posts,
-        windows=windows,
+        posts=fleet.posts().announcements,
+        windows=fleet.windows(),
         most=MAX_ANNOUNCEMENTS,
         name_of=service_label,
     )
@@ -50,34 +50,35 @@ def index() -> Response:
 
 @pages.form("/announcements/<announcement>/edit", _POST)
 def correct(announcement: str) -> Response:
-    found = next((each for each in list_announcements(visit.cluster) if each.id == announcement), None)
-    form = AnnouncementForm(obj=found or abort(404, "this announcement has been removed"))
+    posts = LedgerClient(visit.cluster).fleet.posts().announcements
+    post = next((post for post in posts if post.id == announcement), None)
+    form = AnnouncementForm(obj=post or abort(404, "this announcement has been removed"))
     if form.validate_on_submit() and _posted(form, announcement):
         return _back("The announcement is corrected.")
     return show("announcement_form.html", form=form, announcement=announcement)
 
 
-def _posted(form: AnnouncementForm, its_id: str) -> bool:
+def _posted(form: AnnouncementForm, announcement_id: str) -> bool:
     with refusals(form, form.title):
         title = parse_title((form.title.data or "").encode())
     with refusals(form, form.text):
         text = parse_text((form.text.data or "").encode())
     if not form.errors:
         with refusals(form):
-            post_announcement(visit.cluster, its_id, title, text)
+            LedgerClient(visit.cluster).fleet.post(announcement_id, title, text)
     return not form.errors
 
 
 @pages.post("/announcements/<announcement>/remove", Needs("FLEET UNPOST"))
 def remove(announcement: str) -> Response:
-    remove_announcement(visit.cluster, announcement)
+    LedgerClient(visit.cluster).fleet.unpost(announcement)
     return _back("The announcement is removed.")
 
 
 @pages.post("/announcements/maintenance/cancel", Needs("FLEET CANCEL", "FLEET WINDOWS"))
 def cancel_maintenance() -> Response:
     window_id = request.form.get("window", "")
-    if all(each["id"] != window_id for each in list_windows(visit.cluster)):
+    if not has_window(visit.cluster, window_id):
         return _back("The maintenance has already ended or been canceled.")
-    cancel_window(visit.cluster, window_id)
+    LedgerClient(visit.cluster).fleet.cancel(window_id)
     return _back("The maintenance is canceled.")

@@ -11,9 +11,10 @@ from werkzeug import Response
 
 from super_node.commands import RefusedError
 from super_node.database.report import Records
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.audit_commands import ENTRIES_A_PAGE
-from super_node.pay.history import Entry
-from super_node.runtime.asking import ask_json
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger_client import LedgerClient
 from super_node.runtime.wording import owner_label, service_label
 from super_node.web.audit_text import SENTENCES, Told, tell, topic_of
 from super_node.web.fleet_view import searchable
@@ -22,18 +23,11 @@ from super_node.web.pages import number
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
-ROWS_A_PAGE, MOST_EXAMINED = 50, 100_000
+ROWS_A_PAGE = 50
+MAX_EXAMINED = 100_000
 _FILTERS = ("q", "topic", "owner", "service")
 
 pages = Routes("audit")
-
-
-class _Entry(Entry, frozen=True):
-    serial: int = 0
-
-
-class _Page(msgspec.Struct):
-    entries: list[_Entry]
 
 
 class _Trail:
@@ -43,25 +37,27 @@ class _Trail:
         self.before = before
         self.problem = ""
 
-    def __iter__(self) -> Iterator[_Entry]:
+    def __iter__(self) -> Iterator[ListedAuditEntry]:
         while self.before != 1 and (entries := self._from_ledger() or self._from_mongodb()):
             visit.progress("reading the audit trail", 0, 0)
             for entry in entries:
                 self.before = entry.serial
                 yield entry
 
-    def _from_ledger(self) -> list[_Entry]:
-        return ask_json(visit.cluster, _Page, "FLEET", "AUDIT", str(self.before)).entries
+    def _from_ledger(self) -> list[ListedAuditEntry]:
+        return LedgerClient(visit.cluster).fleet.audit(self.before).entries
 
-    def _from_mongodb(self) -> list[_Entry]:
+    def _from_mongodb(self) -> list[ListedAuditEntry]:
         if not self.before:  # the trail is empty
             return []
         try:
-            found = visit.site.history.read(partial(Records.audit, before=self.before, count=ENTRIES_A_PAGE))
+            documents = visit.site.history.read(
+                partial(Records.audit, before=self.before, count=ENTRIES_A_PAGE)
+            )
         except RefusedError as error:
             self.problem = str(error)
             return []
-        return msgspec.convert(found, list[_Entry])
+        return msgspec.convert(documents, list[ListedAuditEntry])
 
 
 @pages.get("/audit", Needs("FLEET AUDIT", "FLEET LIST", "OWNER LIST"), slow=True, menu="Audit")
@@ -71,12 +67,12 @@ def index() -> Response:
     rows: list[Told] = []
     older = None
     for examined, entry in enumerate(trail):
-        told = _if_wanted(entry, filters)
-        if (told and len(rows) == ROWS_A_PAGE) or examined == MOST_EXAMINED:
+        row = _if_wanted(entry, filters)
+        if (row and len(rows) == ROWS_A_PAGE) or examined == MAX_EXAMINED:
             older = entry.serial + 1
             break
-        if told:
-            rows.append(told)
+        if row:
+            rows.append(row)
     return show(
         "audit.html",
         rows=rows,
@@ -88,8 +84,8 @@ def index() -> Response:
     )
 
 
-def _if_wanted(entry: Entry, filters: dict[str, str]) -> Told | None:
-    owners = [entry.owner, entry.new] if entry.action == "owner" else [entry.owner]
+def _if_wanted(entry: ListedAuditEntry, filters: dict[str, str]) -> Told | None:
+    owners = [entry.owner, entry.new] if entry.action == AuditAction.OWNER else [entry.owner]
     values: dict[str, list[str | None]] = {
         "topic": [topic_of(entry)],
         "owner": owners,
@@ -97,6 +93,6 @@ def _if_wanted(entry: Entry, filters: dict[str, str]) -> Told | None:
     }
     if any(filters[name] not in values[name] for name in values.keys() & filters):
         return None
-    told = tell(entry)
-    text = searchable(" ".join([told.user, told.sentence, *told.details]))
-    return told if searchable(filters.get("q", "")) in text else None
+    row = tell(entry)
+    text = searchable(" ".join([row.user, row.sentence, *row.details]))
+    return row if searchable(filters.get("q", "")) in text else None

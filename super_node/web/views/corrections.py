@@ -138,7 +138,7 @@ def withdraw() -> Response:
         listed = corrections.find_correction(visit.cluster, request.args.get("id", ""))
     except NotFoundError:
         abort(404, "there is no such excuse or correction, or a payout includes it: undo that payout first")
-    message = f"The {'excuse' if listed.first.outages else 'correction'} is withdrawn."
+    message = f"The {'excuse' if listed.is_excuse else 'correction'} is withdrawn."
     if listed.first.withdrawal:
         return done(message, url_for("corrections.index"))
     form, found = WithdrawalForm(), None

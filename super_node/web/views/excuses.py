@@ -20,7 +20,7 @@ from super_node.operations.fleet.forecast import forecast_maintenance
 from super_node.operations.fleet.maintenance import (
     announce_window,
     excuse_downtime,
-    list_windows,
+    has_window,
     services_of,
     window_warnings,
 )
@@ -166,9 +166,9 @@ def _window(form: WindowForm, roster: Roster) -> _Window | None:
         refuse(form, form.begins, "Choose a start within a year from now.")
     if form.weekly.data:
         begin_s = max(begin_s, now_s)
-    most_s = MAX_WEEKLY_S if form.weekly.data else YEAR_S
-    if not 0 < end_s - begin_s <= most_s:
-        refuse(form, form.ends, f"Choose an end after the start, and within {most_s // 86_400} days of it.")
+    max_s = MAX_WEEKLY_S if form.weekly.data else YEAR_S
+    if not 0 < end_s - begin_s <= max_s:
+        refuse(form, form.ends, f"Choose an end after the start, and within {max_s // 86_400} days of it.")
     group = None if follower else form.group.data or None
     return None if form.errors else _Window(now_s, begin_s, end_s, follower, group)
 
@@ -182,7 +182,7 @@ def _seconds(form: WindowForm, field: DateTimeLocalField) -> int | None:
 
 
 def _announce(form: WindowForm, window: _Window) -> str:
-    if all(each["id"] != visit.short_key for each in list_windows(visit.cluster)):
+    if not has_window(visit.cluster, visit.short_key):
         announce_window(
             visit.cluster,
             visit.short_key,

@@ -7,6 +7,7 @@ from werkzeug import Response
 from wtforms import BooleanField
 from wtforms.validators import DataRequired
 
+from super_node.ledger_client import LedgerClient
 from super_node.machine.leaving import KEPT
 from super_node.operations import leaving
 from super_node.operations.fleet.forecast import NewTerms, forecast
@@ -33,20 +34,21 @@ class EraseForm(Reviewed):
     "/owners/<owner>/leave", Needs(*READ, "OWNER UNSETTLED", "FOLLOWER RETIRE", "OWNER ERASE"), slow=True
 )
 def leave(owner: str) -> Response:
-    cluster, url = visit.cluster, url_for("leaving.leave", owner=owner)
+    cluster = visit.cluster
+    url = url_for("leaving.leave", owner=owner)
     roster = read_roster(cluster)
-    found = roster.owners.get(owner) or abort(404, "there is no such owner")
+    details = roster.owners.get(owner) or abort(404, "there is no such owner")
     departure = leaving.read_departure(cluster, owner, visit.progress)
     services = departure.unsettled.services
     form = EraseForm() if departure.is_settled else Reviewed()
     if form.confirms(hash_of(f"{departure.is_settled} {services}")):
         with refusals(form):
             if departure.is_settled:
-                cluster.ask("OWNER", "ERASE", owner)
+                LedgerClient(cluster).owner.erase(owner)
                 return done("The details are erased.", url)
             leaving.retire_services(cluster, services, visit.progress)
             return done(f"Retired {counted(len(services), 'service')}.", url)
     effects = forecast(cluster, roster, dict.fromkeys(services, NewTerms(enrolled=False)), visit.progress)
     return show(
-        "leave.html", owner=found, departure=departure, form=form, kept=KEPT, roster=roster, effects=effects
+        "leave.html", owner=details, departure=departure, form=form, kept=KEPT, roster=roster, effects=effects
     )

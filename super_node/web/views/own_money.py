@@ -11,11 +11,11 @@ from flask import request, url_for
 from werkzeug import Response
 
 from super_node.ledger.arguments import MAX_NAME_BYTES
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.request_commands import MAX_NOTE_BYTES
 from super_node.ledger.enrollment.requests import RequestKind
+from super_node.ledger_client import LedgerClient
 from super_node.operations import requests
-from super_node.operations.fleet.roster import Owner
-from super_node.operations.payouts.old_books import read_balances, read_payments
 from super_node.operations.yearly_statement import read_year
 from super_node.web.forms import Form, Paged, done, one_line, refusals, show
 from super_node.web.owners import is_id
@@ -47,39 +47,41 @@ class AccountForm(Form):
 
 @pages.get("/owners/<owner>/payments", BOOKS, menu="Payments")
 def payments(owner: str) -> Response:
+    money = LedgerClient(visit.site.reader).money
     return show(
         "own/payments.html",
         owner=_find(owner),
-        balances=read_balances(visit.site.reader, "OWNER", owner),
-        payments=Paged(read_payments(visit.site.reader, "OWNER", owner)[::-1]),
+        balances=money.all_balances(owner=owner),
+        payments=Paged(money.all_payments(owner=owner)[::-1]),
         waiting=requests.open_requests(visit.cluster, owner, RequestKind.ACCOUNT),
     )
 
 
 @pages.get("/owners/<owner>/year", BOOKS)
 def year(owner: str) -> Response:
-    found, now = _find(owner), datetime.now(visit.zone)
+    details = _find(owner)
+    now = datetime.now(visit.zone)
     wanted = number(request.args.to_dict(), "year", now.year, 1970, now.year)
     years = read_year(visit.site.reader, owner, wanted, visit.zone)
-    return show("own/year.html", owner=found, year=wanted, now=now, currencies=years)
+    return show("own/year.html", owner=details, year=wanted, now=now, currencies=years)
 
 
 @pages.form(
     "/owners/<owner>/account", Needs("REQUEST ACCOUNT", "OWNER SET", owner=["REQUEST ACCOUNT", "OWNER LIST"])
 )
 def account(owner: str) -> Response:
-    found = _find(owner)
-    form = AccountForm(holder=found.holder)
+    details = _find(owner)
+    form = AccountForm(holder=details.holder)
     if form.validate_on_submit():
         with refusals(form, form.account):
-            requests.propose_account(visit.cluster, visit.key, owner, **form.data)
+            LedgerClient(visit.cluster).request.account(visit.key, owner, **form.data)
             message = "Your proposal was sent. The account changes when an operator accepts it."
             return done(message, url_for("requests.one", request_id=visit.key))
     waiting = requests.open_requests(visit.cluster, owner, RequestKind.ACCOUNT)
-    return show("own/account.html", owner=found, form=form, waiting=waiting)
+    return show("own/account.html", owner=details, form=form, waiting=waiting)
 
 
-def _find(owner: str) -> Owner:
-    if not is_id(owner) or not (found := visit.site.owners.by_id(owner)):
+def _find(owner: str) -> ListedOwner:
+    if not is_id(owner) or not (details := visit.site.owners.by_id(owner)):
         raise PageError(NOT_FOUND)
-    return found
+    return details

@@ -19,6 +19,8 @@ from super_node.ledger.measurement.check_parser import MAX_URL_BYTES
 from super_node.ledger.measurement.evidence_replies import ListedOutage
 from super_node.ledger.measurement.interruptions import joined
 from super_node.ledger.times import YEAR_S
+from super_node.ledger.views.follower_replies import FollowerDetails
+from super_node.ledger_client import LedgerClient
 from super_node.operations import own_maintenance, requests
 from super_node.web.evidence import evidence
 from super_node.web.forms import Form, done, one_line, refusals, refuse, sentence, show
@@ -62,17 +64,24 @@ class UrlForm(Form):
 
 @pages.form("/f/<follower>/maintenance", Needs(*_AWAY, owner=_AWAY))
 def maintenance(follower: str) -> Response:
-    service, form, now = _service(follower), MaintenanceForm(), round(1000 * time.time())
+    service = _service(follower)
+    form = MaintenanceForm()
+    now = round(1000 * time.time())
     form.begin.description = (
         f"In the time zone {visit.zone.key}. Leave it empty to start as soon as possible."
     )
-    if form.validate_on_submit() and (rules := service.get("away_rules")):
+    if form.validate_on_submit() and (rules := service.away_rules):
         with refusals(form, form.minutes):
             try:
                 begins_at = own_maintenance.local_ms(form.begin.data, visit.zone) if form.begin.data else None
-                window = begins_at, 60 * form.data["minutes"], form.data["reason"]
                 own_maintenance.announce(
-                    visit.cluster, follower, *window, now=now, notice_s=rules["away_notice_s"]
+                    visit.cluster,
+                    follower,
+                    begins_at,
+                    seconds=60 * form.data["minutes"],
+                    reason=form.data["reason"],
+                    now=now,
+                    notice_s=rules.away_notice_s,
                 )
                 return done(
                     "The maintenance is announced.", url_for("own_service.maintenance", follower=follower)
@@ -94,21 +103,20 @@ def end_maintenance(follower: str) -> Response:
 @pages.get("/f/<follower>/outages", Needs(*_DISPUTE, owner=_DISPUTE))
 def outages(follower: str) -> Response:
     service = _service(follower)
-    waiting = requests.open_requests(visit.cluster, service["owner"], RequestKind.DISPUTE, follower)
-    found = _outages(service)
-    return show("own/outages.html", service=service, outages=found, waiting=waiting)
+    waiting = requests.open_requests(visit.cluster, service.owner or "", RequestKind.DISPUTE, follower)
+    return show("own/outages.html", service=service, outages=_outages(service), waiting=waiting)
 
 
 @pages.form("/f/<follower>/dispute", Needs(*_DISPUTE, owner=_DISPUTE))
 def dispute(follower: str) -> Response:
     """The parameter `from` is the outage's beginning. The form keeps the end that the owner has seen."""
-    service, begins_at = _service(follower), number(request.args.to_dict(), "from", 0)
-    found = _outages(service)
-    outage = next((each for each in found if each.begins_at == begins_at), None)
+    service = _service(follower)
+    begins_at = number(request.args.to_dict(), "from", 0)
+    outage = next((outage for outage in _outages(service) if outage.begins_at == begins_at), None)
     form = DisputeForm(obj=outage)
     if form.validate_on_submit():
         with refusals(form):
-            requests.dispute(visit.cluster, visit.key, follower, **form.data)
+            LedgerClient(visit.cluster).request.dispute(visit.key, follower, **form.data)
             return done(
                 "Your dispute was sent to the operator.", url_for("requests.one", request_id=visit.key)
             )
@@ -118,27 +126,40 @@ def dispute(follower: str) -> Response:
 
 @pages.form("/f/<follower>/url", Needs(*_URL, owner=_URL))
 def url(follower: str) -> Response:
-    service, form, networks = _service(follower), UrlForm(), visit.settings.checks.networks
+    service = _service(follower)
+    form = UrlForm()
+    networks = visit.settings.checks.networks
     if form.validate_on_submit():
         with refusals(form, form.url):
             requests.propose_url(visit.cluster, visit.key, follower, networks=networks, **form.data)
             message = "Your proposal was sent. The URL changes when an operator accepts it."
             return done(message, url_for("requests.one", request_id=visit.key))
-    waiting = requests.open_requests(visit.cluster, service["owner"], RequestKind.URL, follower)
+    waiting = requests.open_requests(visit.cluster, service.owner or "", RequestKind.URL, follower)
     return show("own/url.html", service=service, form=form, waiting=waiting)
 
 
-def _outages(service: dict[str, Any]) -> list[ListedOutage]:
+def _outages(service: FollowerDetails) -> list[ListedOutage]:
     """Return the outages that can be disputed, newest first. One dispute covers all parts of an outage."""
-    found = requests.read_outages(visit.cluster, service["id"])
-    interruptions = {(begin, end) for begin, end in service.get("interruptions", ())}
-    return [
-        msgspec.structs.replace(
-            parts[-1], begins_at=parts[0].begins_at, probes=[each for part in parts for each in part.probes]
-        )
-        for parts in reversed(joined(reversed(found), interruptions))
-    ]
+    newest_first = LedgerClient(visit.cluster).follower.outages(service.id)
+    interruptions = set(service.interruptions or ())
+
+    whole_outages = []
+    for parts in reversed(joined(reversed(newest_first), interruptions)):
+        probes = []
+        for part in parts:
+            probes += part.probes
+        whole_outages.append(msgspec.structs.replace(parts[-1], begins_at=parts[0].begins_at, probes=probes))
+    return whole_outages
 
 
-def _service(follower: str) -> dict[str, Any]:
-    return {"name": follower, "owner": "", **msgspec.json.decode(visit.read("~FOLLOWER", follower))}
+class _VisitReader:
+    """Visit.read as an Asker."""
+
+    def ask(self, *command: str) -> Any:
+        return visit.read(*command)
+
+
+def _service(follower: str) -> FollowerDetails:
+    service = LedgerClient(_VisitReader()).pages.follower(follower)
+    service.name = service.name or follower  # there are no names before Rules.OWNERS
+    return service

@@ -14,6 +14,7 @@ from super_node.commands import RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.measurement.push_commands import UNKNOWN_TOKEN
 from super_node.ledger.measurement.pushes import EVERY_S, LONGEST_S
+from super_node.ledger_client import LedgerClient
 from super_node.operations import pushes
 from super_node.runtime.asking import OldRulesError
 from super_node.runtime.rules import Rules
@@ -67,10 +68,11 @@ def _reports_failure() -> bool:
 
 
 def _receive_failure(key: str) -> None:
-    sessions.ask("~SPACING", key)  # an unknown token must cost only a read
+    client = LedgerClient(sessions)
+    client.pages.spacing(key)  # an unknown token must cost only a read
     visit.site.limit.spend(("push", key), FAILURES_A_MINUTE)
     try:
-        sessions.ask("~PUSHDOWN", key, *_host())
+        client.pages.push_down(key, *_host())
     except OldRulesError:
         raise RefusedError("ERR status=down is not recorded until every node runs release 0.11.0") from None
 
@@ -103,7 +105,8 @@ class ScheduleForm(Form):
 
 @pages.form("/services/<follower>/push", _NEEDS)
 def edit(follower: str) -> Response:
-    service, issued = pushes.read_service(visit.cluster, follower), None
+    service = pushes.read_service(visit.cluster, follower)
+    issued = None
     form = ScheduleForm(every=pushes.as_typed(service.push.every_s if service.push else EVERY_S))
     issued_at = str(service.push and service.push.issued_at)
     if form.validate_on_submit():
@@ -118,11 +121,24 @@ def edit(follower: str) -> Response:
                 issued = pushes.issue(visit.cluster, visit.settings, follower, *schedule)
                 service = pushes.read_service(visit.cluster, follower)
     form.issued_at.data = issued_at
-    warning = pushes.EXCUSE_SETUP if service.excuse else service.has_check and pushes.CHECK_DECIDES
-    return show("push.html", form=form, follower=follower, service=service, issued=issued, warning=warning)
+
+    warning = ""
+    if service.excuse:
+        warning = pushes.EXCUSE_SETUP
+    elif service.has_check:
+        warning = pushes.CHECK_DECIDES
+    return show(
+        "push.html",
+        form=form,
+        follower=follower,
+        service=service,
+        issued=issued,
+        warning=warning,
+        describe_status=pushes.describe_status,
+    )
 
 
 @pages.post("/services/<follower>/push/revoke", _NEEDS)
 def revoke(follower: str) -> Response:
-    pushes.revoke(visit.cluster, follower)
+    LedgerClient(visit.cluster).follower.push_off(follower)
     return done("The token is revoked.", url_for("push.edit", follower=follower))

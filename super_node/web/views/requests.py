@@ -15,6 +15,7 @@ from super_node.ledger.enrollment.request_commands import excuse_id
 from super_node.ledger.enrollment.request_replies import ListedRequest
 from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.measurement.check_types import Check
+from super_node.ledger_client import LedgerClient
 from super_node.operations import requests
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.operations.request_costs import account_effect, dispute_costs
@@ -40,10 +41,12 @@ class Decision(Form):
 
 @pages.get("/requests", READ, menu="Requests")
 def index() -> Response:
-    given = flask.request.args.to_dict()
-    waiting, closed = (
-        requests.read_requests(visit.cluster, state, cursor=number(given, state, 0), most=most)
-        for state, most in (("open", OPEN_A_PAGE), ("closed", CLOSED_A_PAGE))
+    query = flask.request.args.to_dict()
+    waiting = requests.read_requests(
+        visit.cluster, is_open=True, cursor=number(query, "open", 0), limit=OPEN_A_PAGE
+    )
+    closed = requests.read_requests(
+        visit.cluster, is_open=False, cursor=number(query, "closed", 0), limit=CLOSED_A_PAGE
     )
     return show("requests/index.html", waiting=waiting, closed=closed, effects=_effects(waiting.requests))
 
@@ -55,13 +58,18 @@ def one(request_id: str) -> Response:
 
 @pages.post("/requests/<request_id>/decide", Needs(*READ.commands, "REQUEST ACCEPT", "REQUEST REJECT"))
 def decide(request_id: str) -> Response:
-    form, accept = Decision(), flask.request.form.get("decision") == "accept"
+    form = Decision()
+    accept = flask.request.form.get("decision") == "accept"
     if form.validate() and not (accept or form.reason.data):
         refuse(form, form.reason, "Tell the owner why you reject the request.")
     if not form.errors:
         with refusals(form):
-            requests.decide(visit.cluster, request_id, form.reason.data or "", accept=accept)
-            return done(f"The request is {'accepted' if accept else 'rejected'}.", url_for("requests.index"))
+            reason = form.reason.data or ""
+            if accept:
+                LedgerClient(visit.cluster).request.accept(request_id, reason)
+                return done("The request is accepted.", url_for("requests.index"))
+            LedgerClient(visit.cluster).request.reject(request_id, reason)
+            return done("The request is rejected.", url_for("requests.index"))
     return _page(request_id, form)
 
 
@@ -69,7 +77,7 @@ def decide(request_id: str) -> Response:
 def withdraw(request_id: str) -> Response:
     form = Decision()
     with refusals(form):
-        requests.withdraw(visit.cluster, request_id)
+        LedgerClient(visit.cluster).request.withdraw(request_id)
     if form.errors:
         return _page(request_id, form)
     return done("The request is withdrawn.", url_for("requests.index"))

@@ -13,15 +13,20 @@ from wtforms import BooleanField, Field, HiddenField, StringField, TextAreaField
 from wtforms.validators import DataRequired
 from wtforms.widgets import CheckboxInput
 
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.measurement.check_options import Option
 from super_node.ledger.measurement.check_types import TYPES
+from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet import single
 from super_node.operations.fleet.apply import warn_of_addresses
 from super_node.operations.fleet.cells import OPTION_COLUMNS
+from super_node.operations.fleet.export import owner_cells
 from super_node.operations.fleet.forecast import NewTerms, forecast
+from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, owner_column
 from super_node.operations.fleet.pay_changes import add_previews
 from super_node.operations.fleet.plan import Plan
-from super_node.operations.fleet.roster import Follower, Roster, read_roster
+from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import Problem
 from super_node.operations.fleet.single import CHECK_COLUMNS, CHECK_NUMBERS, Cells, CellsError, numbered
 from super_node.operations.fleet.trial import Seen, decide
@@ -161,25 +166,17 @@ for _number in CHECK_NUMBERS:
 
 
 class OwnerForm(CellsForm):
-    """An owner's details."""
+    """An owner's details. It has a field for each of the OWNER_COLUMNS."""
 
-    owner = StringField(
-        "Name",
-        [DataRequired()],
-        description="The owner keeps all pay. For a sale, change the service's owner instead.",
-    )
-    email = StringField("Email", description="Login links and notifications go to this address.")
-    account = StringField(
-        "Account",
-        description="An IBAN, an Ethereum address, or a PayPal email address. "
-        "For any other account, write other: and its details.",
-    )
-    account_holder = StringField("Account holder", description="Only if it differs from the name.")
-    owner_street = StringField("Street")
-    owner_building = StringField("House number")
-    owner_postcode = StringField("Postcode")
-    owner_town = StringField("Town")
-    owner_country = StringField("Country", description="A code such as DE or GB.")
+
+def _detail_field(field: OwnerField) -> Field:
+    column = owner_column(field)
+    validators = [DataRequired()] if field == OwnerField.NAME else []
+    return StringField(column.label, validators, description=column.hint)
+
+
+for _column, _detail in OWNER_COLUMNS.items():
+    setattr(OwnerForm, _field_name(_column), _detail_field(_detail))
 
 
 @pages.form("/services/new", _EDIT, slow=True)
@@ -193,25 +190,25 @@ def edit(follower: str) -> Response:
     return _service_form(roster, roster.followers.get(follower) or abort(404, "there is no such service"))
 
 
-def _service_form(roster: Roster, service: Follower | None) -> Response:
+def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
     form = ServiceForm()
     form.depends_on([service] if service else [])
     seen: list[Seen] = []
     warnings: list[Problem] = []
-    changed = form.merge(single.service_cells(service or Follower(""), roster))
+    changed = form.merge(single.service_cells(service or ListedFollower(""), roster))
     if form.is_submitted() and not form.errors:
         with form.refusals():
             if request.form.get("action") == "test":
                 visit.progress("probing from every node", 0, 0)
                 seen, warnings = single.probe_service(visit.cluster, service, changed)
             else:
-                its_id = service.id if service else single.new_service_id(roster, changed.get("name", ""))
-                plan = single.plan_service(roster, its_id, changed, new_owner=form.new_owner.data)
+                service_id = service.id if service else single.new_service_id(roster, changed.get("name", ""))
+                plan = single.plan_service(roster, service_id, changed, new_owner=form.new_owner.data)
                 warn_of_addresses(plan, visit.settings)
                 if not form.is_confirmed:
                     add_previews(visit.cluster, roster, plan, visit.progress)
                 if not plan.previews:
-                    return _save(plan, form.name, url_for("services.edit", follower=its_id))
+                    return _save(plan, form.name, url_for("services.edit", follower=service_id))
                 form.previews = plan.previews
     return show(
         "service_form.html",
@@ -251,7 +248,7 @@ def _preview(follower: str, *, enrolled: bool) -> Response | None:
 def retire(follower: str) -> Response:
     if page := _preview(follower, enrolled=False):
         return page
-    single.retire_service(visit.cluster, follower)
+    LedgerClient(visit.cluster).follower.retire(follower)
     return done("The service is retired.", url_for("services.edit", follower=follower))
 
 
@@ -265,11 +262,12 @@ def enroll(follower: str) -> Response:
 
 @pages.form("/owners/<owner>/edit", _EDIT_OWNER, slow=True)
 def edit_owner(owner: str) -> Response:
-    form, roster = OwnerForm(), read_roster(visit.cluster)
+    form = OwnerForm()
+    roster = read_roster(visit.cluster)
     current = roster.owners.get(owner) or abort(404, "there is no such owner")
-    changed = form.merge(single.owner_cells(current))
+    changed = form.merge(owner_cells(current))
     if form.is_submitted() and not form.errors:
         with form.refusals():
             plan = single.plan_owner(roster, owner, changed)
-            return _save(plan, form.owner, url_for("services.edit_owner", owner=owner))
+            return _save(plan, form["owner"], url_for("services.edit_owner", owner=owner))
     return show("owner_form.html", form=form, owner=current)

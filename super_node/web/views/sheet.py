@@ -24,6 +24,7 @@ from wtforms.validators import Optional
 
 from super_node.database.xlsx import XLSX
 from super_node.ledger.arguments import MAX_REASON_BYTES
+from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.corrections import CorrectionRequest, unpaid_periods
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
@@ -167,7 +168,7 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
         name=name,
         plan=plan,
         headers=sheet.headers,
-        conflicts=sorted(plan.conflicts, key=lambda each: each.edit.field != "account"),
+        conflicts=sorted(plan.conflicts, key=lambda conflict: conflict.edit.field != OwnerField.ACCOUNT),
         sections={} if plan.errors else sections_of(plan, prune=prune),
         summary=summary(plan, prune=prune),
         most=MOST_LINES,

@@ -294,8 +294,8 @@ followers:
     assert (first.id, first.group, first.weight, second.id) == ("0042", "no", 3, "1.10")
     assert first.check is not None
     assert second.check is not None
-    assert (first.check["headers"], first.check["json"]["op"]) == (["X-A"], ">=")
-    assert (second.check["send"], second.check["text"]) == ("PING\r\n", None)
+    assert (first.check.headers, first.check.json.op) == (["X-A"], ">=")
+    assert (second.check.send, second.check.text) == ("PING\r\n", None)
 
 
 @pytest.mark.parametrize(

@@ -63,7 +63,7 @@ def test_a_placeholder_is_an_empty_cell(tmp_path: Path, placeholder: str) -> Non
     admin = Admin(tmp_path, LocalCluster())
     admin.apply(f"name,url,connect\na,HOST,127.0.0.2\nb,HOST,{placeholder}")
     checks = [each.checks[0] for each in read_roster(admin.cluster).followers.values()]
-    assert [each.get("connect") for each in checks] == ["127.0.0.2", None]
+    assert [each.as_dict().get("connect") for each in checks] == ["127.0.0.2", None]
     assert [*admin.errors("name,url,check connect\nc,HOST,not an address")] == [(2, "connect")]
 
 

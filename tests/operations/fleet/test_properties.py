@@ -130,7 +130,7 @@ def test_exported_checks_can_be_sorted_and_deleted(endpoints: list[list[str]], r
     cluster = LocalCluster()
     assume(not isinstance(cluster.do("FOLLOWER", "CHECK", "a", *_and(endpoints)[1:]), Error))
     before = [each[2:] for each in stored_checks(read_roster(cluster).followers["a"])]
-    misspelled = set(check_warnings(Check.from_shown(read_roster(cluster).followers["a"].check)))
+    misspelled = set(check_warnings(Check.from_shown(read_roster(cluster).followers["a"].check.as_dict())))
     for suffix in (".csv", ".xlsx", ".yaml"):
         content = export(read_roster(cluster), suffix)
         table = _read(content, suffix)

@@ -9,16 +9,15 @@ import threading
 import time
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import Any
 
 from super_node.cli.options import Between, add_config
 from super_node.cli.output import failed
-from super_node.ledger.notification.notice_replies import NotifiedFollower
+from super_node.ledger_client import LedgerClient
 from super_node.notify.addresses import OPERATOR, Addresses, check_mail_server
 from super_node.notify.daemon import RETRY_S, AddressFile, FollowedSettings, serve
 from super_node.notify.delivery import AddressError, Message, send
 from super_node.notify.mail import Connections
-from super_node.notify.marks import LEASE_S, LeaseLost, Marks, converted, pages
+from super_node.notify.marks import LEASE_S, LeaseLost, Marks
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
 from super_node.operations.sender import CANNOT_SEND, EMBEDDED
 from super_node.operations.settings import read_shared
@@ -107,7 +106,7 @@ def _retire(settings: Settings) -> int:
             # A wrong guess would discard the messages that the nodes have yet to send.
             shared = read_shared(cluster)
             is_embedded = with_values(settings, shared.taken_by(settings)).notify.embedded
-            marks = Marks(cluster.ask, time.monotonic)
+            marks = Marks(cluster, time.monotonic)
             # The nodes' notifiers yield to rank 0. Without them, no running notifier may lose its lease.
             marks.rank = 0 if is_embedded else EMBEDDED + CANNOT_SEND
             marks.retire(keep_progress=is_embedded)
@@ -155,11 +154,7 @@ def _test(settings: Settings, setup: NotifierSetup, addresses: Addresses, who: s
 def _address_in_cluster(settings: Settings, follower: str) -> str | None:
     """Returns that of FOLLOWER NOTIFY, the owner's or "". None: no such follower. Raises ClusterError."""
     with connect(settings, RETRY_S) as cluster:
-
-        def read(kind: Any, *words: str) -> Any:
-            return converted(cluster.ask("NOTICE", *words), kind)
-
-        return next(
-            (each.address for each in pages(read, NotifiedFollower, "FOLLOWERS") if each.name == follower),
-            None,
-        )
+        for listed in LedgerClient(cluster).notice.all_followers():
+            if listed.name == follower:
+                return listed.address
+    return None

@@ -6,7 +6,8 @@ It notifies owners of outages, certificates and payouts, and alerts the operator
     notifier.py              which message goes where, and when
     addresses.py             the address file
     alerts.py                which problems have lasted; sent_alerts.py: who has received them
-    messages.py, logins.py   the text of each message
+    events.py                a notice as one recipient gets it; event_texts.py: the text of each kind
+    messages.py, logins.py   the title and body of each message
     payments.py              who is notified of a payout
     work.py                  the staff's pending work, and its reminders
     shared_outages.py        whether a message waits for other services

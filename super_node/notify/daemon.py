@@ -11,11 +11,11 @@ from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from super_node.ledger.notification.notice_replies import NoticeContext
+from super_node.ledger_client import LedgerClient
 from super_node.notify.addresses import OPERATOR, Addresses, read_addresses
 from super_node.notify.alerts import Alert
 from super_node.notify.delivery import AddressError
-from super_node.notify.marks import Marks, converted
+from super_node.notify.marks import Marks
 from super_node.notify.notifier import Notifier
 from super_node.notify.service import Service
 from super_node.operations.diagnosis import expiring_certificates
@@ -64,7 +64,7 @@ class FollowedSettings:
             self._current = with_values(self.own, shared.taken_by(self.own))
             self.conflicts = [*shared.default_conflicts(self.own, OF_NOTIFIER)]
             if self._current.notify.embedded:
-                self._invited = converted(cluster.ask("NOTICE", "CONTEXT"), NoticeContext).operators
+                self._invited = LedgerClient(cluster).notice.context().operators
         except ClusterError as error:
             self.problem = str(error)
 
@@ -80,7 +80,7 @@ def serve(
     own, poll_at = settings.own, 0.0
     with (
         connect(own, RETRY_S) as cluster,
-        closing(Service(Marks(cluster.ask, time.monotonic), alert_after_s, _say)) as service,
+        closing(Service(Marks(cluster, time.monotonic), alert_after_s, _say)) as service,
     ):
         notifier = service.notifier
         service.configure(settings.setup(), file.addresses)

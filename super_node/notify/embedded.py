@@ -53,7 +53,7 @@ def main() -> int:
     ending = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: ending.set())
     node, no_file, poll_at = _Parent(), Addresses(), 0.0
-    marks = Marks(node.ask, time.monotonic, run)
+    marks = Marks(node, time.monotonic, run)
     with closing(Service(marks, float(alert_after_s), node.log)) as service:
         notifier = service.notifier
         notifier.health.is_embedded = notifier.health.follows_settings = True

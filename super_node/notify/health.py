@@ -13,12 +13,11 @@ from itertools import islice
 import msgspec
 
 from super_node.ledger.enrollment.account_syntax import MAIL
-from super_node.ledger.notification.notice_replies import NotifiedFollower
 from super_node.ledger.notification.notices import LINKS_MARK
 from super_node.notify.addresses import Addresses
 from super_node.notify.alerts import AlertTracker
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer
-from super_node.notify.marks import Marks, pages
+from super_node.notify.marks import Marks
 from super_node.operations.sender import CANNOT_SEND, EMBEDDED, SENDER_MARK, Failure, Sender
 from super_node.runtime.asking import ClusterError
 from super_node.status.problems import Code
@@ -61,7 +60,7 @@ class Health:
             if tested.fault:
                 self._say(f"the test of the mail server fails: {tested.fault}")
         # A standby tests only to recover its rank. It finds any other fault once it has the lease.
-        if url and self.start_test and (self._marks.turn or server.fault) and server.needs_test(now):
+        if url and self.start_test and (self._marks.generation or server.fault) and server.needs_test(now):
             server.in_flight += 1
             self._tests[self.start_test(url, self._recipients(addresses, server))] = server
         self._marks.rank = EMBEDDED if self.is_embedded else 0
@@ -82,19 +81,21 @@ class Health:
             alerts = None
         self._reached_operator = False
         if not self.is_embedded:
-            file_turn = marks.turn if addresses.has_file_recipients else 0
+            file_turn = marks.generation if addresses.has_file_recipients else 0
         works = server.works and bool(addresses.mail_server)
         failing_since = 0
         if any(each.code == Code.MESSAGES_FAILING for each in self._alerts.active.values()):
             failing_since = last.failing_since or now_ms
-        sender = Sender(marks.turn, works, mail, alerts, self.follows_settings, file_turn, failing_since)
+        sender = Sender(
+            marks.generation, works, mail, alerts, self.follows_settings, file_turn, failing_since
+        )
         marks.put(SENDER_MARK, msgspec.json.encode(sender).decode())
-        marks.put(LINKS_MARK, str(marks.turn) if addresses.mail_server and not mail else "")
+        marks.put(LINKS_MARK, str(marks.generation) if addresses.mail_server and not mail else "")
 
     def _recipients(self, addresses: Addresses, server: MailServer) -> list[str]:
         """Return email addresses for a test. They are real ones, because a relay may serve only those."""
         with suppress(ClusterError):
-            followers = islice(pages(self._marks.peek, NotifiedFollower, "FOLLOWERS"), SAMPLED_FOLLOWERS)
+            followers = islice(self._marks.without_lease.all_followers(), SAMPLED_FOLLOWERS)
             self._owners = [follower.address for follower in followers]
 
         recipients = [*addresses.operators, *self._owners, *(row.address for row in addresses.rows)]

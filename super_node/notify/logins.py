@@ -7,11 +7,11 @@ from contextlib import suppress
 from itertools import takewhile
 
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
-from super_node.ledger.notification.notice_kinds import OF_LOGIN, NoticeKind
+from super_node.ledger.notification.notice_kinds import OF_LOGIN, LoginNotice, NoticeKind
 from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.notify.delivery import Message
+from super_node.notify.events import Event
 from super_node.notify.marks import Marks
-from super_node.notify.messages import Event
 from super_node.notify.network import Network
 from super_node.operations.people import link_validity, new_link
 from super_node.runtime.asking import NoPermissionError, OldRulesError
@@ -24,13 +24,12 @@ def of_one_message(events: Sequence[Event]) -> list[Event]:
     return list(takewhile(lambda each: (each.kind in OF_LOGIN) == (events[0].kind in OF_LOGIN), events))
 
 
-def _register(marks: Marks, event: Event, hashed: str, *, is_invitation: bool) -> int:
+def _register(marks: Marks, user: str, email: str, link_hash: str, *, is_invitation: bool) -> int:
     """Return for how many seconds the link is valid; 0 if the user may not have one."""
-    link = event.about, hashed, event.address
     if is_invitation:
         with suppress(OldRulesError, NoPermissionError):
-            return INVITATION_S if marks.read(int, "INVITE", *link) else 0
-    return LINK_S if marks.read(int, "LINK", *link) else 0
+            return INVITATION_S if marks.with_lease.invite(user, link_hash, email) else 0
+    return LINK_S if marks.with_lease.link(user, link_hash, email) else 0
 
 
 def with_links(
@@ -39,23 +38,32 @@ def with_links(
     """Return a mail with a new link for each user; None if none of them may have one any longer.
 
     Raises ClusterError or LeaseLost."""
+    invited = []
+    latest: dict[str, tuple[LoginNotice, str]] = {}  # with the email address, by user
+    for event in events:
+        notice = event.content
+        assert isinstance(notice, LoginNotice)  # see of_one_message
+        latest[notice.user] = (notice, event.address)
+        if notice.kind == NoticeKind.INVITED:
+            invited.append(notice.user)
+
     links = []
-    invited = [each.about for each in events if each.kind == NoticeKind.INVITED]
-    for user, event in {each.about: each for each in events}.items():
-        url, hashed = new_link(site, user)
-        if seconds := _register(marks, event, hashed, is_invitation=user in invited):
-            links.append(
-                f"Log in as {event.text}:\n{url}\nThis link works once, for {link_validity(seconds)}."
-            )
+    for user, (notice, email) in latest.items():
+        url, link_hash = new_link(site, user)
+        if seconds := _register(marks, user, email, link_hash, is_invitation=user in invited):
+            validity = link_validity(seconds)
+            links.append(f"Log in as {notice.person_name}:\n{url}\nThis link works once, for {validity}.")
     if not links:
         return None
-    subject, opening = (
-        "your login link",
-        "You have asked for a login link. If that was not you, ignore this mail.",
-    )
+
     if invited:
-        is_owner = invited[0].startswith(OWNER_PREFIX)
-        subject, opening = "your invitation", f"You now have access to {title}.{_FOR_OWNERS * is_owner}"
+        subject = "your invitation"
+        opening = f"You now have access to {title}."
+        if invited[0].startswith(OWNER_PREFIX):
+            opening += _FOR_OWNERS
+    else:
+        subject = "your login link"
+        opening = "You have asked for a login link. If that was not you, ignore this mail."
     closing = (
         "Do not forward this mail. You need no password: to get a "
         f"new link at any time, enter this email address at {site}/login"

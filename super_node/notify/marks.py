@@ -8,8 +8,8 @@
     daily KEY      JSON: the time of the last summary, and the totals of the followers in it
     work KEY       JSON: when that address was last sent its pending work, and hashes of those tasks
     down after     the setting notify.down_after, which the ledger applies; absent for the default
-    mails links    the lease's turn if its holder can send email; the pages offer mailed links only then
-    sends moves    the lease's turn if its holder knows the notice `moved`; until then the ledger adds none
+    mails links    the lease's generation if its holder can send email; only then do the pages mail links
+    sends moves    the lease's generation if its holder knows the notice `moved`; else the ledger adds none
     sender         JSON: whether delivery works (operations/sender.py)
 
 KEY is a hash of the address.
@@ -19,21 +19,18 @@ from __future__ import annotations
 
 import hashlib
 import secrets
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
-from itertools import chain, islice
-from typing import Any, TypeVar
+from typing import Any
 
-import msgspec
-
+from super_node.ledger_client import LedgerClient
 from super_node.operations.sender import SENDER_MARK
-from super_node.runtime.asking import ClusterError, NoPermissionError, OldRulesError
+from super_node.runtime.asking import Asker, ClusterError, NoPermissionError, OldRulesError
 
 LEASE_S = 15
-NO_NOTICE = str(2**62)  # NOTICE LIST has none after it
+NO_NOTICE = 2**62  # NOTICE LIST has none after it
 _RENEWED_S = 3
 _BYTES_AT_ONCE = 32 << 10
-_Answer = TypeVar("_Answer")
 
 
 class LeaseLost(Exception):
@@ -48,15 +45,19 @@ def key_of(address: str) -> str:
 class Marks:
     """A local copy of the marks, and the lease. `stands_by` is true while another daemon holds the lease.
 
-    `ask` is ClusterClient.ask, and `clock` returns monotonic seconds. Every method that contacts the cluster
-    renews the lease first, and raises ClusterError or LeaseLost.
+    `clock` returns monotonic seconds. Every method that contacts the cluster renews the lease first, and
+    raises ClusterError or LeaseLost. So do the NOTICE commands of `with_lease`. A standby may use those of
+    `without_lease`.
     """
 
-    def __init__(self, ask: Callable[..., Any], clock: Callable[[], float], run: str = "") -> None:
-        self._ask, self._clock = ask, clock
+    def __init__(self, cluster: Asker, clock: Callable[[], float], run: str = "") -> None:
+        self._cluster = cluster
+        self._clock = clock
+        self.with_lease = LedgerClient(self).notice
+        self.without_lease = LedgerClient(cluster).notice
         self._run = run or secrets.token_hex(8)
         self.rank = self._sent_rank = 0  # see NOTICE OFFER
-        self.turn = 0  # of the lease under which the values were read
+        self.generation = 0  # of the lease under which the values were read
         self._renewed_at = -float("inf")
         self.stands_by = False
         self.values: dict[str, str] = {}
@@ -65,7 +66,7 @@ class Marks:
     @property
     def may_send(self) -> bool:
         """Whether no other run can take over for some seconds."""
-        return bool(self.turn) and self._clock() - self._renewed_at < LEASE_S / 2
+        return bool(self.generation) and self._clock() - self._renewed_at < LEASE_S / 2
 
     def hold(self) -> bool:
         """Take or renew the lease. True: the values were read anew."""
@@ -73,44 +74,43 @@ class Marks:
         if now - self._renewed_at < _RENEWED_S and self.rank == self._sent_rank:
             if self.stands_by:
                 raise LeaseLost
-            if self.turn:
+            if self.generation:
                 return False
-        turn = self._request_lease()
-        self._renewed_at, self.stands_by, self._sent_rank = now, False, self.rank
-        if not turn or self.turn not in (0, turn):
+
+        generation = self._request_lease()
+        self._renewed_at = now
+        self.stands_by = False
+        self._sent_rank = self.rank
+        if not generation or self.generation not in (0, generation):
             self._lose()
-        if self.turn:
+        if self.generation:
             return False
-        self.turn = turn
+
+        self.generation = generation
         try:
-            self.values = dict(self.pages(tuple[str, str], "MARKS")) | self._unsaved
+            self.values = self.with_lease.all_marks() | self._unsaved
         except ClusterError:
-            self.turn = 0
+            self.generation = 0
             raise
         return True
 
     def _request_lease(self) -> int:
-        length_ms = str(LEASE_S * 1000)
+        length_ms = LEASE_S * 1000
         with suppress(OldRulesError, NoPermissionError):
-            return converted(self._ask("NOTICE", "OFFER", self._run, length_ms, str(self.rank)), int)
-        return converted(self._ask("NOTICE", "LEASE", self._run, length_ms), int)
+            return self.without_lease.offer(self._run, length_ms, self.rank)
+        return self.without_lease.lease(self._run, length_ms)
 
     def _lose(self) -> None:
-        self.turn, self.stands_by, self.values, self._unsaved = 0, True, {}, {}
+        self.generation = 0
+        self.stands_by = True
+        self.values = {}
+        self._unsaved = {}
         raise LeaseLost
 
-    def read(self, kind: type[_Answer], *words: str) -> _Answer:
-        """The answer to NOTICE words."""
+    def ask(self, *command: str) -> Any:
+        """Renew the lease, and then send a command. This is the Asker of `with_lease`."""
         self.hold()
-        return self.peek(kind, *words)
-
-    def peek(self, kind: type[_Answer], *words: str) -> _Answer:
-        """As `read`, but without the lease, so a standby may call it."""
-        return converted(self._ask("NOTICE", *words), kind)
-
-    def pages(self, row: type[_Answer], command: str, *more: str) -> Iterator[_Answer]:
-        """All rows of NOTICE MARKS or FOLLOWERS."""
-        return pages(self.read, row, command, *more)
+        return self._cluster.ask(*command)
 
     def put(self, name: str, value: str) -> None:
         """The cluster gets it with the next save. "": delete it."""
@@ -122,7 +122,7 @@ class Marks:
 
     def is_saved(self, name: str) -> bool:
         """Whether the next holder of the lease will find the mark as it is here."""
-        return bool(self.turn) and name not in self._unsaved
+        return bool(self.generation) and name not in self._unsaved
 
     def named(self, kind: str) -> dict[str, str]:
         """The values of one kind, by KEY."""
@@ -132,22 +132,24 @@ class Marks:
     def save(self) -> None:
         """Have the cluster keep what was put."""
         while self._unsaved:
-            size = count = 0
+            batch = []
+            size = 0
             for name, value in self._unsaved.items():
-                size, count = size + len(name) + len(value), count + 1
+                batch.append((name, value))
+                size += len(name) + len(value)
                 if size > _BYTES_AT_ONCE:
                     break
-            some = list(islice(self._unsaved.items(), count))
-            if not self.read(int, "MARK", str(self.turn), *chain(*some)):
+
+            if not self.with_lease.mark(self.generation, batch):
                 self._lose()
-            for name, _ in some:
+            for name, _ in batch:
                 del self._unsaved[name]
 
     def release(self) -> None:
         """Save, and let another run take over at once."""
-        if self.turn:
+        if self.generation:
             self.save()
-            self._ask("NOTICE", "LEASE", self._run, "0")
+            self.without_lease.lease(self._run, 0)
 
     def retire(self, *, keep_progress: bool) -> None:
         """Make the cluster stop expecting a separate notifier. Without the progress, it expects none at all,
@@ -156,23 +158,3 @@ class Marks:
         for name in [SENDER_MARK] if keep_progress else [*self.values]:
             self.put(name, "")
         self.release()
-
-
-def converted(answer: Any, kind: type[_Answer]) -> _Answer:
-    """Raises ClusterError, which shows nothing of the answer."""
-    try:
-        return msgspec.convert(answer, kind)
-    except msgspec.ValidationError:
-        raise ClusterError(
-            "a node's reply to NOTICE has a format that this release does not support"
-        ) from None
-
-
-def pages(read: Callable[..., Any], row: type[_Answer], command: str, *more: str) -> Iterator[_Answer]:
-    """All rows of a command with a cursor. read: as Marks.read."""
-    cursor = 0
-    while True:
-        cursor, rows = read(tuple[int, list[Any]], command, str(cursor), *more)
-        yield from (converted(each, row) for each in rows)
-        if not cursor:
-            return

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, tzinfo
 
-from super_node.ledger.notification.notice_replies import NAMES_AT_ONCE, NoticeContext
+from super_node.ledger.notification.notice_replies import NAMES_AT_ONCE
 from super_node.notify.marks import Marks
 from super_node.runtime.asking import NoPermissionError, OldRulesError
 from super_node.runtime.zones import zone_named
@@ -28,12 +28,13 @@ class Network:
         ids = [*dict.fromkeys(followers)]
         with suppress(OldRulesError, NoPermissionError):  # messages then have ids and UTC
             for begin in range(0, len(ids) or 1, NAMES_AT_ONCE):
-                some = ids[begin : begin + NAMES_AT_ONCE]
-                zone, pays_for_time, self.operators, names = marks.read(NoticeContext, "CONTEXT", *some)
-                self.pays_for_time = bool(pays_for_time)
-                self.names.update(zip(some, names, strict=True))
+                batch = ids[begin : begin + NAMES_AT_ONCE]
+                context = marks.with_lease.context(batch)
+                self.operators = context.operators
+                self.pays_for_time = bool(context.pays_for_time)
+                self.names.update(zip(batch, context.names, strict=True))
                 with suppress(ValueError):  # this machine's time zone data is older than the leader's
-                    self.zone = zone_named(zone)
+                    self.zone = zone_named(context.zone)
 
     def name(self, follower: str) -> str:
         """Return a follower's display name."""

@@ -24,21 +24,37 @@ from super_node.ledger.notification.notice_kinds import (
     OF_ENROLLMENT,
     OF_FOLLOWER,
     OF_LOGIN,
-    OF_PAYOUT,
+    AccountNotice,
+    CorrectedNotice,
+    EmailNotice,
+    EnrollmentNotice,
+    LoginNotice,
     NoticeKind,
+    PaymentNotice,
+    PayoutNotice,
+    RequestNotice,
+    StaffNotice,
 )
-from super_node.ledger.notification.notice_replies import FailingFollower, NotifiedFollower, TurnSums
+from super_node.ledger.notification.notice_replies import NotifiedFollower, TurnSums
 from super_node.ledger.notification.notices import DOWN_AFTER_MARK, MAX_NOTICES, MOVES_MARK, PLACE_MARK
 from super_node.ledger.notification.watch import DOWN_AFTER
 from super_node.notify import logins, messages, payments, shared_outages
 from super_node.notify.addresses import Addresses, Row
 from super_node.notify.alerts import MAIL_FAILING, Alert, AlertTracker
 from super_node.notify.delivery import AddressError, MailRefused, MailServerDown, Message, mail_account
+from super_node.notify.events import (
+    DROPPED,
+    OF_OWNER,
+    DroppedNotices,
+    Event,
+    MoneyInPayout,
+    PointsInPayout,
+)
 from super_node.notify.health import Health
 from super_node.notify.mail import Account
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
 from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
-from super_node.notify.messages import Event
+from super_node.notify.markup import as_text
 from super_node.notify.network import Network
 from super_node.notify.pay_warnings import PayWarnings
 from super_node.notify.sent_alerts import SentAlerts
@@ -61,7 +77,7 @@ IN_BULK, BULK_S, LONGEST_BULK_S = (*OF_ENROLLMENT, NoticeKind.STILL_DOWN), 7.0, 
 LONGEST_RETRY_AFTER_S = 3600.0
 REREAD_S = 60.0  # while an address fails: it may have been taken back
 CUT_OFF_S = 10.0  # a standby sends alerts once the cluster has failed for longer than an election takes
-MOST_FAILING = 20  # addresses that the operator is told of
+MAX_FAILING = 20  # addresses that the operator is told of
 
 Send = Callable[[str, str | None, Message], None]  # notify.delivery.send
 
@@ -162,7 +178,7 @@ class Notifier:
     def has_work(self) -> bool:
         """Whether it holds the lease, is sending, or has yet to report the end of an alert."""
         owes_ending = any(each in self._sent_alerts.unsaved for each in self.addresses.operators)
-        return bool(self._marks.turn or self._sending or owes_ending)
+        return bool(self._marks.generation or self._sending or owes_ending)
 
     @property
     def is_failing(self) -> bool:
@@ -198,7 +214,7 @@ class Notifier:
         owners = (
             each for each in waiting if each not in operators and not self._failures[each].is_server_fault
         )
-        for address in islice(owners, MOST_FAILING):
+        for address in islice(owners, MAX_FAILING):
             cure = f"Delivery is retried for a day. `{PROGRAM} notify [FILE] --test NAME` tests each address"
             whose = self._queues[address].whose if address in self._queues else "a staff user"
             why = f"{self._failures[address].why}. {cure}"
@@ -271,7 +287,7 @@ class Notifier:
         self.health.report(self.addresses, self._shared_server(), self._now_ms())
         down_after = self.settings.down_after
         marks.put(DOWN_AFTER_MARK, "" if down_after == DOWN_AFTER else str(down_after))
-        marks.put(MOVES_MARK, str(marks.turn))
+        marks.put(MOVES_MARK, str(marks.generation))
         marks.save()
         reread = self._reread or (bool(self._failures) and now >= self._reread_at + REREAD_S)
         if self._wait_for_shared_outages(now) or reread or now >= self._read_at + READ_S:
@@ -300,7 +316,7 @@ class Notifier:
         if not due:
             return False
         try:
-            rows = self._marks.pages(FailingFollower, "FAILING")
+            rows = self._marks.with_lease.all_failing()
             failing = shared_outages.by_address(rows, self.addresses)
         except NoPermissionError:
             self._say("a shared outage may take two messages: add +notice|failing to this user's rules")
@@ -319,7 +335,7 @@ class Notifier:
     def _read_notices(self, *, reread: bool) -> None:
         marks = self._marks
         if PLACE_MARK not in marks.values:  # the first run ever; the ledger then repeats what still lasts
-            marks.put(PLACE_MARK, str(marks.read(tuple[int, list[Event]], "LIST", NO_NOTICE)[0]))
+            marks.put(PLACE_MARK, str(marks.with_lease.list(NO_NOTICE).newest))
         place = after = int(marks.values[PLACE_MARK])
         if reread:
             after = min([place, *map(int, marks.named("waits").values())])
@@ -342,29 +358,42 @@ class Notifier:
             self._drop_if_empty(address)
 
     def _events_after(self, after: int, place: int) -> tuple[dict[str, list[Event]], int]:
-        """By address, what it has not got; and the last notice that was read."""
-        found: dict[str, list[Event]] = {}
+        """Return the events that each address has yet to get, and the serial of the newest notice."""
+        unsent: dict[str, list[Event]] = {}
         while True:
-            newest, page = self._marks.read(tuple[int, list[Event]], "LIST", str(after))
-            if page and (last_lost := page[0].serial - 1) > after:
-                if last_lost > place:
-                    self._say(f"missed {counted(last_lost - max(after, place), 'notice')}")
-                self._give_up_waiting(min(last_lost, place))
-                for address in self.addresses.operators:
-                    if (lost := last_lost - max(after, self._got(address, place))) > 0:
-                        found.setdefault(address, []).append(
-                            Event(last_lost, self._now_ms(), messages.DROPPED, "", lost)
-                        )
-            if page:
-                self.network.read(self._marks)
-            for notice in page:
-                if notice.kind in IN_BULK:
+            page = self._marks.with_lease.list(after)
+            if not page.notices:
+                return unsent, page.newest
+
+            last_lost = page.notices[0].serial - 1
+            if last_lost > after:
+                for address, event in self._report_dropped(after, last_lost, place):
+                    unsent.setdefault(address, []).append(event)
+
+            self.network.read(self._marks)
+            for row in page.notices:
+                if row.kind in IN_BULK:
                     self._bulk_until = self._clock() + BULK_S
-                for address, event in self._addressed(notice):
+                for address, event in self._addressed(Event.of(row)):
                     if event.serial > self._got(address, place):
-                        found.setdefault(address, []).append(event)
-            if not page or (after := page[-1].serial) >= newest:
-                return found, newest
+                        unsent.setdefault(address, []).append(event)
+
+            after = page.notices[-1].serial
+            if after >= page.newest:
+                return unsent, page.newest
+
+    def _report_dropped(self, after: int, last_lost: int, place: int) -> list[tuple[str, Event]]:
+        """Log that the ledger has dropped notices. Return an event for each operator who has missed some."""
+        if last_lost > place:
+            self._say(f"missed {counted(last_lost - max(after, place), 'notice')}")
+        self._give_up_waiting(min(last_lost, place))
+
+        addressed = []
+        for address in self.addresses.operators:
+            lost = last_lost - max(after, self._got(address, place))
+            if lost > 0:
+                addressed.append((address, Event(last_lost, self._now_ms(), DROPPED, DroppedNotices(lost))))
+        return addressed
 
     def _give_up_waiting(self, last_lost: int) -> None:
         """The cluster has dropped the notices up to this one, for which owners' addresses may still wait."""
@@ -379,23 +408,23 @@ class Notifier:
         """The last notice that is sent there."""
         return int(self._marks.values.get(f"waits {key_of(address)}", place))
 
-    def _addressed(self, notice: Event) -> Iterator[tuple[str, Event]]:
-        if notice.kind == NoticeKind.ERASED or not notice.is_wanted(self.settings.bans, self.network):
+    def _addressed(self, event: Event) -> Iterator[tuple[str, Event]]:
+        """Yield the address and the event of each recipient."""
+        if event.kind == NoticeKind.ERASED or not event.is_wanted(self.settings.bans, self.network):
             return
-        if notice.kind in OF_FOLLOWER:
-            for address in self.addresses.of(notice.about, notice.address):
-                if notice.kind != NoticeKind.STILL_DOWN or _is_mail(
-                    address
-                ):  # a webhook gets each change once
-                    yield address, notice
-        elif notice.kind in OF_PAYOUT:
-            yield from self._payees(notice)
-        elif notice.kind == NoticeKind.REQUEST:
-            yield from self._both_sides(notice)
-        elif notice.kind in (*messages.OF_OWNER, *OF_LOGIN, *OF_ENROLLMENT, NoticeKind.STAFF):
-            yield notice.address, notice
+        if event.kind in OF_FOLLOWER:
+            for address in self.addresses.of(event.follower, event.address):
+                if event.kind != NoticeKind.STILL_DOWN or _is_mail(address):  # a webhook gets a change once
+                    yield address, event
+        elif isinstance(event.content, PayoutNotice):
+            yield from self._payees(event, event.content)
+        elif event.kind == NoticeKind.REQUEST:
+            yield from self._both_sides(event)
+        elif event.kind in (*OF_OWNER, *OF_LOGIN, *OF_ENROLLMENT, NoticeKind.STAFF):
+            yield event.address, event
         else:
-            yield from ((address, notice) for address in self.addresses.operators)
+            for address in self.addresses.operators:
+                yield address, event
 
     def _both_sides(self, notice: Event) -> Iterable[tuple[str, Event]]:
         """Return an event for the owner and for each operator. No mailbox gets two."""
@@ -404,13 +433,13 @@ class Notifier:
             found.setdefault(each.lower() if _is_mail(each) else each, (each, notice._replace(address="")))
         return found.values()
 
-    def _payees(self, notice: Event) -> Iterable[tuple[str, Event]]:
-        if notice.text:
+    def _payees(self, event: Event, notice: PayoutNotice) -> Iterable[tuple[str, Event]]:
+        if notice.pays_money:
             try:
-                return payments.in_money(self._marks, self.addresses, notice)
+                return payments.in_money(self._marks, self.addresses, event, notice)
             except NoPermissionError:
                 self._say("payouts are announced without amounts: add +notice|payments to this user's rules")
-        return payments.in_points(self._marks, self.addresses, notice)
+        return payments.in_points(self._marks, self.addresses, event, notice)
 
     def _read_day(self, now_ms: int) -> None:
         """Queue a summary for each subscribed address that has not received one today.
@@ -419,16 +448,17 @@ class Notifier:
         today, is_midnight = now_ms // DAY_MS, self._day_at > 0
         wanted: dict[str, list[NotifiedFollower]] = {}
         unused = set(self.addresses.rows)
-        for each in self._marks.pages(NotifiedFollower, "FOLLOWERS"):
-            unused.difference_update(self.addresses.rows_of(each.name))
-            for address, daily in self.addresses.of(each.name, each.address, bool(each.daily)).items():
+        for follower in self._marks.with_lease.all_followers():
+            unused.difference_update(self.addresses.rows_of(follower.name))
+            addresses = self.addresses.of(follower.name, follower.address, bool(follower.daily))
+            for address, daily in addresses.items():
                 if daily:
-                    wanted.setdefault(address, []).append(each)
+                    wanted.setdefault(address, []).append(follower)
         if wanted:
             listed = (each.name for followers in wanted.values() for each in followers[: messages.LISTED])
             self.network.read(self._marks, listed)
         if unused - self._unused:
-            lines = numbered("line", sorted(row.line for row in unused)[:MOST_FAILING])
+            lines = numbered("line", sorted(row.line for row in unused)[:MAX_FAILING])
             self._say(f"no follower matches {lines} of the address file")
         self._unused = unused
         for key, last in self._marks.named("daily").items():
@@ -615,16 +645,22 @@ def _is_mail(address: str) -> bool:
 
 def _whose(event: Event) -> str:
     """Names the recipient of an event, for the log and for alerts."""
-    if event.kind in messages.OF_OWNER or (event.kind == NoticeKind.REQUEST and event.address):
-        return f"the owner {messages.as_text(event.about)}"
-    if event.kind in OF_LOGIN:
-        return f"the user {event.about}"
-    if event.kind == NoticeKind.STAFF:
-        return "a staff user"
-    if event.payment is not None:
-        return f"the owner {event.payment.payee}"
-    if event.kind in (*OF_FOLLOWER, *OF_PAYOUT, *OF_ENROLLMENT):
-        return f"the owner of {event.about}"
+    notice = event.content
+    match notice:
+        case AccountNotice() | EmailNotice() | PaymentNotice():
+            return f"the owner {as_text(notice.owner_name)}"
+        case RequestNotice() if event.address:
+            return f"the owner {as_text(notice.owner_name)}"
+        case LoginNotice():
+            return f"the user {notice.user}"
+        case StaffNotice():
+            return "a staff user"
+        case MoneyInPayout():
+            return f"the owner {notice.payment.payee}"
+        case PointsInPayout() | EnrollmentNotice() | CorrectedNotice():
+            return f"the owner of {notice.follower}"
+    if event.kind in OF_FOLLOWER:
+        return f"the owner of {event.follower}"
     return "the operator"
 
 

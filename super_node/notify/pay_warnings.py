@@ -4,11 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any
 
-import msgspec
-
-from super_node.ledger.notification.pay_warning_replies import DowntimePage
+from super_node.ledger.notification.pay_warning_replies import DowntimePage, PayWarning
 from super_node.notify.marks import Marks
 from super_node.pay.allowance import allowance_of
 from super_node.runtime.asking import NoPermissionError, OldRulesError
@@ -28,22 +25,21 @@ class PayWarnings:
         if now < self._due_at:
             return
         self._due_at = now + EVERY_S
-        cursor = 0
+
         with suppress(OldRulesError, NoPermissionError):
-            while True:
-                reply: Any = self._marks.read(object, "DOWNTIME", str(cursor))
-                page = msgspec.json.decode(reply, type=DowntimePage)
-                if arguments := [*_warnings(page)]:
-                    self._marks.read(int, "WARN", page.period, *arguments)
-                if not (cursor := page.cursor):
-                    return
+            for page in self._marks.with_lease.downtime_pages():
+                if warnings := list(_warnings(page)):
+                    self._marks.with_lease.warn(page.period, warnings)
 
 
-def _warnings(page: DowntimePage) -> Iterator[str]:
-    """Yield the arguments of NOTICE WARN for the services that have used half of their allowance, or that
-    could use all of it before the next check."""
+def _warnings(page: DowntimePage) -> Iterator[PayWarning]:
+    """Yield a warning for each service that has used half of its allowance, or that could use all of it
+    before the next check."""
+    if page.plan is None:
+        return
     unobserved_ms = page.turn_ms + 1000 * EVERY_S
-    for share, left_ms, planned_ms in page.services:
-        threshold = allowance_of(page.plan, share, left_ms, planned_ms).threshold if page.plan else None
+    for service in page.services:
+        share = service.share
+        threshold = allowance_of(page.plan, share, service.left_ms, service.planned_ms).threshold
         if threshold and share.down_ms and threshold.spare_ms <= max(share.down_ms, unobserved_ms):
-            yield from (share.follower, str(threshold.spare_ms), threshold.uptime_percent)
+            yield PayWarning(share.follower, threshold.spare_ms, threshold.uptime_percent)

@@ -66,7 +66,7 @@ class SentAlerts:
     def record(self, address: str, received: Received) -> None:
         """Note what an address has received."""
         marks, key, names = self._marks, key_of(address), received.names
-        if marks.turn:
+        if marks.generation:
             marks.put(f"troubles {key}", msgspec.json.encode(names).decode() if names else "")
             marks.put(f"reminded {key}", str(received.reminded_at) if names else "")
         owed = [name for name in names if not is_announced(name)]

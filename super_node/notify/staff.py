@@ -8,7 +8,7 @@ _CHECK = "If you did not expect this, ask the other staff before you approve a p
 _AS_THEM = "Whoever has that access can act as this user."
 
 # What a user has done, and what follows from it.
-_TEXTS: dict[str, tuple[str, str]] = {
+_TEXTS: dict[StaffNews, tuple[str, str]] = {
     StaffNews.APPROVAL_OFF: ("turned off the approval of payouts", "One user can now pay alone."),
     StaffNews.SETTING: ("changed the setting {subject}", "It affects login links or payment files."),
     StaffNews.LINK: ("created a login link for {subject}", _AS_THEM),
@@ -28,7 +28,7 @@ _TEXTS: dict[str, tuple[str, str]] = {
 }
 
 
-def describe(news: str, user: str, subject: str) -> tuple[str, list[str]]:
+def describe(news: StaffNews, user: str, subject: str) -> tuple[str, list[str]]:
     """Return what has happened, and further lines. `user` and `subject` are escaped already."""
     what, effect = _TEXTS.get(news, ("changed {subject}", ""))
     return f"{user} {what.format(subject=subject)}", [effect, _CHECK]

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
@@ -12,9 +11,10 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification.work_replies import WorkFacts
 from super_node.notify.delivery import Message
 from super_node.notify.marks import Marks, key_of
-from super_node.notify.messages import as_text, title_of
+from super_node.notify.markup import as_text
+from super_node.notify.messages import title_of
 from super_node.notify.network import Network
-from super_node.operations.work import Mail, Task, decode_facts, pending_work, recipients
+from super_node.operations.work import Mail, Task, pending_work, recipients
 from super_node.runtime.asking import NoPermissionError, OldRulesError
 
 READ_S = 5.0
@@ -88,10 +88,10 @@ class WorkMail:
             self._put(address, _Sent(letter.at, [key_of(each.key) for each in letter.tasks]))
 
     def _facts(self) -> WorkFacts | None:
-        reply: Any = "null"
-        with suppress(OldRulesError, NoPermissionError):
-            reply = self._marks.read(object, "WORK")
-        return decode_facts(reply)
+        try:
+            return self._marks.with_lease.work()
+        except (OldRulesError, NoPermissionError):
+            return None
 
     def _still_open(self, address: str, tasks: Sequence[Task]) -> _Sent:
         """Forget the tasks that are done, so that a task that comes back is new."""

@@ -6,13 +6,16 @@ import random
 from collections.abc import Iterable
 from typing import Any
 
+import msgspec
 import pytest
 
 from super_node.commands import Error
 from super_node.ledger.measurement import pushes
+from super_node.ledger.notification.notice_replies import NoticeRow
 from super_node.ledger.projection import next_batch
 from super_node.machine.machine import Machine
-from super_node.notify.messages import Event, of_events
+from super_node.notify.events import Event
+from super_node.notify.messages import of_events
 from super_node.notify.network import Network
 from super_node.restore.from_mongodb.history import apply_history
 from super_node.restore.from_mongodb.later import LaterRows
@@ -95,7 +98,7 @@ def test_uptime_follows_the_pushes_through_a_ban(every_s: int, turn_every: int) 
 def test_the_owner_is_advised_to_check_the_job() -> None:
     fleet = Fleet().install()
     fleet.run(6, [0])
-    events = [Event(*each) for each in fleet.read("NOTICE LIST 0")[1]]
+    events = [Event.of(msgspec.convert(each, NoticeRow)) for each in fleet.read("NOTICE LIST 0")[1]]
     assert {"down", "ban"} <= {each.kind for each in events}
     for event in events:
         body = of_events("c", "", [event], Network()).body

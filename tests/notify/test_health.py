@@ -80,13 +80,13 @@ def test_a_sender_is_missed_from_its_first_run_until_it_is_retired(post: Post) -
     assert post.codes() == []
     post.run()
     with pytest.raises(LeaseLost):
-        Marks(post.ask, post.now).retire(keep_progress=False)
+        Marks(post, post.now).retire(keep_progress=False)
     post.runs.clear()
     post.wait(20)
     assert post.codes() == [] and not post.works()
     post.wait(20)
     assert post.codes() == ["no_sender"]
-    Marks(post.ask, post.now).retire(keep_progress=False)
+    Marks(post, post.now).retire(keep_progress=False)
     post.wait(100)
     assert post.codes() == []
 
@@ -237,7 +237,7 @@ def test_a_separate_notifier_precedes_the_nodes_and_its_file_is_missed(post: Pos
     post.wait(25)
     assert post.works() and post.codes() == ["address_file_unused"]
     post.request_link()
-    Marks(post.ask, post.now).retire(keep_progress=True)
+    Marks(post, post.now).retire(keep_progress=True)
     post.wait(15)
     assert post.codes() == [] and [*post.take()] == [ANN]
 

@@ -76,7 +76,7 @@ class World(Executor):
         return Addresses([Row(line, *row) for line, row in enumerate(self.rows, 2)])
 
     def start(self, prepare: Callable[[Notifier], None] = lambda _run: None) -> Notifier:
-        alerts, marks = AlertTracker(60), Marks(self.ask, self.now)
+        alerts, marks = AlertTracker(60), Marks(self, self.now)
         run = Notifier("c", marks, alerts, self, print, self.log.append, self.now, self.now)
         run.use(self.addresses())
         run.site, run.settings = "http://n", self.settings

@@ -12,11 +12,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import super_node
+from super_node.ledger.notification.notice_kinds import NoticeKind, PardonNotice
 from super_node.notify.addresses import Addresses, Row, read_addresses
 from super_node.notify.alerts import Alert, alerts_of
 from super_node.notify.daemon import AddressFile
 from super_node.notify.delivery import AddressError, Message, send, service_for
-from super_node.notify.messages import Event, of_events
+from super_node.notify.events import Event, PointsInPayout
+from super_node.notify.messages import of_events
 from super_node.notify.network import Network
 from super_node.remote.reports import NodeReport, judge
 from super_node.runtime.asking import parse_info
@@ -200,9 +202,9 @@ def test_a_url_cannot_follow_redirects_or_hide_a_failure() -> None:
 
 @pytest.mark.parametrize("kind", ["pardon", "payout", "paid", "undone"])
 def test_what_people_wrote_is_no_markup_and_calls_nobody(kind: str) -> None:
-    message = of_events(
-        "c", "", [Event(1, 0, kind, "_w_", text="@all `[x](http://x) <!here> a@b.org")], Network()
-    )
+    text = "@all `[x](http://x) <!here> a@b.org"
+    content = PardonNotice("_w_", text) if kind == "pardon" else PointsInPayout(text, "_w_", 0)
+    message = of_events("c", "", [Event(1, 0, NoticeKind(kind), content, "_w_")], Network())
     assert "`@\u200ball '[x](http://x) <\u200b!here> a@b.org`" in message.body
     assert "`_w_`" in message.title and "@all" not in message.title
 

@@ -9,7 +9,9 @@ from super_node.ledger.measurement.findings import Saw
 from super_node.ledger.measurement.uptime import reason_of
 from super_node.ledger.money.payments import Page, Sums
 from super_node.ledger.notification.notice_kinds import NoticeKind
+from super_node.ledger.notification.notice_replies import NoticeRow
 from super_node.notify import messages
+from super_node.notify.events import Event
 from super_node.notify.network import Network
 from super_node.runtime.asking import NoPermissionError
 from super_node.settings import NotifySettings
@@ -262,7 +264,9 @@ def test_a_new_owner_is_notified_of_an_outage_and_a_certificate(world: World) ->
     ],
 )
 def test_a_subject_describes_the_reason_from_its_code(saw: Saw, number: int, expected: str) -> None:
-    event = messages.Event(1, 0, NoticeKind.DOWN, "shop", of=reason_of(saw, number), why="the ledger's words")
+    event = Event.of(
+        NoticeRow(1, 0, NoticeKind.DOWN, "shop", of=reason_of(saw, number), why="the ledger's words")
+    )
     title = messages.of_events("fleet", "http://n", [event], Network()).title
     assert expected in title and event.why not in title
 

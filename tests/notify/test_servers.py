@@ -23,7 +23,7 @@ from super_node.notify.delivery import (
     send,
 )
 from super_node.notify.mail_servers import CONNECTIONS
-from super_node.notify.messages import as_text
+from super_node.notify.markup import as_text
 from tests.notify.test_delivery import HELLO, rejecting
 from tests.notify.test_notifier import World
 from tests.support.inboxes import Got, Inbox, MailServer, Webhook, inbox

@@ -15,8 +15,10 @@ from super_node.ledger.measurement.descriptions import describe, name_part
 from super_node.ledger.measurement.findings import Fault, Saw, join_condition, join_position
 from super_node.ledger.measurement.uptime import reason_of
 from super_node.ledger.notification.notice_kinds import NoticeKind
+from super_node.ledger.notification.notice_replies import NoticeRow
 from super_node.notify.addresses import OPERATOR
-from super_node.notify.messages import Event, of_events
+from super_node.notify.events import Event
+from super_node.notify.messages import of_events
 from super_node.notify.network import Network
 from super_node.pay.plan import file_of
 from super_node.settings import PayoutSettings
@@ -72,7 +74,9 @@ def test_points_and_bans_appear_only_if_they_affect_money(basis: str) -> None:
 
 @pytest.mark.parametrize(("services", "title"), [("aa", "a was corrected"), ("aab", "2 services were")])
 def test_a_title_counts_services_and_not_their_events(services: str, title: str) -> None:
-    events = [Event(serial, 0, NoticeKind.CORRECTED, each) for serial, each in enumerate(services)]
+    events = [
+        Event.of(NoticeRow(serial, 0, NoticeKind.CORRECTED, each)) for serial, each in enumerate(services)
+    ]
     assert title in of_events("club", "", events, Network()).title
 
 
@@ -99,7 +103,11 @@ def test_a_message_names_a_failed_check_without_its_url(
     number = join_position(2, number)
     why = describe(saw, number, name_part(checks, saw, number))[1]
     assert "hunter2" in why
-    event = Event(1, 0, kind, "rpc", of=reason_of(saw, number), why=f"node 1: {why}; 2 and 3: {why}")
+    event = Event.of(
+        NoticeRow(
+            1, 0, NoticeKind(kind), "rpc", of=reason_of(saw, number), why=f"node 1: {why}; 2 and 3: {why}"
+        )
+    )
     message = of_events("club", "", [event], Network())
     assert "hunter2" not in message.title + message.body
     assert "check 2 (https)" in message.body and kept in message.body

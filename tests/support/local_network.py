@@ -340,7 +340,7 @@ class _Post(Executor):
         self._settings = settings
         self._setup: NotifierSetup | None = None
         self._sent: list[Mail] = []
-        marks, alerts = Marks(cluster.ask, self._now_s), AlertTracker(ALERT_AFTER_S)
+        marks, alerts = Marks(cluster, self._now_s), AlertTracker(ALERT_AFTER_S)
         self._notifier = Notifier("", marks, alerts, self, self._send, print, self._now_s, self._now_s)
 
     def step(self) -> None:

@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.notify.messages import Event, of_events
+from super_node.ledger.notification.notice_kinds import NoticeKind
+from super_node.ledger.notification.notice_replies import NoticeRow
+from super_node.notify.events import Event
+from super_node.notify.messages import of_events
 from super_node.notify.network import Network
 from super_node.operations.payouts.old_books import read_payments, read_payout_state
 from super_node.operations.reconcile import reconcile
@@ -23,7 +26,7 @@ EMAIL = "OWNER SET o-2 EMAIL bob@example.org"
 
 def last_mail(desk: Desk) -> str:
     it = desk.club.machine.ledger.notices.kept[-1]
-    event = Event(it.serial, it.at, it.kind, it.about, it.number, it.of, it.text)
+    event = Event.of(NoticeRow(it.serial, it.at, NoticeKind(it.kind), it.about, it.number, it.of, it.text))
     return of_events("club", "", [event], Network()).body
 
 

@@ -8,6 +8,7 @@ import sys
 
 from super_node.cli.options import Between, add_config, add_json, command_line
 from super_node.cli.output import failed, print_json
+from super_node.ledger.enrollment.login_replies import LoginState
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.machine.logins import LINK_S, MAX_LINK_S
 from super_node.operations import people
@@ -73,11 +74,18 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
+def _is_revoked(cluster: Asker, user: str) -> bool:
+    staff = people.read_people(cluster).persons
+    return any(person.user == user and person.state == LoginState.REVOKED for person in staff)
+
+
 def _user(cluster: Asker, settings: Settings, options: argparse.Namespace) -> str:
     if options.owner is not None:
         return people.add_owner(cluster, read_roster(cluster).owner(options.owner).id)
-    user, role = str(options.user), options.role
-    if role and any((it.user, it.state) == (user, "revoked") for it in people.read_people(cluster).persons):
+
+    user = str(options.user)
+    role = options.role
+    if role and _is_revoked(cluster, user):
         fix = command_line(options.config, "cli", "LOGIN", "RESTORE", user)
         raise ClusterError(f"the access of {user} was revoked: restore it first, with `{fix}`")
     if not role and not people.has_user(cluster, user):

@@ -8,6 +8,7 @@ from contextlib import suppress
 from super_node.cli.setup import caddy, domain
 from super_node.cli.setup.errors import SetupError
 from super_node.ledger.enrollment.account_syntax import MAIL
+from super_node.ledger.enrollment.login_replies import LoginState
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.notify.server_check import Findings, check_new_server
 from super_node.operations.people import read_people
@@ -39,7 +40,7 @@ def _operators(cluster: Asker, settings: Settings) -> list[str]:
     """Return the email addresses that get alerts, as far as this user may read them."""
     addresses: list[str] = []
     with suppress(NoPermissionError, OldRulesError):
-        active = [person for person in read_people(cluster).persons if person.state == "active"]
+        active = [person for person in read_people(cluster).persons if person.state == LoginState.ACTIVE]
         addresses += [person.email for person in active if person.role == LoginRole.OPERATOR]
     addresses += settings.notify.alerts
     return [address for address in dict.fromkeys(addresses) if MAIL.fullmatch(address)]

@@ -28,6 +28,7 @@ from super_node.cli.output import (
 from super_node.cli.status_timing import timing_table
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.field_types import LAST_MS
+from super_node.ledger_client.follower import list_command
 from super_node.operations.unmeasured import parse_unmeasured
 from super_node.remote.link import Failure, client_settings, whole_number
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
@@ -46,7 +47,7 @@ _NOTES = (
     *(Code.INTERVALS_EXCUSED, Code.CLOCKS_DIFFER, Code.DATABASE_UNREACHABLE),
 )
 _WAITS = "keeps a copy of the data, and waits for the next machine before it votes"
-_SOME_FOLLOWERS = ("FOLLOWER", "LIST", "0", "COUNT", "100")
+_SOME_FOLLOWERS = list_command(count=100)
 
 
 def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[str]:

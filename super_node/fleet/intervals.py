@@ -23,6 +23,7 @@ from super_node.fleet.config_files import ConfigFiles
 from super_node.fleet.health_checks import HealthChecks
 from super_node.fleet.weekly import due_repeats
 from super_node.ledger.arguments import member_name
+from super_node.ledger.enrollment.followers import ACTIVE
 from super_node.ledger.enrollment.terms import AwayRules
 from super_node.ledger.measurement.intervals import MOST_TURNS, OpenInterval
 from super_node.ledger.money.period_commands import due_closing
@@ -213,7 +214,7 @@ class IntervalKeeper:
             if closed is not None and closed.excuse is not None:
                 log.warning("interval %d: %d turns excused: %s", closed.number, closed.excused, closed.excuse)
         elif len(interval.turns) > MOST_TURNS:
-            active = self._machine.ledger.followers.counts["active"]
+            active = self._machine.ledger.followers.counts[ACTIVE]
             log.warning(
                 "interval %d has %d turns, more than %d: set rewards.turn_every to %d or more",
                 *(interval.number, len(interval.turns), MOST_TURNS, -(-active // MOST_TURNS)),

@@ -16,6 +16,7 @@ from super_node.ledger.enrollment.followers import ACTIVE, MEMBER, Follower
 from super_node.ledger.state import Ledger
 from super_node.ledger.views.pages import closed_intervals
 from super_node.machine.machine import Machine
+from super_node.status.ledger_overview import LedgerOverview
 
 MIN_SCANNED = 1000  # followers per iteration
 MAX_ITERATIONS = 100  # for a scan of all followers
@@ -89,7 +90,8 @@ def summary(
     ledger: Ledger, richest: list[Follower], missing: list[Follower], unreported: Counter[str]
 ) -> bytes:
     """Return the ledger's part of /api/v1/overview as JSON."""
-    interval, policy, counts = ledger.intervals.open, ledger.policy, ledger.followers.counts
+    interval = ledger.intervals.open
+    policy = ledger.policy
     threshold = policy.ban_threshold if policy is not None else 0
     current = None
     if interval is not None:
@@ -102,19 +104,24 @@ def summary(
             "tested": unreported["tested"],
             "away": unreported["away"],
         }
-    close = [
-        {"id": each.id, "misses_in_row": each.misses_in_row, "ban_threshold": threshold}
-        for each in missing
-        if 2 * each.misses_in_row >= threshold and each.state == ACTIVE
-    ]
-    return msgspec.json.encode(
-        {
-            "interval": current,
-            "intervals": closed_intervals(ledger, ledger.intervals.last + 1, INTERVALS)[::-1],
-            "fleet": {
-                **counts,
-                "close_to_ban": close,
-                "top": [{"id": each.id, "balance": each.balance} for each in richest],
-            },
-        }
-    )
+
+    close_to_ban = []
+    for follower in missing:
+        if follower.state != ACTIVE or 2 * follower.misses_in_row < threshold:
+            continue
+        close_to_ban.append(
+            {"id": follower.id, "misses_in_row": follower.misses_in_row, "ban_threshold": threshold}
+        )
+    fleet = {
+        **ledger.followers.counts,
+        "close_to_ban": close_to_ban,
+        "top": [{"id": follower.id, "balance": follower.balance} for follower in richest],
+    }
+
+    closed = closed_intervals(ledger, ledger.intervals.last + 1, INTERVALS)[::-1]
+    overview = LedgerOverview(interval=_raw(current), intervals=_raw(closed), fleet=_raw(fleet))
+    return msgspec.json.encode(overview)
+
+
+def _raw(value: object) -> msgspec.Raw:
+    return msgspec.Raw(msgspec.json.encode(value))

@@ -20,7 +20,7 @@ from super_node.ledger.notification.notice_replies import (
 )
 from super_node.ledger.notification.pay_warning_replies import DowntimePage, PayWarning
 from super_node.ledger.notification.work_replies import WorkFacts
-from super_node.ledger_client.section import CommandWords, Section
+from super_node.ledger_client.section import Section
 from super_node.runtime.asking import ClusterError
 
 _Reply = TypeVar("_Reply")
@@ -66,8 +66,11 @@ class NoticeCommands(Section):
         return self._ask_privately(NoticeContext, "CONTEXT", *followers)
 
     def work(self) -> WorkFacts | None:
-        """Return what waits for the staff: see decode_work."""
-        return decode_work(self._cluster.ask(*work_command()))
+        """Return what waits for the staff; None in an upgrade, during booking, or when superseded."""
+        facts: WorkFacts | None = msgspec.json.decode(
+            self._cluster.ask("NOTICE", "WORK"), type=WorkFacts | None
+        )
+        return facts
 
     # --- The lease and the marks
 
@@ -130,17 +133,6 @@ class NoticeCommands(Section):
             raise ClusterError(
                 "a node's reply to NOTICE has a format that this release does not support"
             ) from None
-
-
-def work_command() -> CommandWords:
-    """Return NOTICE WORK."""
-    return "NOTICE", "WORK"
-
-
-def decode_work(reply: str) -> WorkFacts | None:
-    """Decode the reply to NOTICE WORK. It has no facts in an upgrade, during booking, or when superseded."""
-    facts: WorkFacts | None = msgspec.json.decode(reply, type=WorkFacts | None)
-    return facts
 
 
 def _pages(read_page: Callable[[int], _Page]) -> Iterator[_Page]:

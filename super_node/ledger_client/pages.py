@@ -19,28 +19,52 @@ def _optional(argument: str | int | None) -> CommandWords:
     return () if argument is None else (str(argument),)
 
 
+# The HTTP API passes these four replies on as they are. To decode and encode them would add the keys that
+# older rules omit.
+
+
+def follower_command(follower: str) -> CommandWords:
+    """Return ~FOLLOWER, whose reply is FollowerDetails."""
+    return "~FOLLOWER", follower
+
+
+def followers_command(cursor: int, count: int, state: FollowerState | None = None) -> CommandWords:
+    """Return ~FOLLOWERS, whose reply is FollowerSummaries."""
+    return "~FOLLOWERS", str(cursor), str(count), *_optional(state)
+
+
+def intervals_command(before: int, count: int) -> CommandWords:
+    """Return ~INTERVALS, whose reply is an IntervalsPage."""
+    return "~INTERVALS", str(before), str(count)
+
+
+def claims_command(before: int, count: int) -> CommandWords:
+    """Return ~CLAIMS, whose reply is ClaimSummaries."""
+    return "~CLAIMS", str(before), str(count)
+
+
 class PageCommands(Section):
     """The reads behind the HTTP API, and the commands for push reports."""
 
     def follower(self, follower: str) -> FollowerDetails:
         """Return what a service's page shows."""
-        return self._json(FollowerDetails, "~FOLLOWER", follower)
+        return self._json(FollowerDetails, *follower_command(follower))
 
     def followers(self, cursor: int, count: int, state: FollowerState | None = None) -> FollowerSummaries:
         """Return a page of the followers, in join order."""
-        return self._json(FollowerSummaries, "~FOLLOWERS", cursor, count, *_optional(state))
+        return self._json(FollowerSummaries, *followers_command(cursor, count, state))
+
+    def intervals(self, before: int, count: int) -> IntervalsPage:
+        """Return the closed intervals that precede this number."""
+        return self._json(IntervalsPage, *intervals_command(before, count))
+
+    def claims(self, before: int, count: int) -> ClaimSummaries:
+        """Return the accepted claims that precede this number."""
+        return self._json(ClaimSummaries, *claims_command(before, count))
 
     def tenure(self, follower: str) -> Tenure:
         """Return the part of a follower's history that the user may read."""
         return self._json(Tenure, "~TENURE", follower)
-
-    def intervals(self, before: int, count: int) -> IntervalsPage:
-        """Return the closed intervals that precede this number."""
-        return self._json(IntervalsPage, "~INTERVALS", before, count)
-
-    def claims(self, before: int, count: int) -> ClaimSummaries:
-        """Return the accepted claims that precede this number."""
-        return self._json(ClaimSummaries, "~CLAIMS", before, count)
 
     def spacing(self, token_hash: str) -> int:
         """Return the minimum time between two logged pushes, in ms."""

@@ -24,6 +24,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta
 
+from super_node.ledger_client import LedgerClient
 from super_node.runtime.asking import Asker
 from super_node.runtime.threads import DaemonThreads
 from super_node.security.users import hash_of
@@ -34,7 +35,7 @@ PREFIX = "sn1"
 DIAL_S = 4.0
 _PIN_BYTES = 20
 _CHECKSUM_BYTES = 4
-_MOST_ADDRESSES = 3
+_MAX_ADDRESSES = 3
 
 
 class Token(msgspec.Struct, frozen=True, array_like=True):
@@ -122,9 +123,9 @@ def invite(
     cluster: Asker, cluster_id: str, ca: bytes, members: Sequence[Member], valid_s: int, replaces: int
 ) -> Token:
     """Create a token that these members accept. Raises ClusterError."""
-    addresses = tuple((each.host, each.http_port) for each in members[:_MOST_ADDRESSES])
+    addresses = tuple((member.host, member.http_port) for member in members[:_MAX_ADDRESSES])
     token = Token(secrets.token_bytes(16), pin_of(ca), addresses, int(time.time()) + valid_s)
-    cluster.ask("NODE", "INVITE", invitation_key(token.secret, cluster_id), str(valid_s), str(replaces))
+    LedgerClient(cluster).node.invite(invitation_key(token.secret, cluster_id), valid_s, replaces)
     return token
 
 

@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-import msgspec
-
-from super_node.ledger.enrollment.login_replies import PROPOSED, LoginRow
+from super_node.ledger.enrollment.login_replies import LoginRow
 from super_node.ledger.enrollment.logins import (
     OWNER_PREFIX,
     LoginRole,
     Proposal,
 )
+from super_node.ledger_client import LedgerClient
+from super_node.ledger_client.login import add_command, invite_command
 from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.runtime.asking import (
     Asker,
@@ -23,8 +23,6 @@ from super_node.runtime.asking import (
     ClusterError,
     NoPermissionError,
     OldRulesError,
-    Paged,
-    ask_pages,
     fields,
 )
 from super_node.runtime.formatting import shown_address
@@ -32,7 +30,7 @@ from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.security.users import hash_of
 from super_node.settings import Member, Settings
 
-STAFF_RULES: dict[str, str] = {
+STAFF_RULES: dict[LoginRole, str] = {
     LoginRole.OPERATOR: "on ~* &* +@all",
     LoginRole.TREASURER: "on ~* +@connection +@rewards +reward|adjust +raft|info +follower|list "
     "+follower|info +period|start +period|record +period|commit +period|page +owner|list +fleet|list "
@@ -43,16 +41,6 @@ STAFF_RULES: dict[str, str] = {
 # No channels: a pattern cannot name an owner's followers.
 _OWNER_RULES = "+@connection +@followers +@rewards +once +fleet|list +fleet|audit +owner|list"
 _AT_ONCE = 100  # invitations
-
-
-class _Page(Paged):
-    mailing: bool
-    logins: list[LoginRow]
-    approval: bool = False
-
-
-class _Proposals(msgspec.Struct):
-    proposals: list[Proposal]
 
 
 class People(NamedTuple):
@@ -71,14 +59,17 @@ class People(NamedTuple):
 
 def read_people(cluster: Asker, *, owners: bool = False) -> People:
     """Return the staff who have a login, or else all owners."""
-    pages = list(ask_pages(cluster, _Page, "LOGIN", "LIST", options=["OWNERS"] * owners))
-    return People([each for page in pages for each in page.logins], pages[0].mailing, pages[0].approval)
+    pages = list(LedgerClient(cluster).login.list_pages(owners=owners))
+    persons = []
+    for page in pages:
+        persons += page.logins
+    return People(persons, mailing=pages[0].mailing, approval=pages[0].approval)
 
 
 def read_proposals(cluster: Asker) -> list[Proposal]:
     """Return the staff logins that wait for a second user; none for a user who may not decide them."""
     try:
-        return msgspec.json.decode(cluster.ask("LOGIN", "PROPOSALS"), type=_Proposals).proposals
+        return LedgerClient(cluster).login.proposals().proposals
     except (NoPermissionError, OldRulesError):
         return []
 
@@ -88,14 +79,11 @@ def owner_rules(owner: str) -> list[str]:
     return ["on", f"~owner:{owner}", *_OWNER_RULES.split()]
 
 
-def _add_owner(user: str) -> list[str]:
-    return ["LOGIN", "ADD", user, LoginRole.OWNER, "", *owner_rules(user.removeprefix(OWNER_PREFIX))]
-
-
 def add_owner(cluster: Asker, owner: str) -> str:
     """Create an owner's user unless it exists, and return its name. A revoked owner is refused."""
-    cluster.ask(*_add_owner(OWNER_PREFIX + owner))
-    return OWNER_PREFIX + owner
+    user = OWNER_PREFIX + owner
+    LedgerClient(cluster).login.add(user, LoginRole.OWNER, "", owner_rules(owner))
+    return user
 
 
 def has_user(cluster: Asker, user: str) -> bool:
@@ -110,38 +98,49 @@ def add_staff(cluster: Asker, user: str, role: str | None, email: str | None = N
     """Create a user with a role of STAFF_RULES. Without a role, an existing user keeps its permissions.
 
     email: None keeps the address. Return False if the change waits for a second user."""
-    known = next((each for each in read_people(cluster).persons if each.user == user), None)
-    rules = STAFF_RULES[role].split() if role else []
-    if not role and not has_user(cluster, user):
+    existing = next((person for person in read_people(cluster).persons if person.user == user), None)
+    if not email:
+        email = existing.email if existing else ""
+
+    logins = LedgerClient(cluster).login
+    if role:
+        return logins.add(user, role, email, STAFF_RULES[LoginRole(role)].split())
+    if not has_user(cluster, user):
         raise ClusterError(f"there is no user {user}: choose a role to create one")
-    if not role and known and known.role != LoginRole.OTHER:
-        role = known.role
-    elif not role:
-        role = (
-            LoginRole.OPERATOR
-            if cluster.ask("ACL", "DRYRUN", user, "OWNER", "SET", "any") == "OK"
-            else LoginRole.OTHER
-        )
-    reply = cluster.ask("LOGIN", "ADD", user, role, email or (known.email if known else ""), *rules)
-    return bool(reply != PROPOSED)
+    return logins.add(user, _current_role(cluster, user, existing), email)
+
+
+def _current_role(cluster: Asker, user: str, login: LoginRow | None) -> LoginRole:
+    """Return the role of an existing user: that of its login, or else what its permissions suggest."""
+    if login and login.role != LoginRole.OTHER:
+        return login.role
+    if cluster.ask("ACL", "DRYRUN", user, "OWNER", "SET", "any") == "OK":
+        return LoginRole.OPERATOR
+    return LoginRole.OTHER
 
 
 def invite(cluster: BatchAsker, users: Sequence[str], progress: Progress = quiet) -> list[ClusterError]:
     """Mail invitations, and create the owners' users that are missing. Return the refusals."""
-    advance, refused = begin_step(progress, "inviting", len(users)), list[ClusterError]()
+    advance = begin_step(progress, "inviting", len(users))
+    refused: list[ClusterError] = []
     for first in range(0, len(users), _AT_ONCE):
-        some = users[first : first + _AT_ONCE]
-        commands = [_add_owner(each) for each in some if each.startswith(OWNER_PREFIX)]
-        replies = cluster.ask_all([*commands, *(("LOGIN", "INVITE", each) for each in some)])
-        refused += [each for each in replies if isinstance(each, ClusterError)]
-        advance(len(some))
+        batch = users[first : first + _AT_ONCE]
+        commands = []
+        for user in batch:
+            if user.startswith(OWNER_PREFIX):
+                rules = owner_rules(user.removeprefix(OWNER_PREFIX))
+                commands.append(add_command(user, LoginRole.OWNER, "", rules))
+        commands += [invite_command(user) for user in batch]
+
+        refused += [reply for reply in cluster.ask_all(commands) if isinstance(reply, ClusterError)]
+        advance(len(batch))
     return refused
 
 
 def site_url(settings: Settings, node: Member) -> str:
     """Return the URL of the pages: web.url, or else this node's."""
-    own = f"http{'s' * settings.security.client_tls}://{shown_address((node.host, node.http_port))}"
-    return settings.web.url or own
+    scheme = "https" if settings.security.client_tls else "http"
+    return settings.web.url or f"{scheme}://{shown_address((node.host, node.http_port))}"
 
 
 def site_needs_ca(settings: Settings) -> bool:
@@ -175,5 +174,5 @@ def link_validity(seconds: int) -> str:
 def make_link(cluster: Asker, site: str, user: str, seconds: int = LINK_S) -> str:
     """Return a link that logs the user in once. site: see site_url."""
     url, hashed = new_link(site, user)
-    cluster.ask("LOGIN", "LINK", user, hashed, str(seconds))
+    LedgerClient(cluster).login.link(user, hashed, seconds)
     return url

@@ -35,15 +35,16 @@ from super_node.ledger.settings import (
     is_hidden,
     without_secret,
 )
-from super_node.ledger.settings_replies import SettingRow
+from super_node.ledger.settings_replies import DifferingFile, SettingRow, SettingsReply
 from super_node.ledger.state import Ledger
+from super_node.ledger_client import LedgerClient
 from super_node.operations.plans import find_plan
 from super_node.pay import sepa
 from super_node.pay.plan import in_words
 from super_node.pay.plan_keys import AMOUNT_KEYS, changed_plan, plan_values
 from super_node.pay.sepa import compact
 from super_node.pay.transfers import PayerError
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError, ask_json
+from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import worded
 from super_node.settings import ConfigError, Settings
@@ -63,7 +64,8 @@ log = logging.getLogger(__name__)
 DEFAULT = "default"  # the source of a value that was never set
 CALENDAR_WAIT_S = 10.0
 _POLL_S = 0.05
-_CURRENCY, _TOKEN = "payouts.currency", "payouts.token"
+_CURRENCY = "payouts.currency"
+_TOKEN = "payouts.token"
 _NEVER_LOCAL = (TIMEZONE, "database.enabled")  # a node would contradict the ledger with its own value
 _RESTRICTING = ("web.public", "web.embed")  # the defaults hide the status page
 DECIMAL_COMMA = "payouts.paypal_decimal_comma"
@@ -80,56 +82,41 @@ _NEW_IN_0_11 = (
 )
 
 
-class _Differing(msgspec.Struct, frozen=True):
-    member: str
-    keys: list[str]
-
-
-class _FormerUrl(msgspec.Struct, frozen=True):
-    url: str
-    jobs: int
-
-
-class Shared(msgspec.Struct, frozen=True):
-    """A reply to SETTINGS SHOW or SETTINGS SECRETS. upgraded: the cluster began before 0.11.0."""
-
-    settings: list[SettingRow] = []
-    differing: list[_Differing] = []
-    calendar_pending: bool = False
-    upgraded: bool = False
-    superseded: bool = False  # see ledger/lineage.py
-    former_urls: list[_FormerUrl] | None = None  # None until every node is upgraded
+class Shared(SettingsReply, frozen=True):
+    """The settings that have been set, and how they combine with a command's own config.yaml."""
 
     @property
     def values(self) -> Values:
         """The values that are not hidden."""
-        return {
-            each.key: to_json(each.value) for each in self.settings if not is_hidden(each.key, each.value)
-        }
+        return {row.key: to_json(row.value) for row in self.settings if not is_hidden(row.key, row.value)}
 
     @property
     def set_by_command(self) -> set[str]:
         """The keys whose values come from `settings set`."""
-        return {each.key for each in self.settings if each.source == FROM_SET}
+        return {row.key for row in self.settings if row.source == FROM_SET}
 
     def taken_by(self, own: Settings, keep: Collection[str] = ()) -> Values:
         """Return the values that a command takes. Its own file's values stay unless `settings set` has
         replaced them, and those of the keys in `keep` always stay."""
-        given, by_command = shared_values(own), self.set_by_command
-        kept = set(given) | self._kept_defaults(own)
-        if _CURRENCY in given:
+        own_values = shared_values(own)
+        own_iban = own_values.get(PAYER_IBAN)
+        by_command = self.set_by_command
+        values = _usable(self.values, own)
+
+        kept = set(own_values) | self._kept_defaults(own)
+        if _CURRENCY in own_values:
             kept.update(PLAN_KEYS)
-        values, iban = _usable(self.values, own), given.get(PAYER_IBAN)
-        if iban:
+        if own_iban:
             kept.update(PAYER_KEYS)
         kept -= by_command
-        if iban and compact(iban) != compact(
-            values.get(PAYER_IBAN, iban)
-        ):  # do not mix two accounts' details
+
+        # Do not mix the details of two accounts.
+        if own_iban and compact(own_iban) != compact(values.get(PAYER_IBAN, own_iban)):
             if PAYER_IBAN in by_command and PAYER_IBAN not in keep:
                 kept -= set(PAYER_KEYS)
             else:
                 kept.update(PAYER_KEYS)
+
         kept.update(keep)
         return {key: value for key, value in values.items() if key not in kept}
 
@@ -163,13 +150,14 @@ class Shared(msgspec.Struct, frozen=True):
 
     def payer_conflicts(self, own: Settings, taken: Values) -> Iterator[str]:
         """Yield a warning for each detail of the payer that a command's own file contradicts."""
-        given = shared_values(own)
-        for each in self.settings:
-            is_detail = each.key in (*PAYER_KEYS, _TOKEN) and each.source != FROM_EXPORT and each.value
-            if is_detail and given.get(each.key) not in (None, to_json(each.value)):
-                yield _conflict(
-                    each.key, to_json(each.value), given[each.key], uses_own=each.key not in taken
-                )
+        own_values = shared_values(own)
+        for row in self.settings:
+            if row.key not in (*PAYER_KEYS, _TOKEN) or row.source == FROM_EXPORT or not row.value:
+                continue
+            shared_value = to_json(row.value)
+            own_value = own_values.get(row.key, shared_value)
+            if own_value != shared_value:
+                yield _conflict(row.key, shared_value, own_value, uses_own=row.key not in taken)
 
 
 def _conflict(key: str, shared: str, own: str, *, uses_own: bool) -> str:
@@ -182,17 +170,22 @@ def _conflict(key: str, shared: str, own: str, *, uses_own: bool) -> str:
 
 def _usable(values: Values, own: Settings) -> Values:
     """Each period has its own plan. A plan in a file is for periods without one, so it stays complete."""
-    given, unusable = shared_values(own), set(AMOUNT_KEYS)
-    if not given.keys().isdisjoint(AMOUNT_KEYS):
+    own_values = shared_values(own)
+    unusable = set(AMOUNT_KEYS)
+    if not own_values.keys().isdisjoint(AMOUNT_KEYS):
         unusable.update((*PLAN_KEYS, PERIOD, APPROVAL))
-    if _CURRENCY in given and given[_CURRENCY].upper() != values.get(_CURRENCY, given[_CURRENCY]).upper():
+
+    own_currency = own_values.get(_CURRENCY)
+    if own_currency is not None and own_currency.upper() != values.get(_CURRENCY, own_currency).upper():
         unusable.add(_TOKEN)  # it is worth one unit of another currency
     return {key: value for key, value in values.items() if key not in unusable}
 
 
 def read_shared(cluster: Asker, *, secrets: bool = False) -> Shared:
     """Return what has been set. Raises NoPermissionError and OldRulesError, among others."""
-    return ask_json(cluster, Shared, "SETTINGS", "SECRETS" if secrets else "SHOW")
+    commands = LedgerClient(cluster).settings
+    reply = commands.secrets() if secrets else commands.show()
+    return Shared(*msgspec.structs.astuple(reply))
 
 
 def read_if_possible(cluster: Asker) -> Shared:
@@ -265,7 +258,7 @@ def show(cluster: Asker, keys: Sequence[str] = SHARED_KEYS) -> tuple[list[Settin
     shared = read_shared(cluster)
     planned = _edited_plan(cluster, shared) if {*PLAN_KEYS, APPROVAL}.intersection(keys) else None
     rows = {key: SettingRow(key, msgspec.json.decode(value), DEFAULT) for key, value in DEFAULTS.items()}
-    rows |= {each.key: each for each in shared.settings}
+    rows |= {row.key: row for row in shared.settings}
     if planned and (change := planned.change) and change.plan:
         values = DEFAULTS | plan_values(change.plan) | {APPROVAL: to_json(planned.approval)}
         for key in (*PLAN_KEYS, APPROVAL):
@@ -279,7 +272,7 @@ def show(cluster: Asker, keys: Sequence[str] = SHARED_KEYS) -> tuple[list[Settin
     return [rows[key] for key in keys], warnings
 
 
-def _differing_warning(shared: Shared, differing: _Differing) -> str:
+def _differing_warning(shared: Shared, differing: DifferingFile) -> str:
     warning = differing_file(differing.member, differing.keys)
     own_keys = [key for key in differing.keys if key.startswith("web.") and key not in shared.set_by_command]
     if shared.upgraded and own_keys:
@@ -314,10 +307,11 @@ def _effect_on_pushes(before: Shared, after: Shared) -> list[str]:
 def _edited_plan(cluster: Asker, shared: Shared) -> PeriodPlan:
     """Return the plan of the running period, or of the next period if payouts.period has just changed."""
     planned = find_plan(cluster, None)
-    is_ending = to_json(unit_of(planned.period)) != shared.values.get(
-        PERIOD, to_json(unit_of(planned.period))
-    )
-    return find_plan(cluster, planned.coming[0]) if is_ending and planned.coming else planned
+    running_unit = to_json(unit_of(planned.period))
+    is_ending = shared.values.get(PERIOD, running_unit) != running_unit
+    if is_ending and planned.coming:
+        return find_plan(cluster, planned.coming[0])
+    return planned
 
 
 class Changed(NamedTuple):
@@ -330,33 +324,43 @@ class Changed(NamedTuple):
 
 def change(cluster: Asker, key: str, value: Any) -> Changed:
     """Set a key to a valid value. Also raises ConfigError."""
-    shared, text = read_shared(cluster), to_json(value)
-    more: list[str] = []
-    words, warnings = "", []
+    shared = read_shared(cluster)
+    text = to_json(value)
+    warnings = []
     if key.startswith("payouts."):
         planned = _edited_plan(cluster, shared)
         warnings = _payout_warnings(key, value, shared, planned)
         if key in PLAN_KEYS:
-            file = _plan_with(key, text, shared, planned)
-            more = [to_json(file), str(planned.changes)]
-            if plan := read_plan(file.plan):
-                text = plan_values(file.plan).get(key, DEFAULTS[key])
-                words = in_words(plan, file.unit)
-        elif key == _TOKEN and planned.plan and value:
+            return _change_plan_key(cluster, key, text, shared, planned)._replace(warnings=warnings)
+        if key == _TOKEN and planned.plan and value:
             _set_currency_of_plan(cluster, shared, planned)
     elif key == "database.enabled" and not value:
         warnings.append(
             "turns that were still queued for MongoDB are discarded, and a restore now recovers only what "
             "the backup has: keep backups with backup.keep"
         )
-    cluster.ask("SETTINGS", "SET", key, text, *more)
+
+    LedgerClient(cluster).settings.set(key, text)
+
     if key == WEB_URL:
         warnings += _effect_on_pushes(shared, read_shared(cluster))
     if key in (PERIOD, TIMEZONE) and not _wait_for_calendar(cluster):
         warnings.append(
             f"{key} is saved, but the periods do not follow it yet: check them before you set a plan"
         )
-    return Changed(without_secret(key, msgspec.json.decode(text)), words, warnings)
+    return Changed(without_secret(key, msgspec.json.decode(text)), "", warnings)
+
+
+def _change_plan_key(cluster: Asker, key: str, text: str, shared: Shared, planned: PeriodPlan) -> Changed:
+    """Set a key of the pay plan, together with the plan that results from it."""
+    file = _plan_with(key, text, shared, planned)
+    description = ""
+    if plan := read_plan(file.plan):
+        text = plan_values(file.plan).get(key, DEFAULTS[key])
+        description = in_words(plan, file.unit)
+
+    LedgerClient(cluster).settings.set_plan_key(key, text, file_json=to_json(file), changes=planned.changes)
+    return Changed(without_secret(key, msgspec.json.decode(text)), description, [])
 
 
 def _wait_for_calendar(cluster: Asker) -> bool:
@@ -400,10 +404,13 @@ def _plan_with(key: str, text: str, shared: Shared, planned: PeriodPlan) -> Plan
 def _set_currency_of_plan(cluster: Asker, shared: Shared, planned: PeriodPlan) -> None:
     """A token is worth one unit of payouts.currency, which `plan set` leaves as it is."""
     assert planned.change is not None
-    wanted, values = DEFAULTS | plan_values(planned.change.plan), DEFAULTS | shared.values
+    wanted = DEFAULTS | plan_values(planned.change.plan)
+    values = DEFAULTS | shared.values
     for key in (_CURRENCY, "payouts.decimals"):
         if values[key] != wanted[key]:
-            cluster.ask("SETTINGS", "SET", key, wanted[key], to_json(PlanFile()), str(planned.changes))
+            LedgerClient(cluster).settings.set_plan_key(
+                key, wanted[key], file_json=to_json(PlanFile()), changes=planned.changes
+            )
 
 
 def _payout_warnings(key: str, value: Any, shared: Shared, planned: PeriodPlan) -> list[str]:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError, ask_json
+from super_node.ledger_client import LedgerClient
+from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 
 
 def read_sites(cluster: Asker) -> dict[int, str]:
@@ -10,6 +11,6 @@ def read_sites(cluster: Asker) -> dict[int, str]:
 
     The result is empty under older rules, and for a user who may not read it. Raises ClusterError."""
     try:
-        return ask_json(cluster, dict[str, dict[int, str]], "NODE", "SITES")["sites"]
+        return LedgerClient(cluster).node.sites().sites
     except (OldRulesError, NoPermissionError):
         return {}

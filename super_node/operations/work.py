@@ -7,8 +7,6 @@ from enum import Enum, StrEnum, auto
 from typing import NamedTuple
 from urllib.parse import urlencode
 
-import msgspec
-
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.payment_states import PaymentState
@@ -108,12 +106,6 @@ class Task(NamedTuple):
         return has_role and user != self.excluded
 
 
-def decode_facts(reply: str) -> WorkFacts | None:
-    """Decode the reply to NOTICE WORK. It has no facts in an upgrade, during booking, or when superseded."""
-    facts: WorkFacts | None = msgspec.json.decode(reply, type=WorkFacts | None)
-    return facts
-
-
 def pending_work(facts: WorkFacts, problems: int = 0) -> list[Task]:
     """Return the tasks of all staff. problems: how many the cluster has; they have alerts of their own."""
     tasks = [*_of_periods(facts), *_of_payouts(facts), *_of_people(facts)]
@@ -128,13 +120,16 @@ def recipients(task: Task, facts: WorkFacts) -> list[str]:
 
     The permissions of an existing user without a role are not known here. Such a user counts as a treasurer
     after a payout of their own, or if there is nobody else to ask."""
-    staff = [each for each in facts.staff if each.email]
-    found = [each.email for each in staff if task.is_for(each.user, _role_of(each))]
-    return found or [
-        each.email
-        for each in staff
-        if each.role == LoginRole.OTHER and task.is_for(each.user, LoginRole.TREASURER)
-    ]
+    addresses = []
+    without_role = []
+    for colleague in facts.staff:
+        if not colleague.email:
+            continue
+        if task.is_for(colleague.user, _role_of(colleague)):
+            addresses.append(colleague.email)
+        elif colleague.role == LoginRole.OTHER and task.is_for(colleague.user, LoginRole.TREASURER):
+            without_role.append(colleague.email)
+    return addresses or without_role
 
 
 def _role_of(colleague: Colleague) -> str:
@@ -153,13 +148,13 @@ def _payout_path(name: str) -> str:
 
 
 def _of_periods(facts: WorkFacts) -> Iterator[Task]:
-    for each in facts.unpaid:
-        yield Task(Step.PAY, each.name, f"/payouts/periods/{each.name}", each.since)
-    for each in facts.unplanned:
-        yield Task(Step.PLAN, each.name, f"/plan?period={each.name}", each.since, identity="first")
-    for each in facts.interrupted:
-        if facts.at >= each.since + INTERRUPTED_AFTER_MS:
-            yield Task(Step.FINISH, each.name, _payout_path(each.name), each.since)
+    for period in facts.unpaid:
+        yield Task(Step.PAY, period.name, f"/payouts/periods/{period.name}", period.since)
+    for period in facts.unplanned:
+        yield Task(Step.PLAN, period.name, f"/plan?period={period.name}", period.since, identity="first")
+    for payout in facts.interrupted:
+        if facts.at >= payout.since + INTERRUPTED_AFTER_MS:
+            yield Task(Step.FINISH, payout.name, _payout_path(payout.name), payout.since)
 
 
 def _of_payouts(facts: WorkFacts) -> Iterator[Task]:
@@ -186,13 +181,16 @@ def _payout_task(step: Step, payout: PayoutInForce) -> Task:
 def _approval(facts: WorkFacts, payout: PayoutInForce) -> Iterator[Task]:
     task = _payout_task(Step.APPROVE, payout)
     yield task
-    others = [each for each in facts.staff if each.user != payout.excluded]
-    if not any(
-        each.email or each.has_paid
-        for each in others
-        if each.role in (LoginRole.OPERATOR, LoginRole.TREASURER, LoginRole.OTHER)
-    ):
+    if not any(_can_be_asked_to_approve(colleague, payout) for colleague in facts.staff):
         yield task._replace(step=Step.FIND_APPROVER, path="/people", excluded="")
+
+
+def _can_be_asked_to_approve(colleague: Colleague, payout: PayoutInForce) -> bool:
+    if colleague.user == payout.excluded:
+        return False
+    if colleague.role not in (LoginRole.OPERATOR, LoginRole.TREASURER, LoginRole.OTHER):
+        return False
+    return bool(colleague.email) or colleague.has_paid
 
 
 def _of_people(facts: WorkFacts) -> Iterator[Task]:

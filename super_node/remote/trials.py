@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
+from super_node.ledger_client.follower import info_command
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, as_seen
 from super_node.remote.link import Link, LinkLost, client_address, error_text
 from super_node.remote.reports import NodeReport, ask_cluster
@@ -20,7 +21,11 @@ def probe_everywhere(settings: Settings, words: Sequence[str], *, fresh_state: b
     the log, so that it has a check that was set a moment ago."""
     cluster = ask_cluster(settings.cluster.nodes, settings.security)
     voters = cluster.voters
-    commands = [*[("FOLLOWER", "INFO", words[0])] * fresh_state, ("FLEET", "TEST", *words)]
+    commands = []
+    if fresh_state:
+        commands.append(info_command(words[0]))
+    commands.append(("FLEET", "TEST", *words))
+
     pool = ThreadPoolExecutor(len(cluster.nodes))
     seen = list(pool.map(partial(_ask, settings.security, commands, voters), cluster.nodes))
     pool.shutdown()

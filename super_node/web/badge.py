@@ -6,9 +6,15 @@ import hashlib
 from unicodedata import east_asian_width
 from xml.etree.ElementTree import Element, SubElement
 
+from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.web.feed import as_xml
 
-_COLORS = {"up": "#1d6b58", "down": "#a62a1c", "maintenance": "#2f63a8", "unknown": "#66706d"}
+_COLORS = {
+    ServiceHealth.UP: "#1d6b58",
+    ServiceHealth.DOWN: "#a62a1c",
+    ServiceHealth.MAINTENANCE: "#2f63a8",
+    ServiceHealth.UNKNOWN: "#66706d",
+}
 _NAME_COLOR = "#343d3a"
 _LONGEST_NAME = 32
 _HEIGHT, _PADDING, _LETTER = 20, 7, 6.6  # pixels
@@ -25,7 +31,7 @@ def draw_badge(name: str, health: str) -> bytes:
     svg.attrib |= {"font-family": "Menlo,DejaVu Sans Mono,Consolas,monospace", "font-size": "11"}
     SubElement(svg, "title").text = f"{name}: {health}"
     label = name if len(name) <= _LONGEST_NAME else f"{name[: _LONGEST_NAME - 1]}…"
-    for text, color in ((label, _NAME_COLOR), (health, _COLORS[health])):
+    for text, color in ((label, _NAME_COLOR), (health, _COLORS[ServiceHealth(health)])):
         letters = sum(2 if east_asian_width(each) in ("W", "F") else 1 for each in text)
         width = round(_LETTER * letters) + 2 * _PADDING
         SubElement(svg, "rect", x=str(left), width=str(width), height=str(_HEIGHT), fill=color)

@@ -7,12 +7,11 @@ from datetime import UTC, datetime
 from functools import lru_cache
 from typing import NamedTuple
 
-import msgspec
-
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DailyTotals, first_day
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.views.board import Row
+from super_node.ledger.views.follower_replies import DayUptime, ResponseTiming
 
 _WIDTH, _HEIGHT = 1000, 100
 _MIN_WIDTH = 6  # a narrower column can vanish on a phone
@@ -20,12 +19,8 @@ _BAD_PERCENT = 99
 _SPANS_S = (20, 60, 240, 600, 1800, 3600, 7200, 21600, 43200, 86400)  # their halves are round too
 
 
-class Day(msgspec.Struct):
-    """A service's day (UTC)."""
-
-    day: int
-    uptime_percent: float | None = None
-    mean_ms: int | None = None
+class DayBar(DayUptime, frozen=True):
+    """A day in the chart of a service's daily uptime."""
 
     @property
     def kind(self) -> str:
@@ -37,23 +32,13 @@ class Day(msgspec.Struct):
         return "partly" if self.uptime_percent >= _BAD_PERCENT else "down"
 
 
-class Timing(msgspec.Struct):
-    """The response times of some consecutive turns."""
-
-    at: int
-    turns: int
-    missed: int
-    mean_ms: int | None
-    longest_ms: int | None
-
-
 @lru_cache(maxsize=256)
 def day_name(at_ms: int) -> str:
     """Return a day (UTC) as in "3 Nov"."""
     return f"{datetime.fromtimestamp(at_ms // 1000, UTC):%-d %b}"
 
 
-def days_of(row: Row, at_ms: int, count: int) -> list[Day]:
+def days_of(row: Row, at_ms: int, count: int) -> list[DayBar]:
     """Return a service's last days, without those of its former owners; none if the ledger has none."""
     if not row.follower.daily:
         return []
@@ -61,7 +46,7 @@ def days_of(row: Row, at_ms: int, count: int) -> list[Day]:
     days = []
     for start in range(first_day(at_ms, count), at_ms + 1, DAY_MS):
         day = kept.get(start) if start > row.owned_since else None
-        days.append(Day(start, percent(day.up_ms, day.down_ms) if day else None))
+        days.append(DayBar(start, percent(day.up_ms, day.down_ms) if day else None))
     return days
 
 
@@ -70,11 +55,13 @@ class TimeChart(NamedTuple):
 
     begins_at: int
     until: int
-    columns: Sequence[tuple[Timing, float]]
+    columns: Sequence[tuple[ResponseTiming, float]]
     top_ms: int
 
     @classmethod
-    def of_turns(cls, points: Sequence[Timing], now_ms: int, turn_ms: int, limit_ms: int) -> TimeChart:
+    def of_turns(
+        cls, points: Sequence[ResponseTiming], now_ms: int, turn_ms: int, limit_ms: int
+    ) -> TimeChart:
         """Return the last day, or less for a new service."""
         until = max(now_ms, points[-1].at + 1)
         span_s = next((each for each in _SPANS_S if until - points[0].at <= 1000 * each), _SPANS_S[-1])
@@ -87,18 +74,20 @@ class TimeChart(NamedTuple):
         return cls(until - 1000 * span_s, until, columns, _top_ms(points, limit_ms))
 
     @classmethod
-    def of_days(cls, days: Sequence[Day], limit_ms: int) -> TimeChart:
+    def of_days(cls, days: Sequence[DayUptime], limit_ms: int) -> TimeChart:
         """Return a column for each day's mean."""
-        points = [Timing(each.day, 1, 0, each.mean_ms, None) for each in days if each.mean_ms is not None]
+        points = [
+            ResponseTiming(each.day, 1, 0, each.mean_ms, None) for each in days if each.mean_ms is not None
+        ]
         columns = [(each, each.at + 0.8 * DAY_MS) for each in points]
         return cls(days[0].day, days[-1].day + DAY_MS, columns, _top_ms(points, limit_ms))
 
-    def total(self) -> Timing:
+    def total(self) -> ResponseTiming:
         """Return all columns as one."""
         points = [each for each, _ in self.columns]
         timed_turns = sum(each.turns for each in points if each.mean_ms is not None)
         all_ms = sum(each.turns * (each.mean_ms or 0) for each in points)
-        return Timing(
+        return ResponseTiming(
             points[0].at,
             sum(each.turns for each in points),
             sum(each.missed for each in points),
@@ -118,7 +107,7 @@ class TimeChart(NamedTuple):
         return min(max(round(_HEIGHT * ms / self.top_ms), 1), _HEIGHT)
 
 
-def _top_ms(points: Sequence[Timing], limit_ms: int) -> int:
+def _top_ms(points: Sequence[ResponseTiming], limit_ms: int) -> int:
     """Return a round end for the scale. Neither one slow turn nor a generous limit flattens the columns."""
     slowest = max((each.mean_ms or 0 for each in points), default=0)
     longest = max((each.longest_ms or 0 for each in points), default=0)

@@ -23,18 +23,14 @@ from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import HoldReason, Line, Payment, Share
 from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.money.plans import read_plan
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger.views.board import Board, Row
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import (
-    list_payouts,
-    list_periods,
-    read_owners,
-    read_page,
-    read_shares,
     totals_of,
 )
-from super_node.operations.payouts.old_books import read_period_plan
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.payouts.statement_facts import by_owner
 from super_node.pay.calculation import Calculation
@@ -51,7 +47,7 @@ MOST_STATEMENTS = 24
 MOST_UNPAID = 6  # periods
 # The plan's own error may name another owner or its amount.
 _PROBLEM = f"the pay plan cannot be applied: `{PROGRAM} payout NAME --period current --dry-run` shows why"
-_SUMS = ("earned", "back_pay", "carried_in", "amount", "carried")
+
 
 logger = logging.getLogger(__name__)
 
@@ -89,16 +85,22 @@ class Earnings:
 
     def __init__(self, cluster: Asker, board: Board, past: list[_Past], steps: Sequence[Fraction]) -> None:
         self._at = round(1000 * time.time())
-        self._past, self._steps = past, steps
-        self._board, self.counted_at = board, board.at
+        self._past = past
+        self._steps = steps
+        self._board = board
+        self.counted_at = board.at
         self._rows = {row.id: row for row in board.rows}
-        owners = read_owners(cluster)
-        alike = Counter(each.name for each in owners)
-        self.ids_by_name = {each.name: each.id for each in owners if alike[each.name] == 1}
-        periods = list_periods(cluster)
-        self.period = next((each for each in periods if each.state == "running"), None)
-        recent = takewhile(lambda each: each.payout is None, periods)
-        self.unpaid = [each for each in recent if each.state in ("closing", "closed")][:MOST_UNPAID]
+
+        owners = LedgerClient(cluster).owner.list_all()
+        name_counts = Counter(owner.name for owner in owners)
+        self.ids_by_name = {owner.name: owner.id for owner in owners if name_counts[owner.name] == 1}
+
+        periods = LedgerClient(cluster).period.all_periods()
+        self.period = next((period for period in periods if period.state == PeriodState.RUNNING), None)
+        recent = takewhile(lambda period: period.payout is None, periods)
+        unpaid = [period for period in recent if period.state in (PeriodState.CLOSING, PeriodState.CLOSED)]
+        self.unpaid = unpaid[:MOST_UNPAID]
+
         self.ended: list[_Ended] = []
         self.problem: str | None = None
         self._shares: dict[str, Sequence[Share]] = {}
@@ -116,63 +118,53 @@ class Earnings:
 
     def read_points(self, cluster: Asker, period: ListedPeriod) -> None:
         """Read the period's times and points, without money."""
-        self._shares = {**by_owner(sorted(read_shares(cluster, period.name), key=lambda each: each.follower))}
+        shares = LedgerClient(cluster).period.all_shares(period.name)
+        self._shares = {**by_owner(sorted(shares, key=lambda share: share.follower))}
 
     def summary(
         self, owner: str, balances: Sequence[ListedBalance], payments: Sequence[ListedPayment]
     ) -> dict[str, Any]:
         """Return one owner's figures, without its services. balances, payments: the owner's."""
-        states = {each.payout: each for each in payments}
-        shares, period = self._shares.get(owner, ()), self.period
+        payment_in = {payment.payout: payment for payment in payments}
+        shares = self._shares.get(owner, ())
         if owner not in self._sums:
             self._sums[owner] = {**_figures(shares, self._steps), "pay": self._pay_of(owner, shares)}
+
         return {
             "at": self._at,
-            "period": period
-            and {
-                "name": period.name,
-                "from": period.begins_at,
-                "until": period.until,
-                "timezone": period.zone,
-            },
+            "period": _period(self.period) if self.period else None,
             **self._sums[owner],
             "problem": self.problem,
-            "unpaid_periods": [each.name for each in self.unpaid] if self._pay or self.ended else [],
-            "ended": [
-                {
-                    "period": it.period,
-                    "currency": it.plan.currency,
-                    "earned": it.earned.get(owner, to_money(0, it.plan.decimals)),
-                }
-                for it in self.ended
-            ],
-            "balances": [
-                {name: getattr(it, name) for name in ListedBalance.__struct_fields__[1:]} for it in balances
-            ],
+            "unpaid_periods": [period.name for period in self.unpaid] if self._pay or self.ended else [],
+            "ended": [_earned_in(ended, owner) for ended in self.ended],
+            "balances": [_balance(balance) for balance in balances],
             "statements": [
-                _statement(each, owner, states.get(each.payout.name))
-                for each in self._past
-                if owner in each.paid
+                _statement(past, owner, payment_in.get(past.payout.name))
+                for past in self._past
+                if owner in past.paid
             ],
         }
 
     def _pay_of(self, owner: str, shares: Sequence[Share]) -> dict[str, Any] | None:
         if self._pay is None:
             return None
-        plan, calculation = self._pay.plan, self._pay.calculation
-        nothing = dict.fromkeys(_SUMS, to_money(0, plan.decimals))
-        payment = self._payments.get(owner) or Payment(
-            owner=owner, name=owner, account="", account_changed_at=None, held=HoldReason.NOT_HELD, **nothing
-        )
-        lines = [each for each in shares if isinstance(each, Line)]
+        plan = self._pay.plan
+        calculation = self._pay.calculation
+        payment = self._payments.get(owner) or _zero_payment(owner, plan)
+        lines = [share for share in shares if isinstance(share, Line)]
         steps = calculation.sums(payment, lines)
+
         return {
             "provisional": True,
             "currency": plan.currency,
             "pool": plan.pool,
             "rate": plan.rate,
             "basis": plan.basis,
-            **{name: getattr(payment, name) for name in _SUMS},
+            "earned": payment.earned,
+            "back_pay": payment.back_pay,
+            "carried_in": payment.carried_in,
+            "amount": payment.amount,
+            "carried": payment.carried,
             "held": payment.held or None,
             "terms": calculation.terms(lines)._asdict(),
             "steps": [{"text": text, "amount": amount} for text, amount in steps],
@@ -239,8 +231,12 @@ class EarningsReader:
         if (period := earnings.period) is None:
             return earnings
         owners = hash(tuple(row.owner for row in board.rows))  # a first owner also gets the ended periods
-        ended = (self._read_ended(each, owners) for each in earnings.unpaid if each.state == "closed")
-        earnings.ended = self._ended = [*filter(None, ended)]
+        closed = [unpaid for unpaid in earnings.unpaid if unpaid.state == PeriodState.CLOSED]
+        for unpaid in closed:
+            if ended := self._read_ended(unpaid, owners):
+                earnings.ended.append(ended)
+        self._ended = earnings.ended
+
         try:
             if (plan := self._plan_of(period)) is not None:
                 earnings.read_pay(self._cluster, period, plan)
@@ -258,17 +254,20 @@ class EarningsReader:
         try:
             if (plan := self._plan_of(period)) is None:
                 return None
-            inputs = period, plan, owners, list_periods(self._cluster)[1:]
-            if known := next((each for each in self._ended if each.inputs == inputs), None):
-                return known
+            inputs = period, plan, owners, LedgerClient(self._cluster).period.all_periods()[1:]
+            for ended in self._ended:
+                if ended.inputs == inputs:
+                    return ended
             payments = Settlement(self._cluster, period).compute(plan).payments
         except (ConfigError, PlanError, ClusterError):  # the period's dry run shows why
             return None
-        return _Ended(period.name, plan, {each.owner: each.earned for each in payments}, inputs)
+        return _Ended(period.name, plan, {payment.owner: payment.earned for payment in payments}, inputs)
 
     def _plan_of(self, period: ListedPeriod) -> Plan | None:
-        planned = read_period_plan(self._cluster, period.name)
-        return (planned and planned.plan) or self._configured
+        planned = LedgerClient(self._cluster).plan.show(period.name)
+        if planned and planned.plan:
+            return planned.plan
+        return self._configured
 
     @cached_property
     def _configured(self) -> Plan | None:
@@ -277,43 +276,93 @@ class EarningsReader:
 
     def _read_past(self) -> list[_Past]:
         """A recorded result never changes, so each is read once."""
-        known = {each.payout.sha256: each.paid for each in self._past}
-        payouts = [each for each in list_payouts(self._cluster) if has_statements(each)][:MOST_STATEMENTS]
-        self._past = [
-            _Past(each, totals.currency, known.get(each.sha256) or self._read_paid(each))
-            for each in payouts
-            if (totals := totals_of(each))
-        ]
-        return self._past
+        already_read = {past.payout.sha256: past.paid for past in self._past}
+        payouts = list(filter(has_statements, LedgerClient(self._cluster).reward.all_payouts()))
+
+        latest = []
+        for payout in payouts[:MOST_STATEMENTS]:
+            if totals := totals_of(payout):
+                paid = already_read.get(payout.sha256) or self._read_paid(payout)
+                latest.append(_Past(payout, totals.currency, paid))
+        self._past = latest
+        return latest
 
     def _read_paid(self, payout: PayoutDescription) -> dict[str, _Paid]:
         paid: dict[str, _Paid] = {}
         for number in reversed(range(payout.pages)):
-            if not (payments := read_page(self._cluster, payout, number).payments):
+            page = LedgerClient(self._cluster).money.recorded_page(payout, number)
+            if not page.payments:
                 break
-            paid |= {
-                sys.intern(each.owner): _Paid(each.earned, each.amount, sys.intern(each.carried))
-                for each in payments
-            }
+            for payment in page.payments:
+                paid[sys.intern(payment.owner)] = _Paid(
+                    payment.earned, payment.amount, sys.intern(payment.carried)
+                )
         return paid
 
 
+def _zero_payment(owner: str, plan: Plan) -> Payment:
+    zero = to_money(0, plan.decimals)
+    return Payment(
+        owner=owner,
+        name=owner,
+        account="",
+        account_changed_at=None,
+        held=HoldReason.NOT_HELD,
+        earned=zero,
+        back_pay=zero,
+        carried_in=zero,
+        amount=zero,
+        carried=zero,
+    )
+
+
+def _period(period: ListedPeriod) -> dict[str, Any]:
+    return {"name": period.name, "from": period.begins_at, "until": period.until, "timezone": period.zone}
+
+
+def _earned_in(ended: _Ended, owner: str) -> dict[str, str]:
+    earned = ended.earned.get(owner, to_money(0, ended.plan.decimals))
+    return {"period": ended.period, "currency": ended.plan.currency, "earned": earned}
+
+
+def _balance(balance: ListedBalance) -> dict[str, str]:
+    return {
+        "currency": balance.currency,
+        "credited": balance.credited,
+        "owed": balance.owed,
+        "pending": balance.pending,
+        "paid": balance.paid,
+    }
+
+
 def _figures(shares: Sequence[Share], steps: Sequence[Fraction]) -> dict[str, Any]:
-    times = {name: sum(getattr(each, name) for each in shares) for name in Totals.__struct_fields__[:4]}
-    return {**Totals(**times).shown(steps=steps), "points": sum(each.points for each in shares)}
+    times = Totals(
+        up_ms=sum(share.up_ms for share in shares),
+        down_ms=sum(share.down_ms for share in shares),
+        maintenance_ms=sum(share.maintenance_ms for share in shares),
+        unmeasured_ms=sum(share.unmeasured_ms for share in shares),
+    )
+    return {**times.shown(steps=steps), "points": sum(share.points for share in shares)}
 
 
 def _statement(past: _Past, owner: str, payment: ListedPayment | None) -> dict[str, Any]:
     payout = past.payout
-    paid_at = (
-        payout.paid_at if payment is None else payment.at if payment.state == PaymentState.PAID else None
-    )
+    paid = past.paid[owner]
+    if payment is None:
+        paid_at = payout.paid_at
+    elif payment.state == PaymentState.PAID:
+        paid_at = payment.at
+    else:
+        paid_at = None
+
     return {
         "payout": payout.name,
         "period": payout.period,
         "currency": past.currency,
-        **msgspec.structs.asdict(past.paid[owner]),
-        "state": payment and payment.state,
+        "earned": paid.earned,
+        "amount": paid.amount,
+        "carried": paid.carried,
+        "state": payment.state if payment else None,
         "paid_at": paid_at,
         "url": f"/o/{owner}/{quote(payout.name, safe='')}",
     }

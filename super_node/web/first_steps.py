@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-import msgspec
-
 from super_node.commands import RefusedError
+from super_node.ledger.enrollment.login_replies import LoginState
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.settings import PERIOD, TIMEZONE
 from super_node.ledger.views.board import Board
-from super_node.operations.settings import Shared
 from super_node.runtime.rules import Rules
 from super_node.web.site import Site
 
@@ -43,25 +41,28 @@ def first_steps(site: Site, *, is_operator: bool) -> FirstSteps | None:
             return True
         return is_operator and board.at < board.rows[0].follower.joined_at + NEW_MS
 
+    logins = site.reader.client(_PATIENCE_S).login
     try:
         if not is_new(site.board()):
             return None
         # This read also proves that an empty ledger is not merely one whose log is still being applied.
-        reply = site.reader.ask("LOGIN", "LIST", "0", "OWNERS", patience_s=_PATIENCE_S)
-        if (owners := msgspec.json.decode(reply)["logins"]) and not is_operator:
+        owners = logins.list(owners=True).logins
+        if owners and not is_operator:
             return None
         board = site.boards.recent(_PATIENCE_S)
-        staff = msgspec.json.decode(site.reader.ask("LOGIN", "LIST", "0", patience_s=_PATIENCE_S))["logins"]
+        staff = logins.list().logins
         has_calendar = _has_calendar(site)
     except RefusedError:
         return None
+
+    active_staff = [person for person in staff if person.state == LoginState.ACTIVE]
     steps = FirstSteps(
         settings=has_calendar,
         sheet=bool(board.rows),
-        staff=sum(each["state"] == "active" for each in staff) > 1,
+        staff=len(active_staff) > 1,
         plan=board.plan is not None,
         payer=bool(site.settings.payouts.payer_name),
-        invitations=any(each["state"] != "none" for each in owners),
+        invitations=any(owner.state != LoginState.NO_USER for owner in owners),
         heartbeat=bool(site.settings.notify.heartbeat_url),
     )
     return steps if is_new(board) and not steps.are_complete else None
@@ -71,5 +72,5 @@ def _has_calendar(site: Site) -> bool:
     """Whether somebody has chosen the time zone or the period. Under older rules, only config.yaml can."""
     if site.status().rules < Rules.SHARED_SETTINGS:
         return True
-    shared = msgspec.json.decode(site.reader.ask("SETTINGS", "SHOW", patience_s=_PATIENCE_S), type=Shared)
-    return any(each.key in (TIMEZONE, PERIOD) for each in shared.settings)
+    shared = site.reader.client(_PATIENCE_S).settings.show()
+    return any(row.key in (TIMEZONE, PERIOD) for row in shared.settings)

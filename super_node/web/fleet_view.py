@@ -13,6 +13,7 @@ from anyascii import anyascii
 
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
+from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.views.board import RETIRED, Board, Row, Summary
 from super_node.pay.plan import thresholds
 from super_node.status import NodeStatus
@@ -28,8 +29,14 @@ MOST_CHOICES = 200  # of groups, and of owners
 MAX_SEARCH = 200  # characters
 _KEPT = 64  # results for each board
 
-_URGENCY = {"down": 0, "unknown": 1, "maintenance": 2, "up": 3, RETIRED: 4}
-_WORDS = {"unknown": "unknown unmeasured"}
+_URGENCY = {
+    ServiceHealth.DOWN: 0,
+    ServiceHealth.UNKNOWN: 1,
+    ServiceHealth.MAINTENANCE: 2,
+    ServiceHealth.UP: 3,
+    RETIRED: 4,
+}
+_WORDS: dict[str, str] = {ServiceHealth.UNKNOWN: "unknown unmeasured"}
 _DIGITS = re.compile(r"[0-9]+")
 
 
@@ -47,7 +54,8 @@ def searchable(text: str) -> str:
 
 def newest_outages(rows: Sequence[Row]) -> list[Row]:
     """Return the services that went down most recently, and still are."""
-    return nlargest(OUTAGES, (row for row in rows if row.health == "down"), key=lambda row: row.since or 0)
+    down = ServiceHealth.DOWN
+    return nlargest(OUTAGES, (row for row in rows if row.health == down), key=lambda row: row.since or 0)
 
 
 # Rows whose key is None come last in either direction.

@@ -13,6 +13,7 @@ from contextlib import suppress
 
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.pushes import Pushes
+from super_node.ledger_client import LedgerClient
 from super_node.web.ingress_watch import SiteTest, pause_s
 from super_node.web.site import Site
 
@@ -54,11 +55,11 @@ class FormerUrlWatch:
             if fault is None:
                 self._good_s[url] = began_s
                 if former.is_failing or not former.has_passed:
-                    self._site.reader.ask("~FORMERURL", url)
+                    LedgerClient(self._site.reader).pages.former_url(url)
             elif not former.is_failing:
                 log.warning("jobs push to %s, a former web.url, but its test fails: %s", url, fault.text)
                 ago_ms = round(1000 * (self._clock() - self._good_s[url]))
-                self._site.reader.ask("~FORMERURL", url, str(ago_ms))
+                LedgerClient(self._site.reader).pages.former_url(url, ago_ms)
 
     def _is_leader(self) -> bool:
         return self._site.status().role == "leader"

@@ -15,6 +15,8 @@ import msgspec
 from flask import Response, make_response, request, session
 
 from super_node.commands import RefusedError
+from super_node.ledger.enrollment.logins import TicketKind
+from super_node.ledger_client.follower import info_command
 from super_node.runtime.wording import on_page
 from super_node.security.users import NO_AUTH, hash_of
 from super_node.settings import is_loopback
@@ -50,7 +52,7 @@ def admit(route: Route, arguments: Mapping[str, Any]) -> None:
     if denial := route.needs.denial(visit.user, arguments):
         raise PageError(refusal(denial, 0 if visit.is_logged_in or "authorization" in headers else 401))
     if visit.user.owner and "follower" in arguments:  # only the ledger knows whose follower this is
-        visit.read("FOLLOWER", "INFO", arguments["follower"])
+        visit.read(*info_command(arguments["follower"]))
 
 
 def _turn_visitor_away() -> None:
@@ -96,18 +98,18 @@ def _once(route: Route, arguments: Mapping[str, Any]) -> Any:
     """Run a form's view, unless that form has already ended in a redirect on any node.
 
     A node can fail between the change and this record. So the view's commands are idempotent as well."""
-    user, key = visit.user.name, hash_of(visit.key)
-    if outcome := sessions.ask("~TICKET", user, "form", key):
+    user = visit.user.name
+    key = hash_of(visit.key)
+    if outcome := sessions.client.login.ticket(user, TicketKind.FORM, key):
         return done(*msgspec.json.decode(outcome))
     if outcome is not None:  # OWNER ERASE has removed its message
         return done("This form was already sent.", visit.next_url)
     response: Response = make_response(route.view(**arguments))
     visit.site.work.expire()
     if response.status_code == 303 and (messages := session.get("_flashes")):
+        outcome = msgspec.json.encode([messages[-1][1], response.location]).decode()
         with suppress(RefusedError):
-            sessions.ask(
-                "~FORMDONE", user, key, msgspec.json.encode([messages[-1][1], response.location]).decode()
-            )
+            sessions.client.login.complete_form(user, key, outcome)
     return response
 
 

@@ -21,6 +21,7 @@ from msgspec.structs import replace
 
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.pushes import Pushes
+from super_node.ledger_client import LedgerClient
 from super_node.operations.people import site_needs_ca
 from super_node.runtime.formatting import short_duration, utc_minute
 from super_node.runtime.rules import Rules
@@ -183,9 +184,9 @@ class IngressWatch:
         known = self._pushes().ingress
         if fault and (known.url != self._url or not known.is_failing):
             ago_ms = round(1000 * (self._clock() - self._good_s))
-            self._site.reader.ask("~INGRESS", self._url, str(ago_ms))
+            LedgerClient(self._site.reader).pages.ingress(self._url, ago_ms)
         elif not fault and (known.url != self._url or known.failed_at):
-            self._site.reader.ask("~INGRESS", self._url)
+            LedgerClient(self._site.reader).pages.ingress(self._url)
 
 
 def _fix(settings: Settings, status: NodeStatus) -> str:

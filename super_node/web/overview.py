@@ -23,6 +23,7 @@ from super_node.status import (
     why_no_quorum,
     why_not_ready,
 )
+from super_node.status.ledger_overview import LedgerOverview
 from super_node.status.meter import Meter
 from super_node.status.problems import Code, Problem
 from super_node.web.pages import Page, json_page
@@ -30,16 +31,6 @@ from super_node.web.reader import WorkerAsker
 
 FRESH_S = 1.0
 PATIENCE_S = 0.5  # a worker that hangs: show what it said before
-
-_NULL = msgspec.Raw(b"null")
-
-
-class Ledger(msgspec.Struct, frozen=True):
-    """What ~LEDGER answers; the parts go into the overview as they are."""
-
-    interval: msgspec.Raw = _NULL
-    intervals: msgspec.Raw = msgspec.Raw(b"[]")
-    fleet: msgspec.Raw = _NULL
 
 
 class Overview:
@@ -59,16 +50,17 @@ class Overview:
         self._problems = problems
         self._reader = reader
         self._scheme = "https" if secure else "http"
-        self._ledger = Ledger()
-        self._told_s = 0.0  # when the worker told it, monotonic; 0: never
+        self._ledger = LedgerOverview()
+        self._read_at_s = 0.0  # when the worker last replied, monotonic; 0: never
 
     def answer(self, since: int) -> Page:
         """The whole overview, with the history from sample `since` on. What the ledger says is no older than
         FRESH_S unless the worker hangs."""
-        if not self._told_s or time.monotonic() - self._told_s >= FRESH_S:
+        if not self._read_at_s or time.monotonic() - self._read_at_s >= FRESH_S:
             with suppress(RefusedError):  # the node is stopping, or has too much to do
                 reply = self._reader.ask("~LEDGER", patience_s=PATIENCE_S)
-                self._ledger, self._told_s = msgspec.json.decode(reply, type=Ledger), time.monotonic()
+                self._ledger = msgspec.json.decode(reply, type=LedgerOverview)
+                self._read_at_s = time.monotonic()
         return self._page(since)
 
     def _page(self, since: int) -> Page:
@@ -89,7 +81,7 @@ class Overview:
             "intervals": ledger.intervals,
             "fleet": ledger.fleet,
             "database": {"waiting_rows": status.database_lag, "enabled": status.database_state != "disabled"},
-            "ledger_age_s": round(now_s - self._told_s, 3) if self._told_s else None,
+            "ledger_age_s": round(now_s - self._read_at_s, 3) if self._read_at_s else None,
             "troubles": [{"at": each.at_ms, "what": each.what} for each in tuple(self._meter.troubles)],
             "history": {"step_s": History.STEP_S, "next": history.next, **history.since(since)},
         }

@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Any
 
 from super_node.commands import RefusedError
+from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.views.board import RETIRED
 from super_node.web.charts import days_of
 from super_node.web.forms import Paged
@@ -71,10 +72,12 @@ def _health(counts: Mapping[str, int]) -> Headline:
 
     if not total:
         return Headline("unknown", "No service is enrolled")
-    if counts["down"]:
-        return Headline("critical", f"{some('down')} down{also('unknown', 'unmeasured')}")
-    if counts["unknown"]:
-        return Headline("warning", f"{some('unknown')} unmeasured")
-    if not counts["up"]:
-        return Headline("ok", f"{some('maintenance')} in maintenance")
-    return Headline("ok", f"{some('up')} up{also('maintenance', 'in maintenance')}")
+    if counts[ServiceHealth.DOWN]:
+        return Headline(
+            "critical", f"{some(ServiceHealth.DOWN)} down{also(ServiceHealth.UNKNOWN, 'unmeasured')}"
+        )
+    if counts[ServiceHealth.UNKNOWN]:
+        return Headline("warning", f"{some(ServiceHealth.UNKNOWN)} unmeasured")
+    if not counts[ServiceHealth.UP]:
+        return Headline("ok", f"{some(ServiceHealth.MAINTENANCE)} in maintenance")
+    return Headline("ok", f"{some(ServiceHealth.UP)} up{also(ServiceHealth.MAINTENANCE, 'in maintenance')}")

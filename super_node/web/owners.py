@@ -13,17 +13,17 @@ from functools import partial
 from super_node.commands import RefusedError
 from super_node.database.report import Records
 from super_node.ledger import arguments
-from super_node.ledger.money.book_replies import BalancesPage, ListedBalance, ListedPayment, PaymentsPage
+from super_node.ledger.enrollment.owner_replies import ListedOwner
+from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.state import OWNER
-from super_node.ledger_client.reward import decode_payout
-from super_node.operations.fleet.roster import Owner, RosterPage
-from super_node.runtime.asking import OldRulesError, ask_json
+from super_node.ledger_client import LedgerClient
+from super_node.runtime.asking import OldRulesError
 from super_node.settings import Settings
 from super_node.web.boards import Boards
 from super_node.web.computations import PATIENCE_S, Computations
 from super_node.web.earnings import Earnings, EarningsReader, has_statements
 from super_node.web.pages import Page, PageError, json_page, refusal
-from super_node.web.reader import WorkerAsker
+from super_node.web.reader import WorkerAsker, client_for
 from super_node.web.routes import NOT_OWN, Needs
 from super_node.web.statements import NO_STATEMENT, Statements
 
@@ -53,7 +53,7 @@ class OwnerPages:
         self._earnings = Computations[Earnings](alone)
         self._statements = Computations[Statements](alone, KEPT_PAYOUTS, STATEMENTS_FRESH_S)
 
-    def find(self, typed: str, own: str) -> Owner:
+    def find(self, typed: str, own: str) -> ListedOwner:
         """Return the owner with this id or name. own: the owner whose login asks; "" for a user who may read
         the whole fleet."""
         owner = self.by_id(own or typed) if own or is_id(typed) else None
@@ -66,10 +66,11 @@ class OwnerPages:
             raise PageError(_NO_OWNER)
         return owner
 
-    def by_id(self, owner_id: str) -> Owner | None:
+    def by_id(self, owner_id: str) -> ListedOwner | None:
         """Return an owner. OWNER LIST returns just that owner if it is asked in the role of its login."""
-        found = ask_json(self._cluster, RosterPage, "~FOR", "http", f"{OWNER}{owner_id}", "OWNER", "LIST")
-        return next(iter(found.owners), None)
+        as_owner = client_for(partial(self._cluster.ask, "~FOR", "http", f"{OWNER}{owner_id}"))
+        owners = as_owner.owner.list().owners
+        return owners[0] if owners else None
 
     def _read_earnings(self) -> Earnings:
         return self._earnings.result("", self._compute)
@@ -83,29 +84,28 @@ class OwnerPages:
 
     def books(self, owner: str) -> tuple[list[ListedBalance], list[ListedPayment]]:
         """Return an owner's balances and latest payments. They are read for each request."""
-        own = "0", "OWNER", owner
+        money = LedgerClient(self._cluster).money
         try:
-            balances = ask_json(self._cluster, BalancesPage, "MONEY", "BALANCES", *own).balances
-            return balances, ask_json(
-                self._cluster, PaymentsPage, "MONEY", "PAYMENTS", *own, "LATEST"
-            ).payments
+            balances = money.balances(owner=owner).balances
+            payments = money.payments(owner=owner, latest=True).payments
         except OldRulesError:  # until all nodes are upgraded, the cluster has no books
             return [], []
+        return balances, payments
 
-    def figures(self, page: int, owner: Owner) -> Page:
+    def figures(self, page: int, owner: ListedOwner) -> Page:
         """Return /api/v1/owners/OWNER."""
         books, earnings = self.books(owner.id), self._read_earnings()
         shown = earnings.summary(owner.id, *books) | earnings.services(owner.id, page)
         return json_page({"id": owner.id, "name": owner.name} | shown)
 
-    def statement(self, name: str, owner: Owner) -> Page:
+    def statement(self, name: str, owner: ListedOwner) -> Page:
         """Return a statement. The payout is looked up each time, because it may have been undone."""
         try:
             arguments.claim_id(name.encode())
         except RefusedError:
             return NO_STATEMENT
-        described = self._cluster.ask("REWARD", "PAYOUTS", name)
-        if not described or not has_statements(payout := decode_payout(described[0])):
+        payout = LedgerClient(self._cluster).reward.find_payout(name)
+        if payout is None or not has_statements(payout):
             return NO_STATEMENT
         settings = self._settings()
         payer = settings.payouts.payer_name or settings.web.title or self._cluster_name()

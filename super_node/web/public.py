@@ -28,6 +28,7 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DAYS, DailyTotals, first_day
 from super_node.ledger.measurement.interruptions import whole_outages
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
+from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.views.board import RETIRED, Board, Row
 from super_node.status import NodeStatus
 from super_node.web.badge import badge_key, draw_badge
@@ -104,7 +105,7 @@ class PublicStatus:
         if service not in self._places:
             return refusal("NOFOLLOWER there is no such service")
         row = fleet.rows[self._places[service]]
-        picture = draw_badge(row.name, row.health if fleet.summary["measuring"] else "unknown")
+        picture = draw_badge(row.name, row.health if fleet.summary["measuring"] else ServiceHealth.UNKNOWN)
         return Page(200, "image/svg+xml", picture, _OF_A_BADGE)
 
     def _current(self) -> _Fleet:

@@ -12,7 +12,7 @@ from typing import Any
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.pushes import MAX_TOKENS
 from super_node.web.lanes import aside
-from super_node.web.reader import LATE, PATIENCE_S
+from super_node.web.reader import LATE, PATIENCE_S, client_for
 
 
 @dataclass(slots=True)
@@ -30,11 +30,14 @@ class PushReceiver:
         self._clock = clock
         self._tokens: dict[str, _Token] = {}
 
-    def receive(self, key: str, ask: Callable[..., Any], *more: str) -> None:
+    def receive(self, key: str, ask: Callable[..., Any], host: str | None = None) -> None:
         """Return once a committed entry stands for this push. Raises RefusedError.
 
-        key: the token's hash. more: the further arguments of ~PUSH."""
-        arrived_s, spacing_s = self._clock(), ask("~SPACING", key) / 1000
+        key: the token's hash. host: the request's Host header."""
+        arrived_s = self._clock()
+        commands = client_for(ask).pages
+        spacing_s = commands.spacing(key) / 1000
+
         if len(self._tokens) > 2 * MAX_TOKENS:  # most of them are revoked
             self._tokens.clear()
         token = self._tokens.setdefault(key, _Token())
@@ -44,7 +47,7 @@ class PushReceiver:
             try:
                 if arrived_s - token.logged_s >= spacing_s:
                     sent_s = self._clock()
-                    ask("~PUSH", key, *more)
+                    commands.push(key, host)
                     token.logged_s = sent_s
             finally:
                 token.lock.release()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from queue import Empty, SimpleQueue
 from typing import Any
 
@@ -10,6 +11,7 @@ import hiredis
 
 from super_node.clients.request import BUSY, Request
 from super_node.commands import INTERNAL, READ, Error, RefusedError, Words, lookup, unwrapped
+from super_node.ledger_client import LedgerClient
 from super_node.machine.logins import FROM_PAGES
 from super_node.runtime.asking import OldRulesError, is_unknown_command
 from super_node.web.lanes import aside
@@ -52,6 +54,20 @@ class WorkerAsker:
         if isinstance(reply := reader.gets(), Error):
             raise (_TooOldError if is_unknown_command(reply.removeprefix("ERR ")) else RefusedError)(reply)
         return reply
+
+    def client(self, patience_s: float = PATIENCE_S) -> LedgerClient:
+        """Return a client that waits this long for each reply. Its methods raise RefusedError."""
+        return client_for(partial(self.ask, patience_s=patience_s))
+
+
+class _FunctionAsker:
+    def __init__(self, ask: Callable[..., Any]) -> None:
+        self.ask = ask
+
+
+def client_for(ask: Callable[..., Any]) -> LedgerClient:
+    """Return a client that sends each command with this function, which may wrap or repeat it."""
+    return LedgerClient(_FunctionAsker(ask))
 
 
 def _is_read(words: Words) -> bool:

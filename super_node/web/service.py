@@ -3,103 +3,35 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import NamedTuple, assert_never
 
-import msgspec
-
-from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT, MEMBER
-from super_node.ledger.enrollment.terms import AwayRules, Terms
-from super_node.ledger.measurement.evidence_replies import NodeFinding
+from super_node.ledger.enrollment.followers import ACTIVE, BANNED, MEMBER, FollowerState
+from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.measurement.interruptions import joined
+from super_node.ledger.measurement.uptime_replies import OutageSpan, ServiceHealth
+from super_node.ledger.views.follower_replies import ExplainedTurn, FollowerDetails
 from super_node.runtime.formatting import figure, short_duration
-from super_node.web.charts import Day, Timing
 
 LONG_REASON = 60  # characters; a longer reason, which names a check's URL, does not fit a headline
 
 
-class Span(msgspec.Struct):
-    """An outage or a maintenance. until: None while an outage lasts."""
-
-    begins_at: int = msgspec.field(name="from")
-    until: int | None
-    reason: str
+def turn_result(turn: ExplainedTurn) -> str:
+    """Return a turn's outcome and its points."""
+    outcome = "answered" if turn.outcome == "hit" else turn.outcome
+    return f"{outcome}, {figure(turn.delta, signed=True)}"
 
 
-class Turn(msgspec.Struct):
-    """A turn from the ledger or from MongoDB. seen: each node's finding."""
-
-    interval: int
-    outcome: str
-    delta: int
-    closed_at: int
-    opened_at: int | None = None
-    excuse: str | None = None
-    why: str | None = None
-    seen: list[NodeFinding] = []
-
-    @property
-    def at(self) -> int:
-        """The one time that the page gives for the turn."""
-        return self.opened_at or self.closed_at
-
-    @property
-    def result(self) -> str:
-        """The outcome and its points."""
-        return f"{'answered' if self.outcome == 'hit' else self.outcome}, {figure(self.delta, signed=True)}"
-
-    @property
-    def ending(self) -> object:
-        """A value that is equal for turns that ended alike."""
-        return self.outcome, self.excuse, [each.saw for each in self.seen if self.outcome == "missed"]
+def ended_alike(turn: ExplainedTurn, other: ExplainedTurn) -> bool:
+    """Whether two turns have the same outcome for the same reason."""
+    if turn.outcome != other.outcome or turn.excuse != other.excuse:
+        return False
+    if turn.outcome != "missed":
+        return True
+    return [finding.saw for finding in turn.seen] == [finding.saw for finding in other.seen]
 
 
-class Service(msgspec.Struct):
-    """The fields of /api/v1/followers/NAME (web/openapi.json). Older rules lack those with a default."""
-
-    id: str
-    kind: str
-    state: str
-    policy: dict[str, Any]
-    history: list[Turn]
-    misses_in_row: int
-    misses_to_ban: int
-    banned_until: int | None
-    ban_reason: str | None
-    turn: int | None
-    next_turn: int | None
-    next_turn_at: int | None
-    balance: int
-    earned: int
-    penalties: int
-    adjusted: int
-    claimed: int
-    name: str = ""
-    owner: str | None = None
-    owner_name: str = ""
-    group: str = ""
-    weight: int | None = None
-    paid_for_time: bool = False
-    departed: bool = False
-    retired: bool = False
-    removed: bool = False
-    health: str | None = None
-    health_since: int = 0
-    outages: list[Span] = []
-    interruptions: list[tuple[int, int]] = []
-    uptime_percent: float | None = None
-    unmeasured_percent: float | None = None
-    period: dict[str, Any] | None = None
-    recent_uptime: list[dict[str, Any]] = []
-    days: list[Day] = []
-    response_times: list[Timing] = []
-    check: dict[str, Any] | None = None
-    last_miss: dict[str, Any] | None = None
-    push: dict[str, Any] | None = None
-    was_away: list[Span] = []
-    away: list[Span] = []
-    windows: list[Span] = []
-    away_left_s: int | None = None
-    away_rules: AwayRules | None = None
+class ServiceView(FollowerDetails):
+    """The reply to ~FOLLOWER, with what the page derives from it."""
 
     @property
     def is_tested(self) -> bool:
@@ -124,25 +56,28 @@ class Service(msgspec.Struct):
     @property
     def turn_ms(self) -> int:
         """The time between two of its turns."""
-        return int(self.policy["interval_ms"] * self.policy["turn_every"])
+        return self.policy.interval_ms * self.policy.turn_every
 
     @property
     def limit_ms(self) -> int:
         """The response time that its only check allows; otherwise 0."""
-        return (self.check["within_ms"] or 0) if self.check and "also" not in self.check else 0
+        if self.check is None or self.check.also:
+            return 0
+        return self.check.within_ms or 0
 
     @property
     def has_all_days(self) -> bool:
         """Whether `days` is complete without MongoDB."""
-        return any(each["days"] == len(self.days) for each in self.recent_uptime)
+        day_count = len(self.days or ())
+        return any(uptime.days == day_count for uptime in self.recent_uptime or ())
 
     def weighted(self, points: int) -> int:
         """Return what a reward or a penalty comes to at its weight."""
         return points if self.weight is None else Terms(self.id, weight=self.weight).points(points)
 
-    def whole_outages(self) -> list[list[Span]]:
+    def whole_outages(self) -> list[list[OutageSpan]]:
         """Return the parts of each outage, the newest outage first."""
-        return joined(reversed(self.outages), set(self.interruptions))[::-1]
+        return joined(reversed(self.outages), set(self.interruptions or ()))[::-1]
 
 
 class Headline(NamedTuple):
@@ -161,7 +96,7 @@ def ban_cause(reason: str | None) -> str:
 class Standing:
     """Describes a service's state at a moment. moment(ms): formats a time."""
 
-    def __init__(self, service: Service, now_ms: int, moment: Callable[[int], str]) -> None:
+    def __init__(self, service: ServiceView, now_ms: int, moment: Callable[[int], str]) -> None:
         self._service, self._now_ms, self._moment = service, now_ms, moment
         announced = *service.away, *service.windows
         self._away = next((each for each in announced if each.begins_at <= now_ms < (each.until or 0)), None)
@@ -175,7 +110,8 @@ class Standing:
         if self._away and (service.state == ACTIVE or ignores_points):
             until = self._moment(self._away.until or 0)
             return Headline("ok", f"In maintenance until {until}", f"Reason: “{self._away.reason}”.")
-        state = {str(ACTIVE): self._active, BANNED: self._banned, LEFT: self._left}[service.state]()
+
+        state = self._state()
         if not service.health or service.retired:
             return state
         if ignores_points:
@@ -184,18 +120,30 @@ class Standing:
             return self._health("warning", f"{state.sentence}. {state.detail}")
         return self._health("ok", state.detail if service.misses_in_row else "")
 
+    def _state(self) -> Headline:
+        state = self._service.state
+        match state:
+            case FollowerState.ACTIVE:
+                return self._active()
+            case FollowerState.BANNED:
+                return self._banned()
+            case FollowerState.LEFT:
+                return self._left()
+        assert_never(state)
+
     def _health(self, level_if_up: str, detail: str) -> Headline:
         service = self._service
         since = self._moment(service.health_since)
-        if service.health == "down":
+        if service.health == ServiceHealth.DOWN:
             parts = service.whole_outages()[0]
-            down, reason = f"Down since {self._moment(parts[0].begins_at)}", parts[-1].reason
+            down = f"Down since {self._moment(parts[0].begins_at)}"
+            reason = parts[-1].reason
             if len(reason) > LONG_REASON:
                 return Headline("critical", down, f"Reason: {reason}. {detail}")
             return Headline("critical", f"{down}: {reason}", detail)
-        if service.health == "up":
+        if service.health == ServiceHealth.UP:
             return Headline(level_if_up, f"Up since {since}", detail)
-        if service.health == "maintenance":
+        if service.health == ServiceHealth.MAINTENANCE:
             return Headline("warning", "Maintenance has ended. Waiting for its next turn", detail)
         if not service.history:
             return Headline("warning", "Waiting for its first turn", detail)

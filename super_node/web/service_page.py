@@ -14,16 +14,17 @@ from flask import current_app, request
 from super_node.commands import RefusedError
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DAYS, first_day
+from super_node.ledger.views.follower_replies import DayUptime, ExplainedTurn
 from super_node.pay.history import Entry
 from super_node.runtime.wording import PageWords, on_page
 from super_node.web.audit_text import Told, tell
-from super_node.web.charts import Day, TimeChart
+from super_node.web.charts import DayBar, TimeChart
 from super_node.web.history import Stored, Wanted
 from super_node.web.outlook import Outlook
 from super_node.web.owners import OWNERS
 from super_node.web.pages import MAX_NUMBER, PageError
-from super_node.web.service import LONG_REASON, Service, Standing, Turn, ban_cause
-from super_node.web.service_data import CHANGES, read_audit, read_service, read_tenure
+from super_node.web.service import LONG_REASON, ServiceView, Standing, ban_cause, ended_alike, turn_result
+from super_node.web.service_data import CHANGES, read_follower_audit, read_service, read_tenure
 from super_node.web.visit import visit
 
 MOST_CHANGES = 20
@@ -39,16 +40,20 @@ def now_ms() -> int:
 def service_page(follower: str, before: int) -> dict[str, Any]:
     """Return the context of service/page.html. before: show MongoDB's turns before this interval, unless it
     is 0. Raises RefusedError."""
-    service, now = msgspec.convert(read_service(follower), Service, strict=False), now_ms()
+    service = msgspec.convert(read_service(follower), ServiceView, strict=False)
+    now = now_ms()
     standing = Standing(service, now, partial(current_app.jinja_env.filters["moment"], seconds=True))
     is_brief = "x-brief" in visit.http.headers  # see live.js; finding the changes scans the whole audit trail
     changes = [] if is_brief else _changes(service)
+
     stored = _stored(service, before, now)
-    turns = msgspec.convert(stored.turns, list[Turn])
+    turns = msgspec.convert(stored.turns, list[ExplainedTurn])
     if not before:  # the ledger keeps the findings of fewer turns than MongoDB
-        explained = {each.interval: each for each in turns if each.why}
-        turns = [each if each.why else explained.get(each.interval, each) for each in service.history]
-    headline, outlook = standing.headline(), _outlook(service)
+        explained = {turn.interval: turn for turn in turns if turn.why}
+        turns = [turn if turn.why else explained.get(turn.interval, turn) for turn in service.history]
+
+    headline = standing.headline()
+    outlook = _outlook(service)
     is_unpaid = outlook is not None and outlook.earns_nothing
     days = request.args.get("days", 1, int)
     if days not in RANGES:
@@ -64,19 +69,20 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
         "days": _days(service, stored, now),
         "before": before,
         "turns": turns,
-        "silences": _silences(turns, service.policy["turn_every"]),
+        "silences": _silences(turns, service.policy.turn_every),
         "is_brief": is_brief,
         "changes": changes[:MOST_CHANGES],
         "has_more_changes": len(changes) > MOST_CHANGES,
         "ranges": RANGES,
         "chart_days": days,
         "chart": _chart(service, days, now),
+        "turn_result": turn_result,
         "ban_cause": ban_cause,
         "long_reason": LONG_REASON,
     }
 
 
-def _stored(service: Service, before: int, now: int) -> Stored:
+def _stored(service: ServiceView, before: int, now: int) -> Stored:
     if not before and service.response_times and not all(each.why for each in service.history):
         before = MAX_NUMBER
     days_from = 0 if service.has_all_days else first_day(now)
@@ -87,16 +93,22 @@ def _stored(service: Service, before: int, now: int) -> Stored:
     return visit.site.history.stored(wanted, visit.site.status().sites)
 
 
-def _days(service: Service, stored: Stored, now: int) -> list[Day]:
+def _days(service: ServiceView, stored: Stored, now: int) -> list[DayBar]:
     """Return the ledger's days, and MongoDB's in place of those that it lacks."""
-    days = service.days or [Day(start) for start in range(first_day(now), now + 1, DAY_MS)]
+    if not service.days and not stored.uptimes:
+        return []
+    days = service.days or [DayUptime(start) for start in range(first_day(now), now + 1, DAY_MS)]
+
+    bars = []
     for day in days:
-        if day.uptime_percent is None:
-            day.uptime_percent = stored.uptimes.get(day.day)
-    return days if service.days or stored.uptimes else []
+        uptime_percent = day.uptime_percent
+        if uptime_percent is None:
+            uptime_percent = stored.uptimes.get(day.day)
+        bars.append(DayBar(day.day, uptime_percent, day.mean_ms))
+    return bars
 
 
-def _chart(service: Service, days: int, now: int) -> TimeChart | None:
+def _chart(service: ServiceView, days: int, now: int) -> TimeChart | None:
     if days == 1 and service.response_times:
         return TimeChart.of_turns(service.response_times, now, service.turn_ms, service.limit_ms)
     if days > 1 and service.days:
@@ -104,7 +116,7 @@ def _chart(service: Service, days: int, now: int) -> TimeChart | None:
     return None
 
 
-def _outlook(service: Service) -> Outlook | None:
+def _outlook(service: ServiceView) -> Outlook | None:
     if service.owner and OWNERS.denial(visit.user, {}) is None:
         with suppress(PageError):
             if earnings := visit.site.owners.recent_earnings(PAY_PATIENCE_S):
@@ -112,30 +124,37 @@ def _outlook(service: Service) -> Outlook | None:
     return None
 
 
-def _changes(service: Service) -> list[Told]:
+def _changes(service: ServiceView) -> list[Told]:
     """Return the newest audit entries that the user may read. Rules without owners have none."""
     if service.owner is None or CHANGES.denial(visit.user, {"follower": service.id}):
         return []
     entries: list[Entry] = []
-    before = 0
+    before: int | None = 0
     while before is not None and len(entries) <= MOST_CHANGES:  # a page can be empty although more follow
-        page = read_audit("FOLLOWER", "AUDIT", service.id, str(before))
-        entries += msgspec.convert(page["entries"], list[Entry])
-        before = page["before"]
+        page = read_follower_audit(service.id, before)
+        entries += page.entries
+        before = page.before
+
     name = service.owner_name or service.owner
-    names, logins = {service.owner: name}, {f"owner.{service.owner}": name}
+    names = {service.owner: name}
+    logins = {f"owner.{service.owner}": name}
     moment = current_app.jinja_env.filters["moment"]
     with on_page(PageWords(moment, lambda owner: names.get(owner, owner), lambda _: "this service")):
-        return [tell(it)._replace(user=logins.get(it.user, it.user)) for it in entries[: MOST_CHANGES + 1]]
+        return [
+            tell(entry)._replace(user=logins.get(entry.user, entry.user))
+            for entry in entries[: MOST_CHANGES + 1]
+        ]
 
 
-def _silences(turns: Sequence[Turn], turn_every: int) -> list[list[Turn]]:
+def _silences(turns: Sequence[ExplainedTurn], turn_every: int) -> list[list[ExplainedTurn]]:
     """Group the consecutive unanswered turns that ended alike. All lists have the newest first."""
-    found: list[list[Turn]] = []
-    for turn in (each for each in turns if each.outcome != "hit"):
-        later = found[-1][-1] if found else None
-        if later and later.interval - turn.interval <= turn_every and later.ending == turn.ending:
-            found[-1].append(turn)
+    groups: list[list[ExplainedTurn]] = []
+    for turn in turns:
+        if turn.outcome == "hit":
+            continue
+        later = groups[-1][-1] if groups else None
+        if later and later.interval - turn.interval <= turn_every and ended_alike(later, turn):
+            groups[-1].append(turn)
         else:
-            found.append([turn])
-    return found
+            groups.append([turn])
+    return groups

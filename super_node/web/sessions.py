@@ -23,12 +23,14 @@ from werkzeug import Response as BaseResponse
 from wtforms import ValidationError
 
 from super_node.commands import RefusedError
+from super_node.ledger.enrollment.logins import TicketKind
 from super_node.runtime.asking import TRY_AGAIN, OldRulesError
 from super_node.security.rights import NAME, mark_of
 from super_node.security.users import WRONG_PASS, User, hash_of
 from super_node.status import why_no_quorum
 from super_node.web.lanes import aside
 from super_node.web.pages import PageError, refusal
+from super_node.web.reader import client_for
 from super_node.web.routes import WHOLE_FLEET, Route
 from super_node.web.visit import ENVIRON_KEY, Visit, visit
 
@@ -122,6 +124,9 @@ def ask(*command: str) -> Any:
             time.sleep(_PAUSE_S)
 
 
+client = client_for(ask)
+
+
 def identify(route: Route | None = None) -> None:
     """Set the visit's user from its session, or else from Basic authentication or a client certificate.
 
@@ -183,8 +188,10 @@ def credentials(authorization: str) -> tuple[str, str]:
 def _session_user() -> User | None:
     """The read is linearizable, so the node then also knows the latest users of the cluster."""
     name = visit.token.rpartition(":")[0]
+    if not name:
+        return None
     try:
-        mark = name and ask("~TICKET", name, "session", hash_of(visit.token))
+        mark = client.login.ticket(name, TicketKind.SESSION, hash_of(visit.token))
     except OldRulesError:
         return None
     if not mark:
@@ -203,16 +210,16 @@ def _token_from(name: str, link: str) -> str:
 
 def is_valid_link(name: str, link: str) -> bool:
     """Whether a link is unspent, or was just spent by this browser. Raises RefusedError."""
-    tickets = ("link", link), ("session", _token_from(name, link))
-    return any(ask("~TICKET", name, kind, hash_of(secret)) is not None for kind, secret in tickets)
+    if client.login.ticket(name, TicketKind.LINK, hash_of(link)) is not None:
+        return True
+    return client.login.ticket(name, TicketKind.SESSION, hash_of(_token_from(name, link))) is not None
 
 
 def begin(user: User, link: str = "") -> bool:
     """Log the browser in. Return False if the link is not valid. Raises RefusedError."""
     token = _token_from(user.name, link or secrets.token_hex(32))
-    if not ask(
-        "~LOGIN", user.name, hash_of(token), mark_of(user.acl).hex(), *([hash_of(link)] if link else [])
-    ):
+    link_hash = hash_of(link) if link else None
+    if not client.login.log_in(user.name, hash_of(token), mark_of(user.acl).hex(), link_hash):
         return False
     _forget_session()
     visit.token = token
@@ -226,6 +233,8 @@ def end() -> None:
 
 
 def _forget_session() -> None:
-    name, key = visit.token.rpartition(":")[0], hash_of(visit.token)
-    if name and ask("~TICKET", name, "session", key):  # an invented cookie must not cause a log entry
-        ask("~LOGOUT", name, key)
+    name = visit.token.rpartition(":")[0]
+    key = hash_of(visit.token)
+    # An invented cookie must not cause a log entry.
+    if name and client.login.ticket(name, TicketKind.SESSION, key):
+        client.login.log_out(name, key)

@@ -9,7 +9,8 @@ from urllib.parse import quote, urlsplit
 
 from super_node.database.report import Records, ReportError
 from super_node.ledger.points.payout_replies import PayoutDescription
-from super_node.operations.payouts.lookups import frozen_plan, list_periods
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.payouts.statement_facts import Facts
 from super_node.pay import record
@@ -39,7 +40,8 @@ class Statements:
     ) -> None:
         self._root = urlsplit(web.url or "").path
         self._statements: dict[str, Statement] = {}
-        period = next((each for each in list_periods(cluster) if each.name == payout.period), None)
+        periods = LedgerClient(cluster).period.all_periods()
+        period = next((period for period in periods if period.name == payout.period), None)
         if period is None:
             return
         plan, result = frozen_plan(payout), Settlement(cluster, period).recorded(payout)

@@ -7,14 +7,15 @@ from functools import cache
 from flask import current_app
 
 from super_node.ledger.money.payments import UNOWNED
-from super_node.operations.payouts.lookups import read_names, read_owners
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.lookups import read_names
 from super_node.runtime.wording import PageWords
 from super_node.web.visit import visit
 
 
 def page_words() -> PageWords:
     """Return the words for one request. Names are read as its user, and only if they are used."""
-    owners = cache(lambda: {each.id: each.name for each in read_owners(visit.cluster)})
+    owners = cache(lambda: {owner.id: owner.name for owner in LedgerClient(visit.cluster).owner.list_all()})
     services = cache(lambda: read_names(visit.cluster))
 
     def service(follower: str) -> str:

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from contextlib import suppress
 
 from super_node.commands import RefusedError
 from super_node.ledger.notification.work_replies import WorkFacts
-from super_node.operations.work import decode_facts
 from super_node.status import NodeStatus, why_no_quorum
 from super_node.web.reader import WorkerAsker
 
@@ -37,8 +35,8 @@ class WorkCache:
         if now >= self._fresh_until + tolerance_s:
             # Set before the read, so that concurrent pages do not each cause one.
             self._fresh_until = now + (self._facts.size / ROWS_A_SECOND if self._facts else 0)
-            reply = "null"
-            with suppress(RefusedError):
-                reply = self._reader.ask("NOTICE", "WORK", patience_s=_PATIENCE_S)
-            self._facts = decode_facts(reply)
+            try:
+                self._facts = self._reader.client(_PATIENCE_S).notice.work()
+            except RefusedError:
+                self._facts = None
         return self._facts

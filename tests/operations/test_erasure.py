@@ -73,7 +73,7 @@ class Network(FragileCluster):
         self.close_period()
         pay_period(self, SETTINGS, "next", list_periods(self)[1].name)
         self.refuses("100.00 EUR")
-        tasks = work.pending_work(work.decode_facts(self.ask("NOTICE", "WORK")))
+        tasks = work.pending_work(LedgerClient(self).notice.work())
         assert [each.path for each in tasks if each.step == "leaving"] == ["/owners/o-1/leave"]
         pay_owed(self, SETTINGS, "rest", owners=["o-1"])
         self.refuses("pending")

@@ -6,12 +6,12 @@ import pytest
 
 from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.ledger.notification.notice_replies import NoticeRow
+from super_node.ledger_client import LedgerClient
 from super_node.notify.events import Event
 from super_node.notify.messages import of_events
 from super_node.notify.network import Network
 from super_node.operations.payouts.old_books import read_payments, read_payout_state
 from super_node.operations.reconcile import reconcile
-from super_node.operations.work import decode_facts
 from tests.pay import test_bank_replies as bank
 from tests.support.visitors import Visitor
 from tests.web.test_concerns import BONUS, PAYOUT, RETURN, SEND, Desk, codes, day, debit, pay, plan
@@ -44,7 +44,7 @@ def test_a_set_off_is_explained_and_is_no_failed_account(desk: Desk) -> None:
     assert "sent has paid 200.00 EUR" in last_mail(desk) and "deducted" in last_mail(desk)
     desk.do(RETURN)
     assert "was set off" in last_mail(desk) and "account" not in last_mail(desk)
-    assert decode_facts(desk.club.ask("NOTICE", "WORK")).totals[0].debts == "100.00"
+    assert LedgerClient(desk.club).notice.work().totals[0].debts == "100.00"
     desk.do(day())
     assert "failed_account" not in codes(desk.make(name="third"))
 

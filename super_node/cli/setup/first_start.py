@@ -21,6 +21,7 @@ from super_node.cli.setup.common import PATIENCE_S, default_site, typed_here, wa
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.installation import Installation
 from super_node.ledger.enrollment.login_replies import LoginRow
+from super_node.ledger_client import LedgerClient
 from super_node.operations import people
 from super_node.operations.settings import change, read_shared
 from super_node.operations.sites import read_sites
@@ -141,7 +142,7 @@ class FirstStart:
         site = read_sites(cluster).get(node_id)
         if site is None:
             site = self._answers.site or default_site()
-            cluster.ask("NODE", "SITE", str(node_id), site)
+            LedgerClient(cluster).node.site(node_id, site)
         return site
 
     def _warn_of_ignored(self, own: Settings, node_id: int, site: str) -> None:

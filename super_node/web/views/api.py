@@ -14,12 +14,20 @@ from super_node.database.report import (
     midnight,
 )
 from super_node.ledger.arguments import follower_id
+from super_node.ledger.enrollment.followers import FollowerState
+from super_node.ledger_client.pages import claims_command, followers_command, intervals_command
 from super_node.web import history
 from super_node.web.files import OPENAPI
 from super_node.web.owners import OWNERS
 from super_node.web.pages import JSON, MAX_NUMBER, Page, json_page, number, refusal
 from super_node.web.routes import ANY_USER, PUBLIC, WHOLE_FLEET, Needs, Routes
-from super_node.web.service_data import CHANGES, read_audit, read_service, read_tenure
+from super_node.web.service_data import (
+    CHANGES,
+    read_fleet_audit,
+    read_follower_audit,
+    read_service,
+    read_tenure,
+)
 from super_node.web.views.dashboard import ONE_FOLLOWER, OWN_FLEET
 from super_node.web.visit import visit
 
@@ -66,16 +74,21 @@ def members() -> Page:
 
 @pages.get("/api/v1/followers", WHOLE_FLEET)
 def followers() -> Page:
-    state = _given().get("state")
-    if state not in (None, "active", "banned", "left"):
-        raise RefusedError("ERR state must be active, banned or left")
-    cursor = number(_given(), "cursor", 0)
-    return _as_is(visit.read("~FOLLOWERS", str(cursor), str(_count()), *([state] if state else [])))
+    query = _given()
+    try:
+        state = FollowerState(query["state"]) if "state" in query else None
+    except ValueError:
+        raise RefusedError("ERR state must be active, banned or left") from None
+    cursor = number(query, "cursor", 0)
+    return _as_is(visit.read(*followers_command(cursor, _count(), state)))
 
 
 @pages.get("/api/v1/<any(intervals, claims):kind>", WHOLE_FLEET)
 def newest(kind: str) -> Page:
-    return _as_is(visit.read(f"~{kind.upper()}", str(number(_given(), "before", MAX_NUMBER)), str(_count())))
+    before = number(_given(), "before", MAX_NUMBER)
+    if kind == "intervals":
+        return _as_is(visit.read(*intervals_command(before, _count())))
+    return _as_is(visit.read(*claims_command(before, _count())))
 
 
 @pages.get("/api/v1/followers/<path:follower>", ONE_FOLLOWER)
@@ -99,14 +112,13 @@ def turns(follower: str) -> Page:
 
 @pages.get("/api/v1/audit", Needs("FLEET AUDIT", owner=["FLEET AUDIT"]))
 def audit() -> Page:
-    given = _given()
-    owner = [given["owner"]] if "owner" in given else []
-    return json_page(read_audit("FLEET", "AUDIT", str(number(given, "before", 0)), *owner))
+    query = _given()
+    return json_page(read_fleet_audit(number(query, "before", 0), query.get("owner")))
 
 
 @pages.get("/api/v1/audit/<path:follower>", CHANGES)
 def follower_audit(follower: str) -> Page:
-    return json_page(read_audit("FOLLOWER", "AUDIT", follower, str(number(_given(), "before", 0))))
+    return json_page(read_follower_audit(follower, number(_given(), "before", 0)))
 
 
 @pages.get("/api/v1/rewards.<any(csv, xlsx):kind>", WHOLE_FLEET)

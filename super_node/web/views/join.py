@@ -75,7 +75,7 @@ def admit() -> Page:
         problem = f"ERR node {status.node_id} cannot read {error.filename}: restore that file"
         return refusal(problem, HTTPStatus.SERVICE_UNAVAILABLE)  # `join` then tries another member
     highest_id = max(each.id for each in status.members)
-    node_id = sessions.ask("~NODEJOIN", *_hashes(application), application.site, str(highest_id))
+    node_id = sessions.client.node.join(*_hashes(application), application.site, highest_id)
     return json_page(Grant(node_id, without_defaults(own), ca, ca_key, files))
 
 
@@ -97,8 +97,7 @@ def _application() -> tuple[Application, NodeInvitation]:
         application = msgspec.json.decode(visit.http.body or b"", type=Application)
     except (ValueError, RecursionError):
         raise RefusedError("ERR the request is not from `join` of this release") from None
-    reply = sessions.ask("~NODEINVITATION", *_hashes(application))
-    return application, msgspec.json.decode(reply, type=NodeInvitation)
+    return application, sessions.client.node.invitation(*_hashes(application))
 
 
 def _hashes(application: Application) -> tuple[str, str]:

@@ -90,7 +90,8 @@ def _mail_links(email: str) -> bool:
     """An unknown address takes the same steps, so neither the page nor its timing reveals who has a login."""
     _attempt("mail", MAILS_OF_CLIENT, MAILS_OF_PEER)
     visit.site.limit.spend("mail", MAILS_OF_ALL)
-    return bool(sessions.ask("~MAILLINKS", *sessions.ask("~USERSOF", email)))
+    users = sessions.client.login.users_of(email)
+    return sessions.client.login.mail_links(users)
 
 
 @pages.form("/login/<name>/<secret>", PUBLIC)

@@ -12,6 +12,7 @@ from super_node.commands import RefusedError
 from super_node.ledger.enrollment.account_syntax import parse_email
 from super_node.ledger.enrollment.login_replies import LoginRow
 from super_node.ledger.enrollment.logins import OWNER_PREFIX, LoginRole
+from super_node.ledger_client import LedgerClient
 from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.operations import people
 from super_node.runtime.formatting import counted
@@ -49,10 +50,12 @@ class StaffForm(Form):
 
 @pages.form("/people", _NEEDS, slow=True, menu="People")
 def index() -> Response:
-    form, staff = StaffForm(), people.read_people(visit.cluster)
+    form = StaffForm()
+    staff = people.read_people(visit.cluster)
     if form.validate_on_submit():
         with refusals(form, form.email):
-            user, email = (form.user.data or "").strip(), parse_email((form.email.data or "").encode())
+            user = (form.user.data or "").strip()
+            email = parse_email((form.email.data or "").encode())
             with refusals(form, form.user):
                 if not people.add_staff(visit.cluster, user, form.role.data, email):
                     return done("Another user must confirm this invitation.", url_for("people.proposals"))
@@ -61,18 +64,17 @@ def index() -> Response:
                     return _done(
                         f"{user} has access, but no mail was sent. Create a link{where} and pass it on."
                     )
-                visit.cluster.ask("LOGIN", "INVITE", user)
+                LedgerClient(visit.cluster).login.invite(user)
                 if warning := email_warning(email):
                     return _done(f"{user} has access, but {warning}.")
                 return _done(f"An invitation is on its way to {email}.")
-    owners, wanted = (
-        people.read_people(visit.cluster, owners=True).persons,
-        searchable(request.args.get("q", "")),
-    )
-    found = [each for each in owners if wanted in searchable(f"{each.name} {each.email}")]
-    found.sort(key=lambda each: searchable(each.name))
-    waiting = sum(each.awaits_invitation for each in owners)
-    return show("people.html", form=form, staff=staff, owners=Paged(found), waiting=waiting)
+
+    owners = people.read_people(visit.cluster, owners=True).persons
+    search = searchable(request.args.get("q", ""))
+    matching = [owner for owner in owners if search in searchable(f"{owner.name} {owner.email}")]
+    matching.sort(key=lambda owner: searchable(owner.name))
+    waiting = sum(1 for owner in owners if owner.awaits_invitation)
+    return show("people.html", form=form, staff=staff, owners=Paged(matching), waiting=waiting)
 
 
 @pages.get("/people/proposals", Needs("LOGIN PROPOSALS"), slow=True)
@@ -83,7 +85,7 @@ def proposals() -> Response:
 @pages.post("/people/proposals", Needs("LOGIN PROPOSALS", "LOGIN DECIDE"), slow=True)
 def decide() -> Response:
     decision = request.form.get("decision", "")
-    if not visit.cluster.ask("LOGIN", "DECIDE", request.form.get("serial", ""), decision):
+    if not LedgerClient(visit.cluster).login.decide(request.form.get("serial", ""), decision):
         message = "This invitation no longer waits for a decision."
     else:
         message = (
@@ -109,7 +111,7 @@ def invite(user: str) -> Response:
     person = _admitted(user)
     if not people.read_people(visit.cluster).mailing:
         raise RefusedError(_NO_MAIL)
-    if visit.cluster.ask("LOGIN", "INVITE", user):
+    if LedgerClient(visit.cluster).login.invite(user):
         return _done(f"An invitation is on its way to {person.email}.")
     return _done(
         f"No new mail was sent: {person.name} has no address, or already has a link that is still valid."
@@ -135,7 +137,7 @@ def revoke(user: str) -> Response:
         raise RefusedError("ERR you cannot revoke your own access: ask another operator")
     if request.method != "POST":
         return show("person.html", person=person)
-    visit.cluster.ask("LOGIN", "REVOKE", user)
+    LedgerClient(visit.cluster).login.revoke(user)
     if user in visit.site.users.by_name:
         return _done(f"{user} is logged out. Their password works until you change the users file.")
     return _done(f"{person.name} no longer has access.")
@@ -144,7 +146,7 @@ def revoke(user: str) -> Response:
 @pages.post("/people/<user>/restore", _NEEDS, slow=True)
 def restore(user: str) -> Response:
     person = _find(user)
-    visit.cluster.ask("LOGIN", "RESTORE", user)
+    LedgerClient(visit.cluster).login.restore(user)
     return _done(f"{person.name} can be invited again.")
 
 

@@ -9,6 +9,7 @@ from contextlib import suppress
 from datetime import datetime, tzinfo
 from decimal import Decimal
 from functools import cached_property
+from itertools import chain
 from typing import NamedTuple
 
 from super_node.ledger.money import journal
@@ -17,9 +18,9 @@ from super_node.ledger.money.book_replies import ListedPayment, ListedTransactio
 from super_node.ledger.money.journal import Booking, exact, hash_in
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger.money.transfer_count import PaymentEvent
+from super_node.ledger_client import LedgerClient
 from super_node.operations.books import zone_of_books
-from super_node.operations.payouts import old_books
-from super_node.operations.payouts.lookups import list_payouts, read_owners
 from super_node.operations.payouts.review import total
 from super_node.pay import sepa
 from super_node.pay.bank_replies import Report
@@ -31,8 +32,9 @@ _OWN_ID = re.compile(r"[A-Za-z0-9-]{1,18}-[0-9A-Fa-f]{16}")  # see journal.ident
 
 
 class Match(NamedTuple):
-    """subject: the id of the payment or file that a report names. why: the report does not count.
+    """What a report is about.
 
+    subject: the id of the payment or file that the report names. why: the report does not count.
     A subject without a payout has the form of our ids, but the books lack it. owner: its owner, if known."""
 
     payout: str = ""
@@ -47,10 +49,14 @@ class Matcher:
 
     def __init__(self, cluster: Asker, reports: Sequence[Report]) -> None:
         self._cluster = cluster
+        self._client = LedgerClient(cluster)
         self._payments: dict[str, ListedPayment] = {}  # by the hash in the id
         self._deductions: dict[str, Counter[tuple[str, str, int]]] = {}  # by payout
         self._recipients: dict[str, dict[str, str]] = {}  # by the start and the hash of an id
-        self._load(each for report in reports for each in (report.payment_id, report.mentioned) if each)
+
+        ids = [report.payment_id for report in reports if report.payment_id]
+        ids += [report.mentioned for report in reports if report.mentioned]
+        self._load(ids)
 
     def payment(self, payment_id: str) -> ListedPayment:
         """Return a payment that a report has matched."""
@@ -64,21 +70,30 @@ class Matcher:
         """Return what a report is about; None for a pending transfer or other income."""
         if report.outcome == "pending":
             return None
+
         why = _unclear(report)
         if payment := self._payments.get(hash_in(report.payment_id)):
             return Match(payment.payout, payment.id, [payment], why or _misfit(report, payment))
-        name, issue = self._files.get(hash_in(report.file_id), ("", 0)) if report.file_id else ("", 0)
-        of_file = Match(name, name and sepa.file_id(name, issue))
-        if name and report.whole_file and not why:
-            return self._match_file(report, of_file, issue)
+
+        of_file = Match()
+        if report.file_id and hash_in(report.file_id) in self._files:
+            payout, issue = self._files[hash_in(report.file_id)]
+            of_file = Match(payout=payout, subject=sepa.file_id(payout, issue))
+            if report.whole_file and not why:
+                return self._match_file(report, of_file, issue)
+
         if payment := self._payments.get(hash_in(report.mentioned)):
-            why = f"only its text names payment {payment.id}: if it is that one, {_settle_it()}"
+            why = f"only its text names payment {payment.id}: if it is that one, {_settle_advice()}"
             return Match(payment.payout, payment.id, [payment], why)
-        if report.outcome == "other" and not (name or report.whole_file):
+
+        if of_file.payout:
+            unnamed = f"it names the file of payout {of_file.payout}, but no payment"
+        elif report.outcome == "other" and not report.whole_file:
             return None
-        if not name and (lost := self._match_lost(report)):
+        elif lost := self._match_lost(report):
             return lost
-        unnamed = f"it names the file of payout {name}, but no payment" if name else _NOT_OURS
+        else:
+            unnamed = _NOT_OURS
         return of_file._replace(why=why or unnamed + self._hint(report))
 
     def noon(self, day: str) -> int:
@@ -90,18 +105,26 @@ class Matcher:
     def is_deducted(self, payment: ListedPayment) -> bool:
         """Whether exactly the payment's amount was deducted from its owner since the payout."""
         if payment.payout not in self._deductions:
-            state = old_books.read_payout_state(self._cluster, payment.payout)
-            found = self._deductions[payment.payout] = Counter()
-            for each in old_books.read_journal(self._cluster, state.opened.serial if state else 0):
-                for entry in each.entries if each.action == JournalAction.ADJUST else ():
-                    found[entry.owner, each.currency, exact(entry.amount)] += 1 if entry.lowers_owed else -1
-        return self._deductions[payment.payout][payment.owner, payment.currency, exact(payment.amount)] > 0
+            self._deductions[payment.payout] = self._read_deductions(payment.payout)
+        deductions = self._deductions[payment.payout]
+        return deductions[payment.owner, payment.currency, exact(payment.amount)] > 0
+
+    def _read_deductions(self, payout: str) -> Counter[tuple[str, str, int]]:
+        """Count the deductions since a payout by owner, currency and amount. An equal bonus cancels one."""
+        books = self._client.money.payout(payout)
+        deductions: Counter[tuple[str, str, int]] = Counter()
+        for transaction in self._client.money.all_transactions(after=books.opened.serial if books else 0):
+            if transaction.action != JournalAction.ADJUST:
+                continue
+            for entry in transaction.entries:
+                key = (entry.owner, transaction.currency, exact(entry.amount))
+                deductions[key] += 1 if entry.lowers_owed else -1
+        return deductions
 
     def _load(self, ids: Iterable[str]) -> None:
-        for each in old_books.find_payments(
-            self._cluster, sorted({*map(hash_in, ids)} - self._payments.keys())
-        ):
-            self.update(each)
+        missing = {hash_in(payment_id) for payment_id in ids} - self._payments.keys()
+        for payment in self._client.money.find(sorted(missing)):
+            self.update(payment)
 
     @cached_property
     def _zone(self) -> tzinfo:
@@ -110,9 +133,13 @@ class Matcher:
     @cached_property
     def _files(self) -> dict[str, tuple[str, int]]:
         """The payout and the issue of each id that a SEPA file can have."""
-        names = (each.name for each in list_payouts(self._cluster) if each.totals)
-        files = ((name, issue) for name in names for issue in range(1, MAX_EXPORTS + 2))
-        return {hash_in(sepa.file_id(*each)): each for each in files}
+        files = {}
+        for payout in self._client.reward.all_payouts():
+            if not payout.totals:
+                continue
+            for issue in range(1, MAX_EXPORTS + 2):
+                files[hash_in(sepa.file_id(payout.name, issue))] = (payout.name, issue)
+        return files
 
     def _match_lost(self, report: Report) -> Match | None:
         """Recognize a booking of a payout that the books lack, as they may after a restore."""
@@ -120,6 +147,7 @@ class Matcher:
         is_booked = report.outcome in ("debited", "returned") and report.date and report.amount
         if not (is_booked and _OWN_ID.fullmatch(subject) and re.fullmatch("[A-Z]{3}", report.currency)):
             return None
+
         owner = self._owner_by_id(subject)
         if not owner and hash_in(subject).isdigit():  # far more likely the number of an invoice
             return None
@@ -132,92 +160,97 @@ class Matcher:
         """Return a payment's owner if the id begins with the whole name of its payout; otherwise ""."""
         start = payment_id.rpartition("-")[0]
         if start not in self._recipients:
-            self._recipients[start] = {
-                hash_in(journal.identifier(journal.ID_LENGTH, name, owner)): owner
-                for name in {start, start.lower(), start.capitalize()}  # banks change the case
-                for owners in self._holders.values()
-                for owner in owners
-            }
+            recipients = {}
+            spellings = {start, start.lower(), start.capitalize()}  # banks change the case
+            for payout in spellings:
+                for owner in chain.from_iterable(self._holders.values()):
+                    recipients[hash_in(journal.identifier(journal.ID_LENGTH, payout, owner))] = owner
+            self._recipients[start] = recipients
         return self._recipients[start].get(hash_in(payment_id), "")
 
     @cached_property
     def _holders(self) -> dict[str, list[str]]:
         """The owners by their account."""
-        found: dict[str, list[str]] = defaultdict(list)
+        by_account: dict[str, list[str]] = defaultdict(list)
         with suppress(NoPermissionError):
-            for each in read_owners(self._cluster):
-                found[each.account or ""].append(each.id)
-        return found
+            for owner in self._client.owner.list_all():
+                by_account[owner.account].append(owner.id)
+        return by_account
 
     def _match_file(self, report: Report, match: Match, issue: int) -> Match:
+        """Add the payments to the match of a whole file, or the reason why they are not certain."""
         name = match.payout
-        state = old_books.read_payout_state(self._cluster, name)
-        exports = [it for it in (state.exports if state else ()) if it.file and it.file.format == "sepa"]
-        versions = [self._exported(each) for each in exports if each.issue == issue]
+        books = self._client.money.payout(name)
+        exports = []
+        if books:
+            exports = [export for export in books.exports if export.file and export.file.format == "sepa"]
+
+        files = [self._exported(export) for export in exports if export.issue == issue]
+        candidates = list(files)
         if report.outcome == "debited":
-            versions += [part for each in versions for part in _parts(each, report.date)]
-        fitting = [
-            each
-            for each in versions
-            if each and _agrees(report, total([it.amount for it in each]), each[0].currency)
-        ]
+            for file in files:
+                candidates += _parts(file, report.date)
+        fitting = [payments for payments in candidates if _agrees_with_total(report, payments)]
+
         lacks_amount = report.outcome != "rejected" and not report.amount
-        if not versions:
-            why = f"the books do not know which payments of payout {name} the file had: " + worded(
-                "use `payout NAME --paid` or `money return`", page="mark them as paid or returned"
-            )
+        if not files:
+            fix = worded("use `payout NAME --paid` or `money return`", page="mark them as paid or returned")
+            why = f"the books do not know which payments of payout {name} the file had: {fix}"
         elif report.outcome == "rejected" and len(exports) > 1:
             fix = worded("use `money return`", page="mark its payments as returned")
             exported = worded("exported", page="downloaded")
             why = f"payout {name} was {exported} {len(exports)} times: {fix} if no file was accepted"
-        elif not fitting or lacks_amount or any(each != fitting[0] for each in fitting):
+        elif not fitting or lacks_amount or any(payments != fitting[0] for payments in fitting):
             why = (
                 f"the amount is not that of the file of payout {name}: if the bank has rejected payments, "
                 "read its pain.002, and then this file again"
             )
-        elif report.outcome == "rejected" and any(
-            it.action == JournalAction.DEBIT for each in fitting[0] for it in each.events
-        ):
+        elif report.outcome == "rejected" and any(_debits(payment) for payment in fitting[0]):
             why = f"the bank has already debited the file of payout {name}, so this concerns another upload"
         else:
             return match._replace(payments=fitting[0])
         return match._replace(why=why)
 
     def _exported(self, export: ListedTransaction) -> list[ListedPayment]:
-        ids = [each.payment for each in old_books.read_exported(self._cluster, export)]
+        ids = [entry.payment for entry in self._client.money.exported_entries(export)]
         self._load(ids)
-        return [*map(self.payment, ids)]
+        return [self.payment(payment_id) for payment_id in ids]
 
     def _hint(self, report: Report) -> str:
         """Name the payments that a return without an id may be. Only the user can decide."""
         if report.outcome != "returned" or not report.amount:
             return ""
-        alike = self._by_amount.get(Decimal(report.amount), [])
-        ids = [each.id for each in alike if report.account in ("", each.account)][-3:]
-        return f"; {' or '.join(ids)} has the same amount: if it is that one, {return_it()}" if ids else ""
+        same_amount = self._by_amount.get(Decimal(report.amount), [])
+        ids = [payment.id for payment in same_amount if report.account in ("", payment.account)]
+        if not ids:
+            return ""
+        return f"; {' or '.join(ids[-3:])} has the same amount: if it is that one, {return_advice()}"
 
     @cached_property
     def _by_amount(self) -> dict[Decimal, list[ListedPayment]]:
-        found: dict[Decimal, list[ListedPayment]] = defaultdict(list)
-        for each in old_books.read_payments(self._cluster):
-            if each.state not in (PaymentState.RETURNED, PaymentState.CANCELLED):
-                found[Decimal(each.amount)].append(each)
-        return found
+        by_amount: dict[Decimal, list[ListedPayment]] = defaultdict(list)
+        for payment in self._client.money.all_payments():
+            if not payment.state.is_owed_again:
+                by_amount[Decimal(payment.amount)].append(payment)
+        return by_amount
 
 
 def _parts(file: Sequence[ListedPayment], day: str) -> tuple[list[ListedPayment], list[ListedPayment]]:
     """Return what a batch may have instead of the whole file: the payments that were not rejected one by one,
     or those that another message has itemized for that day."""
-    accepted, itemized = [], []
+    accepted = []
+    itemized = []
     for payment in file:
-        rejections = (each.booking for each in payment.events if each.action == JournalAction.REJECT)
-        if all(each and each.subject != payment.id for each in rejections):
+        rejections = [event for event in payment.events if event.action == JournalAction.REJECT]
+        if all(event.booking and event.booking.subject != payment.id for event in rejections):
             accepted.append(payment)
-        if any(
-            it.action == JournalAction.DEBIT and it.booking and it.booking.day == day for it in payment.events
-        ):
+        if any(event.booking.day == day for event in _debits(payment) if event.booking):
             itemized.append(payment)
     return accepted, itemized
+
+
+def _debits(payment: ListedPayment) -> list[PaymentEvent]:
+    return [event for event in payment.events if event.action == JournalAction.DEBIT]
 
 
 def _unclear(report: Report) -> str:
@@ -227,7 +260,7 @@ def _unclear(report: Report) -> str:
     if report.outcome == "unverified":
         return "the recipient's name is not confirmed: check the account's holder before you release the file"
     if report.outcome == "other":
-        return f"it does not say what became of the money: ask the bank, and {_settle_it()}"
+        return f"it does not say what became of the money: ask the bank, and {_settle_advice()}"
     return ""
 
 
@@ -237,12 +270,12 @@ def _misfit(report: Report, payment: ListedPayment) -> str:
         why = f"payment {payment.id} is of {payment.amount} {payment.currency}"
         if report.outcome == "returned":
             deduct = worded("`money adjust`", page="add a deduction")
-            why += f": if the bank has kept a fee, {return_it()} and {deduct}"
+            why += f": if the bank has kept a fee, {return_advice()} and {deduct}"
         return why
     if report.outcome == "debited" and report.account not in ("", payment.account):
         return f"payment {payment.id} went to another account than its own: find out who has changed the file"
     if report.outcome == "rejected" and payment.exports > 1 and payment.state != PaymentState.RETURNED:
-        return f"payment {payment.id} is in {payment.exports} files: if none was accepted, {return_it()}"
+        return f"payment {payment.id} is in {payment.exports} files: if none was accepted, {return_advice()}"
     return ""
 
 
@@ -259,17 +292,23 @@ def lost_advice(booking: Booking) -> str:
     )
 
 
-def return_it() -> str:
+def return_advice() -> str:
     """Return the advice to return a payment by hand."""
     return worded("use `money return`", page="mark it as returned")
 
 
-def _settle_it() -> str:
+def _settle_advice() -> str:
     return worded("use `money confirm` or `money return`", page="mark the payment as paid or returned")
 
 
 def _agrees(report: Report, amount: str, currency: str) -> bool:
     """Whether the report has this amount, as far as it has one."""
-    return report.currency in ("", currency) and (
-        not report.amount or Decimal(report.amount) == Decimal(amount)
-    )
+    if report.currency and report.currency != currency:
+        return False
+    return not report.amount or Decimal(report.amount) == Decimal(amount)
+
+
+def _agrees_with_total(report: Report, payments: Sequence[ListedPayment]) -> bool:
+    if not payments:
+        return False
+    return _agrees(report, total([payment.amount for payment in payments]), payments[0].currency)

@@ -13,8 +13,8 @@ from super_node.database.xlsx import Cell
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
 from super_node.ledger.money.journal import Entry, as_decimal, exact
 from super_node.ledger.money.journal_kinds import BookAccount
+from super_node.ledger_client import LedgerClient
 from super_node.operations.books import zone_of_books
-from super_node.operations.payouts.lookups import read_owners
 from super_node.operations.payouts.money_list import as_csv_text
 from super_node.runtime.asking import Asker
 
@@ -33,7 +33,7 @@ class Table(NamedTuple):
 
     def csv_lines(self) -> Iterator[str]:
         """Return the table as CSV, in which no text is a formula."""
-        return to_csv(self.head, ([*map(_csv_cell, row)] for row in self.rows))
+        return to_csv(self.head, ([_csv_cell(cell) for cell in row] for row in self.rows))
 
 
 def _csv_cell(cell: Cell) -> Cell:
@@ -68,17 +68,29 @@ class Year(NamedTuple):
 
 def read_year(cluster: Asker, number: int | None) -> Year:
     """Return what a year's tables need besides their rows. Raises ClusterError."""
-    return Year(number, zone_of_books(cluster), {each.id: each.name for each in read_owners(cluster)})
+    zone = zone_of_books(cluster)
+    names = {owner.id: owner.name for owner in LedgerClient(cluster).owner.list_all()}
+    return Year(number, zone, names)
 
 
 def entries_table(entries: Sequence[tuple[ListedTransaction, Entry]], year: Year) -> Table:
     """Return the year's opening balances, and then its entries by date. entries: of all years."""
     rows = list(_opening_rows(entries, year))
-    for it, entry in sorted(entries, key=lambda each: year.day(each[0].date)):
-        if year.has(it.date):
-            shared = year.cells(year.day(it.date), entry.owner, entry.amount, it.currency)
-            origin = it.payout, entry.payment, it.user, it.reason, it.serial
-            rows.append((*shared, entry.debit, entry.credit, entry.kind, *origin))
+    for transaction, entry in sorted(entries, key=lambda pair: year.day(pair[0].date)):
+        if not year.has(transaction.date):
+            continue
+        shared = year.cells(year.day(transaction.date), entry.owner, entry.amount, transaction.currency)
+        details = (
+            entry.debit,
+            entry.credit,
+            entry.kind,
+            transaction.payout,
+            entry.payment,
+            transaction.user,
+            transaction.reason,
+            transaction.serial,
+        )
+        rows.append(shared + details)
     return Table(year.title("journal"), _OF_ENTRIES, rows)
 
 
@@ -88,14 +100,16 @@ def _opening_rows(
     """Bring forward what is owed and pending. The other accounts begin each year at zero."""
     if year.number is None:
         return
+
     first_day = date(year.number, 1, 1)
-    balances: Counter[tuple[str, str, str]] = Counter()
+    balances: Counter[tuple[str, str, BookAccount]] = Counter()
     decimals = {}
     for transaction, entry in entries:
         if year.day(transaction.date) < first_day:
             balances[entry.owner, transaction.currency, entry.debit] -= exact(entry.amount)
             balances[entry.owner, transaction.currency, entry.credit] += exact(entry.amount)
             decimals[transaction.currency] = transaction.decimals
+
     for (owner, currency, account), units in sorted(balances.items()):
         if units and account in (BookAccount.OWED, BookAccount.PENDING):
             shared = year.cells(first_day, owner, as_decimal(units, decimals[currency]), currency)
@@ -105,13 +119,15 @@ def _opening_rows(
 def payments_table(payments: Iterable[ListedPayment], year: Year) -> Table:
     """Return the payments that got their current state in the year. A further debit has its own row."""
     rows = []
-    for it in payments:
-        if year.has(it.at):
-            shared = year.cells(year.day(it.at), it.owner, it.amount, it.currency)
-            rows.append((*shared, it.state, it.account, it.payout, it.id, it.file, it.user, it.reason))
-        for at in filter(year.has, it.overpaid):
-            shared = year.cells(year.day(at), it.owner, it.amount, it.currency)
-            rows.append(
-                (*shared, it.state, it.account, it.payout, it.id, it.file, "", "debited again by the bank")
-            )
+    for payment in payments:
+        if year.has(payment.at):
+            rows.append(_payment_row(payment, year, payment.at, payment.user, payment.reason))
+        further_debits = [at for at in payment.overpaid if year.has(at)]
+        rows += [_payment_row(payment, year, at, "", "debited again by the bank") for at in further_debits]
     return Table(year.title("payments"), _OF_PAYMENTS, rows)
+
+
+def _payment_row(payment: ListedPayment, year: Year, at: int, user: str, reason: str) -> tuple[Cell, ...]:
+    shared = year.cells(year.day(at), payment.owner, payment.amount, payment.currency)
+    details = (payment.state, payment.account, payment.payout, payment.id, payment.file, user, reason)
+    return shared + details

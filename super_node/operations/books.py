@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from datetime import datetime, tzinfo
+from typing import NamedTuple
 
 import msgspec
 
@@ -16,9 +17,8 @@ from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.transfer_count import TransferCount
-from super_node.operations.payouts import old_books
-from super_node.operations.payouts.lookups import list_periods, read_owners
-from super_node.pay.plan import currency_of, typed_amount
+from super_node.ledger_client import LedgerClient
+from super_node.pay.plan import Plan, currency_of, typed_amount
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.wording import worded
@@ -45,66 +45,100 @@ class Totals(msgspec.Struct, frozen=True):
 def owner_id(owners: Collection[ListedOwner], typed: str) -> str:
     """Return the id of the owner with this id or unique name. A service without an owner stands for
     itself."""
-    if typed.startswith(UNOWNED) or any(each.id == typed for each in owners):
+    if typed.startswith(UNOWNED) or any(owner.id == typed for owner in owners):
         return typed
-    named = [each.id for each in owners if typed.casefold() in (each.name.casefold(), each.id.casefold())]
-    if len(named) != 1:
-        fix = (
-            f"give one of the ids {', '.join(named)}"
-            if named
-            else worded("`money balances` and `fleet list` have the ids", page="check the spelling")
-        )
-        raise ClusterError(
-            f"{'several owners have' if named else 'no owner has'} the id or name {typed!r}: {fix}"
-        )
-    return named[0]
+
+    folded = typed.casefold()
+    ids = [owner.id for owner in owners if folded in (owner.name.casefold(), owner.id.casefold())]
+    if not ids:
+        fix = worded("`money balances` and `fleet list` have the ids", page="check the spelling")
+        raise ClusterError(f"no owner has the id or name {typed!r}: {fix}")
+    if len(ids) > 1:
+        fix = f"give one of the ids {', '.join(ids)}"
+        raise ClusterError(f"several owners have the id or name {typed!r}: {fix}")
+    return ids[0]
 
 
 def choose_currency(cluster: Asker, settings: PayoutSettings, typed: str | None) -> tuple[str, int]:
     """Return a currency in use and its decimals; by default that of the running period's plan, or else of the
     latest payout. Also raises ConfigError."""
-    known = old_books.read_currencies(cluster)
-    if not known and settings.currency:
-        known = dict([currency_of(settings.currency, settings.decimals)])
-    default, running = next(reversed(known), None), list_periods(cluster)[:1]
-    if (
-        running
-        and (planned := old_books.read_period_plan(cluster, running[0].name))
-        and (plan := planned.plan)
-    ):
-        default = plan.currency
-        known.setdefault(plan.currency, plan.decimals)
-    wanted = (
-        default
-        if typed is None
-        else next((it for it in (typed, *known) if it in known and it.upper() == typed.upper()), None)
-    )
-    if wanted is None:
-        fix = f"the books have {', '.join(known)}" if known else "set a plan first"
-        raise ClusterError(
-            f"no plan or payout has {f'the currency {typed!r}' if typed else 'a currency'}: {fix}"
-        )
-    return wanted, known[wanted]
+    decimals = LedgerClient(cluster).money.currencies()
+    if not decimals and settings.currency:
+        configured, configured_decimals = currency_of(settings.currency, settings.decimals)
+        decimals = {configured: configured_decimals}
+
+    currency = next(reversed(decimals), None)  # of the latest payout
+    if plan := _running_plan(cluster):
+        currency = plan.currency
+        decimals.setdefault(plan.currency, plan.decimals)
+    if typed is not None:
+        currency = _find_currency(decimals, typed)
+
+    if currency is None:
+        missing = f"the currency {typed!r}" if typed else "a currency"
+        fix = f"the books have {', '.join(decimals)}" if decimals else "set a plan first"
+        raise ClusterError(f"no plan or payout has {missing}: {fix}")
+    return currency, decimals[currency]
+
+
+def _running_plan(cluster: Asker) -> Plan | None:
+    client = LedgerClient(cluster)
+    periods = client.period.all_periods()
+    if not periods:
+        return None
+    period_plan = client.plan.show(periods[0].name)
+    return period_plan.plan if period_plan else None
+
+
+def _find_currency(currencies: Collection[str], typed: str) -> str | None:
+    """Return the currency with exactly this code, or else with this code in another case."""
+    if typed in currencies:
+        return typed
+    return next((currency for currency in currencies if currency.upper() == typed.upper()), None)
+
+
+class _BalanceSpan(NamedTuple):
+    """A balance over a span of time. opening: what was owed or pending when the span began."""
+
+    opening: int
+    change: Balance
 
 
 def read_totals(
     cluster: Asker, owner: str | None = None, year: int | None = None, progress: Progress = quiet
 ) -> list[Totals]:
     """Return the totals of all owners or of one, ever or in a calendar year of the periods' time zone."""
-    owners, decimals = read_owners(cluster), old_books.read_currencies(cluster)
-    names, only = {each.id: each.name for each in owners}, owner and owner_id(owners, owner)
+    client = LedgerClient(cluster)
+    owners = client.owner.list_all()
+    currencies = client.money.currencies()
+    names = {listed.id: listed.name for listed in owners}
+    if owner:
+        owner = owner_id(owners, owner)
+
     if year is None:
-        read = old_books.read_balances(cluster, *(("OWNER", only) if only else ()))
-        amounts = ((it, map(journal.exact, (it.credited, it.owed, it.pending, it.paid))) for it in read)
-        found = [(0, Balance(it.owner, it.currency, *units)) for it, units in amounts]
+        spans = list(_of_all_time(cluster, owner or None))
     else:
-        found = [each for each in _of_year(cluster, year, progress) if only in (None, each[1].owner)]
+        spans = [span for span in _of_year(cluster, year, progress) if owner in (None, span.change.owner)]
+    spans.sort(key=lambda span: (span.change.owner, span.change.currency))
+
     totals = []
-    for opening, it in sorted(found, key=lambda each: (each[1].owner, each[1].currency)):
-        units = it.credited, it.owed, it.pending, it.paid, opening, opening + it.owed + it.pending
-        if any(units):
-            shown = (as_decimal(each, decimals.get(it.currency, 0)) for each in units)
-            totals.append(Totals(it.owner, names.get(it.owner, it.owner), it.currency, *shown))
+    for opening, change in spans:
+        if not (opening or change.credited or change.owed or change.pending or change.paid):
+            continue
+        decimals = currencies.get(change.currency, 0)
+        totals.append(
+            Totals(
+                owner=change.owner,
+                name=names.get(change.owner, change.owner),
+                currency=change.currency,
+                credited=as_decimal(change.credited, decimals),
+                owed=as_decimal(change.owed, decimals),
+                pending=as_decimal(change.pending, decimals),
+                paid=as_decimal(change.paid, decimals),
+                opening=as_decimal(opening, decimals),
+                closing=as_decimal(opening + change.owed + change.pending, decimals),
+            )
+        )
     return totals
 
 
@@ -115,43 +149,78 @@ def amount_columns(year: int | None) -> tuple[str, ...]:
 
 def zone_of_books(cluster: Asker) -> tzinfo:
     """Return the time zone in which the books' days and years begin: that of the periods."""
-    return zone_named(next((each.zone for each in list_periods(cluster)), "UTC"))
+    periods = LedgerClient(cluster).period.all_periods()
+    return zone_named(periods[0].zone if periods else "UTC")
 
 
-def _of_year(cluster: Asker, year: int, progress: Progress) -> Iterator[tuple[int, Balance]]:
+def year_start(year: int, zone: tzinfo) -> int:
+    """Return the first millisecond of a calendar year."""
+    return 1000 * int(datetime(year, 1, 1, tzinfo=zone).timestamp())
+
+
+def _of_all_time(cluster: Asker, owner: str | None) -> Iterator[_BalanceSpan]:
+    for listed in LedgerClient(cluster).money.all_balances(owner=owner):
+        balance = Balance(
+            owner=listed.owner,
+            currency=listed.currency,
+            credited=journal.exact(listed.credited),
+            owed=journal.exact(listed.owed),
+            pending=journal.exact(listed.pending),
+            paid=journal.exact(listed.paid),
+        )
+        yield _BalanceSpan(opening=0, change=balance)
+
+
+def _of_year(cluster: Asker, year: int, progress: Progress) -> Iterator[_BalanceSpan]:
     """Yield each balance at the beginning of the year, and its changes in the year."""
     zone = zone_of_books(cluster)
-    begin, end = (1000 * int(datetime(each, 1, 1, tzinfo=zone).timestamp()) for each in (year, year + 1))
+    begin = year_start(year, zone)
+    end = year_start(year + 1, zone)
+
     balances: dict[tuple[str, str], tuple[Balance, Balance]] = {}
-    for transaction in old_books.read_journal(cluster, progress=progress):
-        for entry in transaction.entries if transaction.date < end else ():
-            key = entry.owner, transaction.currency
+    for transaction in LedgerClient(cluster).money.all_transactions(progress=progress):
+        if transaction.date >= end:
+            continue
+        currency = transaction.currency
+        for entry in transaction.entries:
+            key = (entry.owner, currency)
             if key not in balances:
-                balances[key] = Balance(*key), Balance(*key)
-            balances[key][transaction.date >= begin].apply(entry)
-    return ((before.owed + before.pending, during) for before, during in balances.values())
+                balances[key] = (Balance(entry.owner, currency), Balance(entry.owner, currency))
+            before, during = balances[key]
+            if transaction.date < begin:
+                before.apply(entry)
+            else:
+                during.apply(entry)
+
+    for before, during in balances.values():
+        yield _BalanceSpan(opening=before.owed + before.pending, change=during)
 
 
 def read_entries(
     cluster: Asker, owner: str | None = None, progress: Progress = quiet
 ) -> list[tuple[ListedTransaction, Entry]]:
     """Return the entries that move money, oldest first, of all owners or of one."""
-    only = owner and owner_id(read_owners(cluster), owner)
-    return [
-        (transaction, entry)
-        for transaction in old_books.read_journal(cluster, progress=progress)
-        for entry in transaction.entries
-        if entry.debit != entry.credit and only in (None, entry.owner)
-    ]
+    client = LedgerClient(cluster)
+    if owner:
+        owner = owner_id(client.owner.list_all(), owner)
+
+    entries = []
+    for transaction in client.money.all_transactions(progress=progress):
+        for entry in transaction.entries:
+            moves_money = entry.debit != entry.credit
+            if moves_money and owner in (None, entry.owner):
+                entries.append((transaction, entry))
+    return entries
 
 
 def list_payments(
     cluster: Asker, payout: str | None = None, owner: str | None = None, *, only_open: bool = False
 ) -> list[ListedPayment]:
     """Return the payments, oldest first."""
-    options = ["PAYOUT", payout] if payout else []
-    options += ["OWNER", owner_id(read_owners(cluster), owner)] if owner else []
-    return old_books.read_payments(cluster, *options, *["OPEN"] * only_open)
+    client = LedgerClient(cluster)
+    if owner:
+        owner = owner_id(client.owner.list_all(), owner)
+    return client.money.all_payments(payout=payout or None, owner=owner or None, only_open=only_open)
 
 
 class Posted(msgspec.Struct, frozen=True):
@@ -173,11 +242,12 @@ def adjust(
     key: str,
 ) -> Posted:
     """Credit a bonus, or a deduction below zero, once for each key. Also raises ConfigError."""
-    owner = owner_id(read_owners(cluster), owner)
+    client = LedgerClient(cluster)
+    owner = owner_id(client.owner.list_all(), owner)
     currency, amount = _amount(cluster, settings, owner, typed, currency)
-    return Posted(
-        owner, amount, currency, cluster.ask("MONEY", "ADJUST", owner, amount, currency, reason, key)
-    )
+
+    owed = client.money.adjust(owner, amount, currency, reason, key)
+    return Posted(owner, amount, currency, owed)
 
 
 def move(
@@ -192,11 +262,14 @@ def move(
 ) -> Posted:
     """Move an amount, by default all that is owed, to another owner, once for each key. Also raises
     ConfigError."""
-    owners = read_owners(cluster)
-    source, target = owner_id(owners, source), owner_id(owners, target)
+    client = LedgerClient(cluster)
+    owners = client.owner.list_all()
+    source = owner_id(owners, source)
+    target = owner_id(owners, target)
     currency, amount = _amount(cluster, settings, source, typed or "0", currency)
-    amount = cluster.ask("MONEY", "MOVE", source, target, amount if typed else "ALL", currency, reason, key)
-    return Posted(target, amount, currency, _owed(cluster, target, currency))
+
+    moved = client.money.move(source, target, amount if typed else None, currency, reason, key)
+    return Posted(target, moved, currency, _owed(cluster, target, currency))
 
 
 def _amount(
@@ -205,46 +278,60 @@ def _amount(
     """Return the currency, and the amount with its sign. A balance may have more decimals than the plan."""
     currency, decimals = choose_currency(cluster, settings, currency)
     decimals = max(decimals, journal.decimals_of(_owed(cluster, owner, currency)))
+
     unsigned = typed.strip().removeprefix("-").removeprefix("−")
-    return currency, "-" * (unsigned != typed.strip()) + typed_amount(unsigned, currency, decimals, "AMOUNT")
+    amount = typed_amount(unsigned, currency, decimals, "AMOUNT")
+    if unsigned != typed.strip():
+        amount = f"-{amount}"
+    return currency, amount
 
 
 def _owed(cluster: Asker, owner: str, currency: str) -> str:
-    return next(
-        (it.owed for it in old_books.read_balances(cluster, "OWNER", owner) if it.currency == currency), "0"
-    )
+    for balance in LedgerClient(cluster).money.all_balances(owner=owner):
+        if balance.currency == currency:
+            return balance.owed
+    return "0"
 
 
-def settle(cluster: Asker, payment: str, *, is_paid: bool, reason: str | None) -> tuple[ListedPayment, str]:
+def settle(
+    cluster: Asker, payment_id: str, *, is_paid: bool, reason: str | None
+) -> tuple[ListedPayment, str]:
     """Mark a payment as paid or as returned. Return it, and what its owner is owed now."""
-    cluster.ask(
-        "MONEY", "CONFIRM" if is_paid else "RETURN", payment.strip(), *([] if reason is None else [reason])
-    )
-    found = old_books.find_payments(cluster, [payment.strip()])[0]
-    return found, _owed(cluster, found.owner, found.currency)
+    money = LedgerClient(cluster).money
+    payment_id = payment_id.strip()
+    if is_paid:
+        money.confirm(payment_id, reason)
+    else:
+        money.return_(payment_id, reason or "")
+
+    payment = money.find([payment_id])[0]
+    return payment, _owed(cluster, payment.owner, payment.currency)
 
 
 def can_reopen(payment: ListedPayment) -> bool:
-    """Whether MONEY REOPEN would put back a payment from `find_payments`."""
+    """Whether MONEY REOPEN would put back a payment from MONEY FIND."""
     return payment.state == PaymentState.PAID and TransferCount(payment.history or ()).is_only_marked
 
 
 def reopen(
-    cluster: Asker, payment: str, reason: str, *, whole_payout: bool = False, progress: Progress = quiet
+    cluster: Asker, payment_id: str, reason: str, *, whole_payout: bool = False, progress: Progress = quiet
 ) -> list[ListedPayment]:
     """Put back a payment that was marked as paid by mistake, and return the payments that were put back.
 
     whole_payout: also all payments that are paid only because its payout was marked as paid."""
-    ids = [payment.strip()]
-    cluster.ask("MONEY", "REOPEN", ids[0], reason)
+    money = LedgerClient(cluster).money
+    payment_id = payment_id.strip()
+    money.reopen(payment_id, reason)
+    reopened = [payment_id]
+
     if whole_payout:
-        payments = list_payments(cluster, old_books.find_payments(cluster, ids)[0].payout)
-        marked = old_books.find_payments(
-            cluster, [each.id for each in payments if each.action == JournalAction.SETTLE]
-        )
+        payout = money.find([payment_id])[0].payout
+        payments = money.all_payments(payout=payout)
+        marked = money.find([payment.id for payment in payments if payment.action == JournalAction.SETTLE])
         advance = begin_step(progress, "reopening", len(marked))
-        for each in filter(can_reopen, marked):
-            cluster.ask("MONEY", "REOPEN", each.id, reason)
-            ids.append(each.id)
-            advance(1)
-    return old_books.find_payments(cluster, ids)
+        for payment in marked:
+            if can_reopen(payment):
+                money.reopen(payment.id, reason)
+                reopened.append(payment.id)
+                advance(1)
+    return money.find(reopened)

@@ -11,7 +11,9 @@ import hashlib
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from decimal import Decimal
-from typing import Any, Literal
+from enum import StrEnum
+from itertools import chain
+from typing import assert_never
 
 import msgspec
 from msgspec.structs import replace
@@ -23,21 +25,31 @@ from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking
 from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
 from super_node.ledger.money.payment_states import STATE_AFTER_ENTRY, PaymentState
-from super_node.ledger.money.transfer_count import DifferenceCause, PaymentEvent, TransferCount
-from super_node.operations.bank_matching import Match, Matcher, lost_advice, return_it
+from super_node.ledger.money.transfer_count import Difference, DifferenceCause, PaymentEvent, TransferCount
+from super_node.ledger_client import LedgerClient
+from super_node.operations.bank_matching import Match, Matcher, lost_advice, return_advice
 from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_archives
-from super_node.pay.bank_replies import BankReply, Report
+from super_node.pay.bank_replies import BankReply, Outcome, Report
 from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
 
 _LINES_A_PAGE = 100  # each becomes a transaction, and a command must not block the worker
-_ACTIONS: dict[str, Any] = {
+_ACTIONS: dict[Outcome, JournalAction] = {
     "debited": JournalAction.DEBIT,
     "rejected": JournalAction.REJECT,
     "returned": JournalAction.RETURN,
 }
+
+
+class _ListingCause(StrEnum):
+    """Why a report about a payment is listed for the user, apart from the ledger's DifferenceCause."""
+
+    REPEATED = "repeated"
+    DEBITED = "debited"
+    DEDUCTED = "deducted"
+    RESTORED = "restored"
 
 
 class Change(msgspec.Struct, frozen=True):
@@ -48,10 +60,10 @@ class Change(msgspec.Struct, frozen=True):
     owner: str
     amount: str
     currency: str
-    state: str
-    action: str
+    state: PaymentState
+    action: JournalAction
     reason: str
-    kind: str
+    kind: EntryKind
 
 
 class Unmatched(msgspec.Struct, frozen=True):
@@ -95,18 +107,20 @@ def reconcile(
 
     reviewed: record only changes with this fingerprint. most_bytes: of an unpacked archive."""
     progress("reading the bank's reply", 0, 0)
-    found = _Preview(cluster, bank_archives.read_replies(content, most_bytes)).run()
-    if found.changes and reviewed not in (None, found.fingerprint):
+    reconciliation = _Preview(cluster, bank_archives.read_replies(content, most_bytes)).run()
+    if reconciliation.changes and reviewed not in (None, reconciliation.fingerprint):
         raise ChangedError("the payments have changed since the preview: check it again")
-    if not dry_run:
-        try:
-            pages = [*_pages(found.lines)]
-            for done, page in enumerate(pages, 1):
-                cluster.ask("MONEY", "BANK", msgspec.json.encode(page).decode())
-                progress("recording", done, len(pages))
-        except OldRulesError:
-            _record_states(cluster, found.changes)
-    return found
+    if dry_run:
+        return reconciliation
+
+    pages = list(_pages(reconciliation.lines))
+    try:
+        for done, page in enumerate(pages, 1):
+            LedgerClient(cluster).money.bank(page)
+            progress("recording", done, len(pages))
+    except OldRulesError:
+        _record_before_rules_11(cluster, reconciliation.changes)
+    return reconciliation
 
 
 def _pages(lines: Sequence[BankLine]) -> Iterator[list[BankLine]]:
@@ -117,32 +131,39 @@ def _pages(lines: Sequence[BankLine]) -> Iterator[list[BankLine]]:
     for line in lines:
         for begin in range(0, len(line.payments) or 1, ENTRIES_A_PAGE):
             ids = line.payments[begin : begin + ENTRIES_A_PAGE]
-            is_full = size + (len(ids) or 1) > ENTRIES_A_PAGE or len(page) == _LINES_A_PAGE
+            line_size = len(ids) or 1  # an unmatched booking names no payment
+            is_full = size + line_size > ENTRIES_A_PAGE or len(page) == _LINES_A_PAGE
             if is_full or not named.isdisjoint(ids):
                 yield page
-                page, named, size = [], set(), 0
+                page = []
+                named = set()
+                size = 0
             page.append(replace(line, payments=ids))
             named.update(ids)
-            size += len(ids) or 1
+            size += line_size
     if page:
         yield page
 
 
-def _record_states(cluster: Asker, changes: Sequence[Change]) -> None:
+def _record_before_rules_11(cluster: Asker, changes: Sequence[Change]) -> None:
     """Record the changes in a cluster that still has the rules of 0.10.0, and so stores no bookings."""
-    batches: dict[tuple[str, str], list[str]] = defaultdict(list)
-    for each in changes:
-        batches[each.action, each.reason].append(each.id)
-    for (action, reason), ids in batches.items():
-        for begin in range(0, len(ids), ENTRIES_A_PAGE):
-            cluster.ask("MONEY", "RECONCILE", action, reason, *ids[begin : begin + ENTRIES_A_PAGE])
+    batches: dict[tuple[JournalAction, str], list[str]] = defaultdict(list)
+    for change in changes:
+        batches[change.action, change.reason].append(change.id)
+    for (action, reason), payment_ids in batches.items():
+        LedgerClient(cluster).money.reconcile(BankAction(action), reason, payment_ids)
 
 
 def _order(report: Report) -> tuple[str, int]:
-    """A payment is debited before it can come back, and a batch may lack the payments that were rejected."""
-    if report.outcome == "debited":
-        return report.date, 2 if report.whole_file else 0
-    return ("", 1) if report.outcome == "rejected" else (report.date, 3)
+    """Return a report's sort key. A payment is debited before it can come back, and a batch may lack the
+    payments that were rejected."""
+    if report.outcome == "rejected":
+        return "", 1
+    if report.outcome != "debited":
+        return report.date, 3
+    if report.whole_file:
+        return report.date, 2
+    return report.date, 0
 
 
 class _Preview:
@@ -150,8 +171,8 @@ class _Preview:
 
     def __init__(self, cluster: Asker, replies: Sequence[BankReply]) -> None:
         self._replies = replies
-        self._matcher = Matcher(cluster, [report for each in replies for report in each.reports])
-        self._found = Reconciliation(", ".join(sorted({each.kind for each in replies})))
+        self._matcher = Matcher(cluster, list(chain.from_iterable(reply.reports for reply in replies)))
+        self._result = Reconciliation(", ".join(sorted({reply.kind for reply in replies})))
         self._entries: dict[object, list[object]] = defaultdict(list)  # see _number
         self._seen: set[object] = set()
         self._latest: dict[str, tuple[Report, Booking, TransferCount]] = {}  # by payment
@@ -160,22 +181,27 @@ class _Preview:
 
     def run(self) -> Reconciliation:
         """Take all reports, and then compare the payments that they name with the bank."""
-        reports = [(report, file) for file, each in enumerate(self._replies) for report in each.reports]
-        for report, file in sorted(reports, key=lambda each: _order(each[0])):
+        reports = []
+        for file, reply in enumerate(self._replies):
+            reports += [(report, file) for report in reply.reports]
+        for report, file in sorted(reports, key=lambda pair: _order(pair[0])):
             if match := self._matcher.match(report):
                 self._take(report, file, match)
             else:
-                self._found.ignored += 1
+                self._result.ignored += 1
+
         for payment_id, (report, booking, count) in self._latest.items():
             payment = self._matcher.payment(payment_id)
             difference = count.difference()
-            if difference == (1, "by hand") and payment_id in self._taken_back:
+            if difference == Difference(1, DifferenceCause.BY_HAND) and payment_id in self._taken_back:
                 why = f"payment {payment_id} was returned by hand, as the other listed report suggests"
-                self._found.unmatched.append(Unmatched(report, why, payment.amount))
+                self._result.unmatched.append(Unmatched(report, why, payment.amount))
             elif difference:
                 self._list_payment(report, booking, payment, _why(difference.cause), difference.transfers)
-        self._found.warnings = [each for its in self._warnings.values() for each in its]
-        return self._found
+
+        for warnings in self._warnings.values():
+            self._result.warnings += warnings
+        return self._result
 
     def _take(self, report: Report, file: int, match: Match) -> None:
         booking = Booking(
@@ -193,10 +219,9 @@ class _Preview:
             number = self._number(report, file, match.subject)
             self._list_lost(report, replace(booking, number=number, owner=match.owner))
             return
+
         action = _ACTIONS[report.outcome]
-        reason = (
-            report.reason or f"{report.outcome} by the bank {report.date and f'on {report.date}'}".strip()
-        )
+        reason = _reason_of(report)
         by_number: dict[Booking, list[str]] = defaultdict(list)
         date = self._matcher.noon(report.date)
         for payment in match.payments:
@@ -204,12 +229,13 @@ class _Preview:
             seen = file, report.statement, payment.id, action, numbered
             if action == JournalAction.DEBIT and seen in self._seen:
                 further = replace(numbered, number=numbered.number + 1)
-                self._list_payment(report, further, payment, _why("repeated"), 1)
+                self._list_payment(report, further, payment, _why(_ListingCause.REPEATED), transfers=1)
             elif self._count(report, PaymentEvent(action, date, numbered), payment, reason):
                 by_number[numbered].append(payment.id)
             self._seen.add(seen)
+
         for numbered, ids in by_number.items():
-            self._found.lines.append(BankLine(action, match.payout, ids, numbered, reason, date))
+            self._result.lines.append(BankLine(BankAction(action), match.payout, ids, numbered, reason, date))
 
     def _number(self, report: Report, file: int, subject: str) -> int:
         """Return which of the payment's debits, or returns, of that day in that statement the report is."""
@@ -225,65 +251,76 @@ class _Preview:
         """Note what a report changes for one payment. Return whether the ledger must store it."""
         assert event.booking is not None
         count = TransferCount(payment.events)
-        is_new, kind = not count.has(event), EntryKind.NOTED
+        is_new = not count.has(event)
+        kind = EntryKind.NOTED
         if is_new:
             kind = count.add(event, payment.state).kind
             if why := self._obstacle(event, payment, kind):
-                self._list_payment(
-                    report, event.booking, payment, why, 1 if event.action == JournalAction.DEBIT else -1
-                )
+                transfers = 1 if event.action == JournalAction.DEBIT else -1
+                self._list_payment(report, event.booking, payment, why, transfers)
                 return False
-        state = STATE_AFTER_ENTRY[kind] if kind in (EntryKind.PAID, EntryKind.RETURNED) else payment.state
+
+        state = STATE_AFTER_ENTRY.get(kind, payment.state)
         self._matcher.update(replace(payment, state=state, history=count.history))
-        if event.action != JournalAction.REJECT:
-            self._latest[payment.id] = report, event.booking, count
-        if (
-            event.action == JournalAction.REJECT
-            and state == PaymentState.PAID
-            and (is_new or not count.is_debited)
-        ):
-            why = _why("debited" if count.is_debited else DifferenceCause.BY_HAND)
-            self._found.unmatched.append(Unmatched(report, f"payment {payment.id} {why}"))
-        elif kind == EntryKind.NOTED or (
-            kind == EntryKind.RETURNED and payment.state == PaymentState.RETURNED
-        ):
-            self._found.known += 1
+        is_rejection = event.action == JournalAction.REJECT
+        if not is_rejection:
+            self._latest[payment.id] = (report, event.booking, count)
+
+        if is_rejection and state == PaymentState.PAID and (is_new or not count.is_debited):
+            why = _why(_ListingCause.DEBITED if count.is_debited else DifferenceCause.BY_HAND)
+            self._result.unmatched.append(Unmatched(report, f"payment {payment.id} {why}"))
+        elif _changes_nothing(payment, kind):
+            self._result.known += 1
         else:
-            figures = payment.id, payment.payout, payment.owner, payment.amount, payment.currency
-            self._found.changes.append(Change(*figures, state, event.action, reason, kind))
+            change = Change(
+                id=payment.id,
+                payout=payment.payout,
+                owner=payment.owner,
+                amount=payment.amount,
+                currency=payment.currency,
+                state=state,
+                action=event.action,
+                reason=reason,
+                kind=kind,
+            )
+            self._result.changes.append(change)
             if _lowers_owed(payment, kind):
                 self._warnings[payment.id].append(_overpayment(payment))
-            elif event.action == JournalAction.RETURN:
-                del self._warnings[payment.id][-1:]
+            elif event.action == JournalAction.RETURN and self._warnings[payment.id]:
+                self._warnings[payment.id].pop()  # the overpayment has come back
         return is_new
 
-    def _obstacle(self, event: PaymentEvent, payment: ListedPayment, kind: str) -> str:
+    def _obstacle(self, event: PaymentEvent, payment: ListedPayment, kind: EntryKind) -> str:
         """Return why a new report must not be recorded for a payment; "" if it may be."""
         if len(payment.events) >= MAX_HISTORY:
             return f"already has {MAX_HISTORY} changes: settle it by hand"
-        if kind == EntryKind.NOTED or (kind == EntryKind.RETURNED and payment.state == PaymentState.RETURNED):
+        if _changes_nothing(payment, kind):
             return ""
         if not payment.takes_bookings and not counts_without_booking(
             event.action, payment.state, payment.events
         ):
             return f"is {payment.state}: read this file again when every node has release 0.11.0"
         if payment.may_be_repaid and (event.action != JournalAction.DEBIT or _lowers_owed(payment, kind)):
-            return _why("restored")
+            return _why(_ListingCause.RESTORED)
         if _lowers_owed(payment, kind) and self._matcher.is_deducted(payment):
-            return _why("deducted")
+            return _why(_ListingCause.DEDUCTED)
         return ""
 
     def _list(self, report: Report, booking: Booking, match: Match) -> None:
         """List a report that does not fit. The books keep it if it is a booking that names a payout."""
-        sign = {"debited": "", "returned": "-"}.get(report.outcome)
-        difference = sign + report.amount if match.payout and report.amount and sign is not None else ""
-        if report.outcome != "debited" and any(
-            each.action == JournalAction.TAKE_BACK for each in match.payments
-        ):
+        difference = ""
+        if match.payout and report.amount:
+            if report.outcome == "debited":
+                difference = report.amount
+            elif report.outcome == "returned":
+                difference = f"-{report.amount}"
+
+        was_taken_back = any(payment.action == JournalAction.TAKE_BACK for payment in match.payments)
+        if report.outcome != "debited" and was_taken_back:
             self._taken_back.add(match.subject)
         elif match.payout and report.date:
             self._keep(match.payout, booking, match.why)
-        self._found.unmatched.append(Unmatched(report, match.why, difference))
+        self._result.unmatched.append(Unmatched(report, match.why, difference))
 
     def _list_lost(self, report: Report, booking: Booking) -> None:
         """List and keep a booking of a payout that the books lack."""
@@ -292,52 +329,88 @@ class _Preview:
         why = lost_advice(booking)
         if booking.owner:
             why = f"it is for {owner_label(booking.owner)}, but {why}"
-        self._found.unmatched.append(Unmatched(report, why, difference))
+        self._result.unmatched.append(Unmatched(report, why, difference))
         self._keep("", booking, "the books lack its payout", report.currency)
 
     def _list_payment(
         self, report: Report, booking: Booking, payment: ListedPayment, why: str, transfers: int
     ) -> None:
-        why, difference = f"payment {payment.id} {why}", f"{Decimal(payment.amount) * transfers:f}"
-        self._found.unmatched.append(Unmatched(report, why, difference))
+        """List and keep a payment's booking. transfers: how many more the bank may have made."""
+        why = f"payment {payment.id} {why}"
+        difference = f"{Decimal(payment.amount) * transfers:f}"
+        self._result.unmatched.append(Unmatched(report, why, difference))
         self._keep(payment.payout, replace(booking, subject=payment.id, amount=payment.amount), why)
 
     def _keep(self, payout: str, booking: Booking, why: str, currency: str = "") -> None:
         reason = why.encode()[:MAX_REASON_BYTES].decode(errors="ignore")
         date = self._matcher.noon(booking.day)
-        self._found.lines.append(BankLine(BankAction.UNMATCHED, payout, [], booking, reason, date, currency))
+        self._result.lines.append(BankLine(BankAction.UNMATCHED, payout, [], booking, reason, date, currency))
 
 
-def _lowers_owed(payment: ListedPayment, kind: str) -> bool:
-    return kind == EntryKind.OVERPAID or (
-        kind == PaymentState.PAID and payment.state in (PaymentState.RETURNED, PaymentState.CANCELLED)
-    )
+def _lowers_owed(payment: ListedPayment, kind: EntryKind) -> bool:
+    if kind == EntryKind.PAID:
+        return payment.state.is_owed_again
+    return kind == EntryKind.OVERPAID
+
+
+def _changes_nothing(payment: ListedPayment, kind: EntryKind) -> bool:
+    if kind == EntryKind.RETURNED:
+        return payment.state == PaymentState.RETURNED
+    return kind == EntryKind.NOTED
+
+
+def _reason_of(report: Report) -> str:
+    if report.reason:
+        return report.reason
+    if report.date:
+        return f"{report.outcome} by the bank on {report.date}"
+    return f"{report.outcome} by the bank"
 
 
 def _overpayment(payment: ListedPayment) -> str:
     return (
         f"the bank has debited payment {payment.id}, which was already {payment.state}, so "
         f"{owner_label(payment.owner)} is owed {payment.amount} {payment.currency} less. If the money comes "
-        f"back without the payment's id, {return_it()}"
+        f"back without the payment's id, {return_advice()}"
     )
 
 
-def _why(cause: DifferenceCause | Literal["repeated", "debited", "deducted", "restored"]) -> str:
+def _why(cause: DifferenceCause | _ListingCause) -> str:
     """Return the text that follows "payment ID"."""
-    deduct = worded("deduct it with `money adjust`", page="add a deduction")
-    correct = worded("use `money confirm --reason` or `money return`", page="mark it as paid or returned")
-    return {
-        "duplicate": "came back as a duplicate, but no second debit is known: read the earlier statements, "
-        "or ask the bank whether the first transfer has arrived",
-        "references": "has another booking of that day with another reference: read a statement that has "
-        "the whole day",
-        "undated": "was reconciled before that day, so this may be a second debit: read the earlier "
-        "statement again",
-        "by hand": f"was changed by hand, and the bank reports otherwise: if the bank is right, {correct}",
-        "repeated": f"is debited twice under one reference: ask the bank, or {deduct}",
-        "debited": "has been debited, so this concerns another upload",
-        "deducted": "is debited, and the same amount was deducted by hand: to record the debit instead, "
-        "reverse the deduction and read this file again",
-        "restored": "is older than a list from which its owner's balance was restored: correct the balance "
-        "by hand only if it lacks this booking",
-    }[cause]
+    match cause:
+        case DifferenceCause.DUPLICATE:
+            text = (
+                "came back as a duplicate, but no second debit is known: read the earlier statements, "
+                "or ask the bank whether the first transfer has arrived"
+            )
+        case DifferenceCause.REFERENCES:
+            text = (
+                "has another booking of that day with another reference: read a statement that has "
+                "the whole day"
+            )
+        case DifferenceCause.UNDATED:
+            text = (
+                "was reconciled before that day, so this may be a second debit: read the earlier "
+                "statement again"
+            )
+        case DifferenceCause.BY_HAND:
+            fix = worded("use `money confirm --reason` or `money return`", page="mark it as paid or returned")
+            text = f"was changed by hand, and the bank reports otherwise: if the bank is right, {fix}"
+        case _ListingCause.REPEATED:
+            fix = worded("deduct it with `money adjust`", page="add a deduction")
+            text = f"is debited twice under one reference: ask the bank, or {fix}"
+        case _ListingCause.DEBITED:
+            text = "has been debited, so this concerns another upload"
+        case _ListingCause.DEDUCTED:
+            text = (
+                "is debited, and the same amount was deducted by hand: to record the debit instead, "
+                "reverse the deduction and read this file again"
+            )
+        case _ListingCause.RESTORED:
+            text = (
+                "is older than a list from which its owner's balance was restored: correct the balance "
+                "by hand only if it lacks this booking"
+            )
+        case _:
+            assert_never(cause)
+    return text

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from datetime import datetime, tzinfo
+from datetime import tzinfo
 from typing import NamedTuple
 
 from super_node.ledger.money import journal
@@ -11,7 +11,8 @@ from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.books import Balance
 from super_node.ledger.money.journal import Entry
 from super_node.ledger.money.journal_kinds import BookAccount, EntryKind
-from super_node.operations.payouts.old_books import read_entries
+from super_node.ledger_client import LedgerClient
+from super_node.operations.books import year_start
 from super_node.runtime.asking import Asker
 
 
@@ -47,24 +48,33 @@ class Year:
 
 def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[Year]:
     """Return the year in each currency, with the totals of `money balances --year`. Raises ClusterError."""
-    begin, end = (1000 * int(datetime(each, 1, 1, tzinfo=zone).timestamp()) for each in (year, year + 1))
-    years: dict[str, Year] = {}
-    for transaction, entry in sorted(read_entries(cluster, owner), key=lambda each: each[0].date):
-        its = years.setdefault(transaction.currency, Year(transaction.currency, transaction.decimals))
-        change = Balance(owner, its.currency)
+    begin = year_start(year, zone)
+    end = year_start(year + 1, zone)
+    entries = sorted(LedgerClient(cluster).money.all_entries(owner), key=lambda pair: pair[0].date)
+
+    by_currency: dict[str, Year] = {}
+    for transaction, entry in entries:
+        currency = transaction.currency
+        statement = by_currency.setdefault(currency, Year(currency, transaction.decimals))
+        change = Balance(owner, currency)
         change.apply(entry)
+
         if transaction.date < begin:
-            its.opening += change.credited - change.paid
+            statement.opening += change.credited - change.paid
         elif transaction.date < end and (change.credited or change.paid):
-            its.lines.append(Line(transaction.date, _text(transaction, entry), change.credited, change.paid))
-            its.credited += change.credited
-            its.paid += change.paid
-    return [each for each in years.values() if each.opening or each.lines]
+            line = Line(transaction.date, _text(transaction, entry), change.credited, change.paid)
+            statement.lines.append(line)
+            statement.credited += change.credited
+            statement.paid += change.paid
+    return [statement for statement in by_currency.values() if statement.opening or statement.lines]
 
 
 def _text(transaction: ListedTransaction, entry: Entry) -> str:
-    payout, reason, is_credit = transaction.payout, transaction.reason, entry.credit == BookAccount.OWED
-    return {
+    """Describe an entry that changes what the owner was credited or paid."""
+    payout = transaction.payout
+    reason = transaction.reason
+    is_credit = entry.credit == BookAccount.OWED
+    texts = {
         EntryKind.EARNED: f"Earned, payout {payout}",
         EntryKind.BACK_PAY: f"Back pay, payout {payout}",
         EntryKind.CARRIED: f"Balance taken over with payout {payout}" if payout else f"Corrected: {reason}",
@@ -76,4 +86,5 @@ def _text(transaction: ListedTransaction, entry: Entry) -> str:
         EntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
         EntryKind.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",
         EntryKind.REDATED: f"Payment of payout {payout}, {reason}",
-    }.get(entry.kind, f"Payout {payout} was cancelled")
+    }
+    return texts.get(entry.kind, f"Payout {payout} was cancelled")

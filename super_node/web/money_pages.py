@@ -12,10 +12,11 @@ from flask import abort, request, url_for
 from wtforms import BooleanField, Field, HiddenField, SelectChoice, StringField
 
 from super_node.ledger.money.book_replies import BookedPayout
+from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.ledger_client import LedgerClient
 from super_node.operations.corrections import unpaid_periods
 from super_node.operations.payouts.concern import Concern, by_code, by_heading
-from super_node.operations.payouts.lookups import find_payout
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import read_payout
@@ -131,15 +132,15 @@ def payout_url(name: str) -> str:
 def named_payout() -> PayoutDescription:
     """Return the payout of money that the parameter `name` names."""
     name = request.args.get("name")
-    known = find_payout(visit.cluster, name) if name else None
-    if known is None or not known.pays_money:
+    description = LedgerClient(visit.cluster).reward.find_payout(name) if name else None
+    if description is None or not description.pays_money:
         abort(404, "there is no payout of money with this name")
-    return known
+    return description
 
 
-def booked(known: PayoutDescription) -> tuple[PeriodPayout, BookedPayout]:
+def booked(description: PayoutDescription) -> tuple[PeriodPayout, BookedPayout]:
     """Return a payout that is in force, and its books. Raises ClusterError."""
-    payout = read_payout(visit.cluster, visit.settings.payouts, known, visit.progress)
+    payout = read_payout(visit.cluster, visit.settings.payouts, description, visit.progress)
     if payout.books is None:
         raise OldRulesError("the books require release 0.10.0 on every node")
     return payout, payout.books
@@ -147,7 +148,8 @@ def booked(known: PayoutDescription) -> tuple[PeriodPayout, BookedPayout]:
 
 def unpaid_period_choices() -> list[SelectChoice]:
     """Return the periods that have begun and have no payout, the running period first."""
-    return [
-        SelectChoice(each.name, f"{each.name} ({'running' if each.state == 'running' else 'ended'})")
-        for each in unpaid_periods(visit.cluster)
-    ]
+    choices = []
+    for period in unpaid_periods(visit.cluster):
+        state = "running" if period.state == PeriodState.RUNNING else "ended"
+        choices.append(SelectChoice(period.name, f"{period.name} ({state})"))
+    return choices

@@ -366,7 +366,7 @@ def test_a_balance_from_an_unapproved_payout_names_that_payout(desk: Desk) -> No
 @pytest.mark.parametrize("most_asked", [0, 10])
 def test_an_account_is_remembered_across_a_payout_without_it(desk: Desk, most_asked: int) -> None:
     desk.do(day(s_2=3), SEND, day())
-    with mock.patch.object(payees, "_MOST_ASKED", most_asked):
+    with mock.patch.object(payees, "_MAX_ASKED", most_asked):
         assert codes(desk.make()) == []
 
 

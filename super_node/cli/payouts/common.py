@@ -7,8 +7,6 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
-import msgspec
-
 from super_node.database.documents import to_date
 from super_node.ledger.lineage import REFUSAL
 from super_node.ledger.money.book_replies import ListedPayment
@@ -21,7 +19,7 @@ from super_node.runtime.formatting import printable
 from super_node.settings import Settings, read_yaml
 
 RETRY_S = 30.0  # for each command
-_MOST_PRINTED = 20  # concerns with one code
+_MAX_PRINTED = 20  # concerns with one code
 
 
 class DeclinedError(Exception):
@@ -36,7 +34,7 @@ def warn(text: str) -> None:
 def print_concerns(found: Iterable[Concern]) -> None:
     """Print all warnings, and the first of the other concerns with each code."""
     for code, group in by_code(found).items():
-        printed = [each for at, each in enumerate(group) if at < _MOST_PRINTED or each.is_warning]
+        printed = [each for at, each in enumerate(group) if at < _MAX_PRINTED or each.is_warning]
         for each in printed:
             warn(each.text)
         if more := len(group) - len(printed):
@@ -102,10 +100,20 @@ def run_as_json(name: str, run: Run, **more: object) -> dict[str, Any]:
 
 def payment_as_json(payment: ListedPayment) -> dict[str, Any]:
     """Return a payment as --json prints it."""
-    shown = msgspec.structs.asdict(payment)
-    del shown["recipient"], shown["action"], shown["exports"], shown["was_paid"], shown["is_set_off"]
-    del shown["takes_bookings"], shown["may_be_repaid"], shown["history"]
-    return shown | {"at": to_date(payment.at), "overpaid": [*map(to_date, payment.overpaid)]}
+    return {
+        "id": payment.id,
+        "payout": payment.payout,
+        "owner": payment.owner,
+        "account": payment.account,
+        "amount": payment.amount,
+        "currency": payment.currency,
+        "state": payment.state,
+        "at": to_date(payment.at),
+        "user": payment.user,
+        "reason": payment.reason,
+        "file": payment.file,
+        "overpaid": [to_date(at) for at in payment.overpaid],
+    }
 
 
 def warn_if_superseded(shared: Shared) -> None:

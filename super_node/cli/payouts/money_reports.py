@@ -96,43 +96,48 @@ def payments(cluster: Asker, _settings: Settings, options: argparse.Namespace) -
 def entries(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
     """Print the entries that move money, oldest first."""
     with step_bar() as progress:
-        found = books.read_entries(cluster, options.owner, progress)
+        journal = books.read_entries(cluster, options.owner, progress)
     if options.year or options.csv or options.xlsx:
         year = book_tables.read_year(cluster, options.year)
-        if _export(book_tables.entries_table(found, year), options):
+        if _export(book_tables.entries_table(journal, year), options):
             return
-        found = [(it, entry) for it, entry in found if year.has(it.date)]
+        journal = [(transaction, entry) for transaction, entry in journal if year.has(transaction.date)]
+
     if options.json:
         shown = [
             {
-                "serial": it.serial,
-                "at": to_date(it.at),
-                "date": to_date(it.date),
-                "user": it.user,
-                "payout": it.payout,
+                "serial": transaction.serial,
+                "at": to_date(transaction.at),
+                "date": to_date(transaction.date),
+                "user": transaction.user,
+                "payout": transaction.payout,
+                "currency": transaction.currency,
+                "reason": transaction.reason,
+                "kind": entry.kind,
+                "owner": entry.owner,
+                "debit": entry.debit,
+                "credit": entry.credit,
+                "amount": entry.amount,
+                "payment": entry.payment,
             }
-            | {"currency": it.currency, "reason": it.reason}
-            | {
-                name: getattr(entry, name)
-                for name in ("kind", "owner", "debit", "credit", "amount", "payment")
-            }
-            for it, entry in found
+            for transaction, entry in journal
         ]
         print_json({"entries": shown})
         return
+
     head = ("time", "owner", "entry", "amount", "from", "to", "payout", "user", "reason")
     rows = [
         (
-            utc_minute(it.at),
+            utc_minute(transaction.at),
             entry.owner,
             entry.kind,
-            display(entry.amount, it.currency),
+            display(entry.amount, transaction.currency),
             entry.debit,
             entry.credit,
-            it.payout,
-            it.user,
-            it.reason,
+            transaction.payout,
+            transaction.user,
+            transaction.reason,
         )
-        for it, entry in found
+        for transaction, entry in journal
     ]
     print_table(head, rows, right={"amount"}, title="entries" if rows else "no entries")

@@ -34,13 +34,13 @@ from super_node.cli.payouts.common import (
 from super_node.cli.payouts.spreadsheet import SpreadsheetError, check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
-from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.concern import Concern
 from super_node.operations.payouts.concerns import of_points, of_undoing
-from super_node.operations.payouts.lookups import find_payout
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.points_payout import pay_points, preview_points
-from super_node.operations.payouts.runs import Run, mark_paid, similar_payouts, undo
+from super_node.operations.payouts.runs import Run, RunState, mark_paid, similar_payouts, undo
 from super_node.operations.payouts.statements import StatementError
 from super_node.operations.settings import read_if_possible
 from super_node.pay.compute import PlanError
@@ -100,23 +100,26 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     """Print the list to pay. Return 0, 1 if it is not complete, or 2 for options that contradict each other.
     Raises ConfigError."""
-    settings, name = client_settings(options.config), options.name
+    settings = client_settings(options.config)
+    name = options.name
     try:
         _check_options(options)
         warn_if_empty(options.config, settings)
         with gc_paused(), connect(settings, RETRY_S) as cluster:
             warn_if_superseded(read_if_possible(cluster))
-            known = find_payout(cluster, name)
+            existing = LedgerClient(cluster).reward.find_payout(name)
             if not (options.undo or options.paid or options.approve):
                 _warn_of_similar_names(cluster, name)
-            _check_fit(options, known)
-            is_money = (known and known.pays_money) or ((options.period or options.owed) and not options.paid)
+            _check_fit(options, existing)
+            is_money = (existing and existing.pays_money) or (
+                (options.period or options.owed) and not options.paid
+            )
             if options.undo or not is_money:
-                _pay_points(cluster, settings, options, known)
+                _pay_points(cluster, settings, options, existing)
             elif options.min != 1:
                 raise _UsageError("--min counts points: for a period, set payouts.minimum in the plan")
             else:
-                period_payout.run(cluster, settings, options, known)
+                period_payout.run(cluster, settings, options, existing)
     except DeclinedError:
         return failed("payout", "stopped, because you did not confirm")
     except _UsageError as error:
@@ -155,23 +158,23 @@ def _check_options(options: argparse.Namespace) -> None:
         raise _UsageError("--period is empty: give a period such as 2026-12")
 
 
-def _check_fit(options: argparse.Namespace, known: PayoutDescription | None) -> None:
+def _check_fit(options: argparse.Namespace, existing: PayoutDescription | None) -> None:
     """Raise an error if the options do not fit the payout that has this name."""
-    if options.approve and not (known and known.totals):
+    if options.approve and not (existing and existing.totals):
         raise ClusterError(f"'{options.name}' is not a complete payout of money: `payouts` lists them")
-    is_owed = known is not None and known.pays_money and not known.period
+    is_owed = existing is not None and existing.pays_money and not existing.period
     if (is_owed or options.owed) and (options.pool or options.statements):
         raise _UsageError(
             "a payout of what is owed has no pool and no statements: the next period's statements list it"
         )
     if (
-        known
+        existing
         and is_owed
-        and known.state == "broken off"
+        and existing.state == PayoutStatus.INTERRUPTED
         and (options.paid or not (options.owed or options.undo))
     ):
         raise ClusterError(
-            f"payout '{known.name}' is not complete: repeat its command with --owed, or undo it"
+            f"payout '{existing.name}' is not complete: repeat its command with --owed, or undo it"
         )
 
 
@@ -184,39 +187,50 @@ def _warn_of_similar_names(cluster: Asker, name: str) -> None:
         )
 
 
+def _list_kind(options: argparse.Namespace) -> str:
+    if options.dry_run:
+        return "dry run of payout"
+    if options.undo:
+        return "undone payout"
+    return "payout"
+
+
 def _pay_points(
-    cluster: Asker, settings: Settings, options: argparse.Namespace, known: PayoutDescription | None
+    cluster: Asker, settings: Settings, options: argparse.Namespace, existing: PayoutDescription | None
 ) -> None:
     name = options.name
     if given := period_payout.given_options(options):
         raise _UsageError(f"{given[0]} requires a period: add one, such as --period 2026-12")
-    kind = "dry run of payout" if options.dry_run else "undone payout" if options.undo else "payout"
+
+    kind = _list_kind(options)
     if options.xlsx is not None:
         check_target(options.xlsx, f"{kind} {name}")
-    found: list[Concern] = []
-    if known and options.undo and known.state == "to pay":
-        found = of_undoing(cluster, [known])
-    elif not (known or options.undo or options.paid):
-        found = of_points(cluster, settings.payouts)
-    print_concerns(found)
-    if found and options.undo:
+    concerns: list[Concern] = []
+    if existing and options.undo and existing.state == PayoutStatus.TO_PAY:
+        concerns = of_undoing(cluster, [existing])
+    elif not (existing or options.undo or options.paid):
+        concerns = of_points(cluster, settings.payouts)
+    print_concerns(concerns)
+    if concerns and options.undo:
         confirm([], f"Undo payout {name}?")
     with step_bar() as progress:
         progress(f"payout {name}", 0, 0)
-        if options.paid or options.undo:
-            result = (mark_paid if options.paid else undo)(cluster, name, options.period, progress)
+        if options.paid:
+            result = mark_paid(cluster, name, options.period, progress)
+        elif options.undo:
+            result = undo(cluster, name, options.period, progress)
         else:
             operation = preview_points if options.dry_run else pay_points
             result = operation(cluster, name, options.min, members=not options.no_members, progress=progress)
     print_state(name, result)
     if options.json:
-        shown = run_as_json(name, result, concerns=concerns_as_json(found))
-        if warnings := [each.text for each in found if each.is_warning]:
+        shown = run_as_json(name, result, concerns=concerns_as_json(concerns))
+        if warnings := [concern.text for concern in concerns if concern.is_warning]:
             shown["warnings"] = warnings
         print_json(shown)
     elif options.csv:
         print_csv(to_csv(_HEAD, result.claims))
-    elif known and known.pays_money:
+    elif existing and existing.pays_money:
         print(printable(f"payout {name}: {result.note}"))
     else:
         _print_list(name, result, command_line(options.config, "payout", name))
@@ -229,7 +243,7 @@ def _print_list(name: str, result: Run, command: str) -> None:
     """Print the list for people. For a resumed payout, a column shows which claims are from earlier runs."""
     head: tuple[str, ...] = _HEAD
     rows: Sequence[tuple[str | int, ...]] = result.claims
-    if result.state == "continued":
+    if result.state == RunState.CONTINUED:
         head = (*head, "claimed")
         rows = [(*row, "earlier" if n < result.claimed_before else "now") for n, row in enumerate(rows)]
     sums = (counted(len(rows), "follower"), sum(points for _, points in result.claims), "")[: len(head)]

@@ -20,9 +20,12 @@ from super_node.database.documents import to_date
 from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.ledger.points.payout_replies import PayoutDescription, WaitingClaim
+from super_node.ledger.money.periods import PeriodState
+from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus, WaitingClaim
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import totals_of
-from super_node.operations.payouts.overview import mark_claim_paid, open_steps, read_overview
+from super_node.operations.payouts.overview import open_steps, read_overview
+from super_node.operations.payouts.review import PayoutStep
 from super_node.operations.settings import read_if_possible
 from super_node.pay.money import display
 from super_node.pay.period_text import period_span
@@ -30,7 +33,7 @@ from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.formatting import counted, utc_minute
 
-_MOST_SHOWN = 12  # periods, for people
+_MAX_SHOWN = 12  # periods, for people
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -54,17 +57,20 @@ def run(options: argparse.Namespace) -> int:
     try:
         with connect(settings, RETRY_S) as cluster, step_bar() as progress:
             warn_if_superseded(read_if_possible(cluster))
-            paid_at = mark_claim_paid(cluster, *options.paid) if options.paid else None
-            found, unpaid, waiting, left_due, owed = read_overview(cluster, progress)
-            steps = {} if options.json else open_steps(cluster, found)
+            paid_at = None
+            if options.paid:
+                follower, claim_id = options.paid
+                paid_at = LedgerClient(cluster).reward.settle(follower, claim_id)
+            payouts, unpaid, waiting, left_due, owed = read_overview(cluster, progress)
+            steps = {} if options.json else open_steps(cluster, payouts)
     except ClusterError as error:
         return failed("payouts", with_advice(error))
     if options.json:
         print_json(
             {
-                "payouts": [_payout_as_json(each) for each in found],
-                "own_claims": [each._asdict() | {"at": to_date(each.at)} for each in waiting],
-                "unpaid_periods": [_period_as_json(each) for each in unpaid],
+                "payouts": [_payout_as_json(payout) for payout in payouts],
+                "own_claims": [_claim_as_json(claim) for claim in waiting],
+                "unpaid_periods": [_period_as_json(period) for period in unpaid],
                 "payments_left_due": [*map(payment_as_json, left_due)],
                 "balances": owed,
             }
@@ -74,14 +80,14 @@ def run(options: argparse.Namespace) -> int:
         follower, claim_id = options.paid
         print(f"claim '{claim_id}' of {follower}: marked as paid on {utc_minute(paid_at)}")
     command = command_line(options.config, "payout", "NAME")
-    _print_payouts(found, steps, command)
-    _print_periods(found, unpaid, command)
+    _print_payouts(payouts, steps, command)
+    _print_periods(payouts, unpaid, command)
     _print_open_money(left_due, owed, options.config)
     _print_waiting(waiting, options.config)
     return 0
 
 
-def _print_payouts(found: Sequence[PayoutDescription], steps: dict[str, str], command: str) -> None:
+def _print_payouts(payouts: Sequence[PayoutDescription], steps: dict[str, PayoutStep], command: str) -> None:
     rows = [
         (
             each.name,
@@ -91,14 +97,16 @@ def _print_payouts(found: Sequence[PayoutDescription], steps: dict[str, str], co
             each.least,
             _state(each, steps.get(each.name)),
         )
-        for each in found
+        for each in payouts
     ]
     next_steps = {
-        "to pay": f"to pay: `{command}` prints the list; once the money is sent, `{command} --paid`",
+        PayoutStatus.TO_PAY: f"to pay: `{command}` prints the list; "
+        f"once the money is sent, `{command} --paid`",
         "to approve": f"to approve: before any money is sent, a second user must run `{command} --approve`",
         "returned": "returned: all payments went back to the owners' balances, so there is nothing to send",
-        "broken off": f"broken off: the payout was interrupted or is still running; `{command}` resumes it",
-        "half undone": f"half undone: `{command} --undo` finishes undoing it",
+        PayoutStatus.INTERRUPTED: "broken off: the payout was interrupted or is still running; "
+        f"`{command}` resumes it",
+        PayoutStatus.HALF_UNDONE: f"half undone: `{command} --undo` finishes undoing it",
     }
     states = {row[-1] for row in rows}
     head = ("payout", "begun", "followers", "points", "min", "state")
@@ -108,32 +116,44 @@ def _print_payouts(found: Sequence[PayoutDescription], steps: dict[str, str], co
             print(next_step)
 
 
-def _state(payout: PayoutDescription, step: str | None) -> str:
-    if step == "approve":
+def _state(payout: PayoutDescription, step: PayoutStep | None) -> str:
+    if step == PayoutStep.APPROVE:
         return "to approve"
-    if step == "":
+    if step == PayoutStep.NOTHING:
         return "returned"
     since = payout.undone_at or payout.paid_at
     return f"{payout.state} {utc_minute(since)}" if since else payout.state
 
 
 def _payout_as_json(payout: PayoutDescription) -> dict[str, Any]:
-    times = {
-        name: to_date(getattr(payout, name)) for name in ("begun_at", "complete_at", "paid_at", "undone_at")
-    }
     totals = totals_of(payout)
-    money = {name: totals and getattr(totals, name) for name in ("currency", "total", "carried", "remainder")}
     return {
         "payout": payout.name,
         "state": payout.state,
-        **times,
+        "begun_at": to_date(payout.begun_at),
+        "complete_at": to_date(payout.complete_at),
+        "paid_at": to_date(payout.paid_at),
+        "undone_at": to_date(payout.undone_at),
         "followers": payout.followers,
         "points": payout.points,
         "min": payout.least,
-        "members": bool(payout.members),
+        "members": payout.members,
         "period": payout.period or None,
-        **money,
+        "currency": totals.currency if totals else None,
+        "total": totals.total if totals else None,
+        "carried": totals.carried if totals else None,
+        "remainder": totals.remainder if totals else None,
         "sha256": payout.sha256 or None,
+    }
+
+
+def _claim_as_json(claim: WaitingClaim) -> dict[str, Any]:
+    return {
+        "follower": claim.follower,
+        "owner": claim.owner,
+        "id": claim.id,
+        "points": claim.points,
+        "at": to_date(claim.at),
     }
 
 
@@ -146,27 +166,25 @@ def _print_periods(
     payouts: Sequence[PayoutDescription], unpaid: Sequence[ListedPeriod], command: str
 ) -> None:
     """Print the amounts and hashes of the payouts of periods, and the periods that have no payout."""
-    paid = [
-        (
-            each.name,
-            each.period or "none",
-            display(totals.total, totals.currency),
-            each.sha256 * bool(each.period),
-        )
-        for each in payouts
-        if each.undone is None and (totals := totals_of(each))
-    ]
+    paid = []
+    for payout in payouts:
+        if payout.undone is None and (totals := totals_of(payout)):
+            sha256 = payout.sha256 if payout.period else ""
+            paid.append(
+                (payout.name, payout.period or "none", display(totals.total, totals.currency), sha256)
+            )
     if paid:
         print()
         print_table(("payout", "period", "amount", "SHA-256 of the record"), paid, right=("amount",))
+
     if unpaid:
         print()
-        rows = [(each.name, each.state, period_span(each)) for each in unpaid[:_MOST_SHOWN]]
+        rows = [(period.name, period.state, period_span(period)) for period in unpaid[:_MAX_SHOWN]]
         print_table(("unpaid period", "state", "time"), rows)
-    if older := unpaid[_MOST_SHOWN:]:
-        expired = sum(each.state == "expired" for each in older)
-        print(f"and {len(older):,} earlier periods, of which {expired:,} have expired: see --json")
-    if any(each.state == "closed" for each in unpaid):
+    if older := unpaid[_MAX_SHOWN:]:
+        expired = [period for period in older if period.state == PeriodState.EXPIRED]
+        print(f"and {len(older):,} earlier periods, of which {len(expired):,} have expired: see --json")
+    if any(period.state == PeriodState.CLOSED for period in unpaid):
         print(f"to pay a closed period: `{command} --period PERIOD`")
 
 

@@ -92,25 +92,25 @@ def given_options(options: argparse.Namespace) -> list[str]:
 
 
 def run(
-    cluster: Asker, settings: Settings, options: argparse.Namespace, known: PayoutDescription | None
+    cluster: Asker, settings: Settings, options: argparse.Namespace, existing: PayoutDescription | None
 ) -> None:
-    """Check the paths, run the payout, and write its output. known: the payout that has this name.
+    """Check the paths, run the payout, and write its output. existing: the payout that has this name.
 
     Raises the errors of pay_period, DeclinedError, SpreadsheetError and StatementError."""
     name, request = options.name, payment_files.requested(options)
     kind = "dry run of payout" if options.dry_run else "payout"
-    payment_files.check_paths(request, name, new=known is None)
+    payment_files.check_paths(request, name, new=existing is None)
     if options.xlsx is not None:
         check_target(options.xlsx, f"{kind} {name}")
     if options.statements is not None:
         statements.check(options.statements, name, dry_run=options.dry_run)
-    may_ask = known is None and not options.dry_run and is_terminal()
+    may_ask = existing is None and not options.dry_run and is_terminal()
     if may_ask and (undone := before_paying(cluster, period_name(options.period or ""), name)):
         confirm([each.text for each in undone], "Pay again?")
     shared = read_if_possible(cluster)
     variables = read_variables(options.config, settings.payouts, is_upgraded=shared.upgraded)
     settings, request = _with_shared(shared, settings, request)
-    payout = _pay(cluster, settings, options, known, variables)
+    payout = _pay(cluster, settings, options, existing, variables)
     _print(options, kind, payout)
     with step_bar() as progress:
         found = concerns(cluster, payout, progress)
@@ -139,7 +139,7 @@ def run(
             "needs_approval": payout.needs_approval,
             "payments": [*map(payment_as_json, payout.payments)],
         }
-        print_json(shown | money_list.for_programs(payout.period, payout.plan, payout.listed))
+        print_json(shown | money_list.json_fields(payout.period, payout.plan, payout.listed))
     elif payout.run.to_pay and not options.csv:
         _print_next_steps(options, payout, export)
 
@@ -189,7 +189,7 @@ def _pay(
     cluster: Asker,
     settings: Settings,
     options: argparse.Namespace,
-    known: PayoutDescription | None,
+    existing: PayoutDescription | None,
     variables: PlanVariables,
 ) -> PeriodPayout:
     with step_bar() as progress:
@@ -198,7 +198,7 @@ def _pay(
             "dry_run": options.dry_run,
             "mark_paid": options.paid,
         }
-        if options.owed or (known and known.pays_money and not known.period and not options.period):
+        if options.owed or (existing and existing.pays_money and not existing.period and not options.period):
             selection = {
                 "owners": options.owner or (),
                 "currency": options.currency,

@@ -12,6 +12,7 @@ from super_node.cli.payouts.spreadsheet import SpreadsheetError, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.documents import to_date
 from super_node.database.report import to_csv
+from super_node.ledger.money.periods import PeriodState
 from super_node.operations.payouts.periods import REPORT_HEAD, report_period
 from super_node.pay.period_text import period_span
 from super_node.remote.cluster import ClusterError, connect
@@ -25,7 +26,9 @@ def run(settings: Settings, options: argparse.Namespace) -> int:
         with connect(settings, RETRY_S) as cluster, step_bar() as progress:
             period, lines = report_period(cluster, settings.payouts, options.period, progress)
         rows = [[*(line | {"owners": " ".join(line["owners"])}).values()] for line in lines]
-        caption = period_span(period) + (", so far" if period.state == "running" else "")
+        caption = period_span(period)
+        if period.state == PeriodState.RUNNING:
+            caption += ", so far"
         if options.xlsx is not None:
             write_xlsx(
                 options.xlsx, "rewards", REPORT_HEAD, rows, [("period", period.name), ("time", caption)]

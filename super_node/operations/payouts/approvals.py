@@ -8,8 +8,8 @@ import msgspec
 
 from super_node.ledger.money.approval import fingerprint_of
 from super_node.ledger.money.book_replies import BookedPayout
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import recompute
-from super_node.operations.payouts.old_books import read_payout_state
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.settlement import Settlement
@@ -26,14 +26,19 @@ def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, to
     books = payout.books
     if books is None:
         raise ClusterError("an approval requires release 0.10.0 on every node: `status` lists them")
+
+    money = LedgerClient(cluster).money
     if not token or books.lacks_approval:
         check_amounts(cluster, payout, progress)
         # `books.fingerprint` was read at another moment than the payments.
-        seen = fingerprint_of((each.owner, each.amount, each.account) for each in payout.payments)
-        cluster.ask("MONEY", "APPROVE", payout.name, seen)
+        reviewed = fingerprint_of(
+            (payment.owner, payment.amount, payment.account) for payment in payout.payments
+        )
+        money.approve(payout.name, reviewed)
     if token:
         approve_token(cluster, books, token)
-    after = read_payout_state(cluster, payout.name)
+
+    after = money.payout(payout.name)
     if after is None or not after.lacks_approval:
         return ""
     return f"nobody else has seen the latest change yet, so {after.next_approver} must approve too"
@@ -42,19 +47,22 @@ def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, to
 def approve_token(cluster: Asker, books: BookedPayout, token: str) -> None:
     """Record that the user has seen this token, if the payout requires approval. Raises ClusterError."""
     if books.approval and books.approval.is_required:
-        cluster.ask("MONEY", "TOKEN", books.opened.payout, token)
+        LedgerClient(cluster).money.token(books.opened.payout, token)
 
 
 def needs_token(payout: PeriodPayout) -> bool:
     """Whether the payout requires approval, and a new Safe file could have one of its payments."""
     if not (payout.books and payout.books.approval and payout.books.approval.is_required):
         return False
-    return any(each.recipient and safe.ACCOUNT.fullmatch(each.account) for each in payout.payments)
+    return any(safe.ACCOUNT.fullmatch(payment.account) for payment in payout.payments if payment.recipient)
 
 
 def version_of(payout: PeriodPayout, token: str) -> str:
     """Return a hash of all that an approver is shown."""
-    rows = [(it.owner, it.amount, it.account, it.recipient and it.recipient.name) for it in payout.payments]
+    rows = []
+    for payment in payout.payments:
+        holder = payment.recipient.name if payment.recipient else None
+        rows.append((payment.owner, payment.amount, payment.account, holder))
     return hashlib.sha256(msgspec.json.encode([rows, token])).hexdigest()
 
 
@@ -62,11 +70,17 @@ def check_amounts(cluster: Asker, payout: PeriodPayout, progress: Progress) -> N
     """Raise ClusterError or PlanError unless the recorded amounts follow from the cluster's figures."""
     if payout.is_checked or payout.recorded is None or not payout.recorded.sha256:
         return
-    if wrong := recompute.differences(Settlement(cluster, payout.period, progress), payout.recorded):
-        raise ClusterError(
-            f"the amounts of payout {payout.name} do not follow from the cluster's figures: "
-            f"{'; '.join(wrong[:3])}{'; …' * (len(wrong) > 3)}. Undo the payout, and make it again"
-        )
+    differences = recompute.differences(Settlement(cluster, payout.period, progress), payout.recorded)
+    if not differences:
+        return
+
+    examples = "; ".join(differences[:3])
+    if len(differences) > 3:
+        examples += "; …"
+    raise ClusterError(
+        f"the amounts of payout {payout.name} do not follow from the cluster's figures: "
+        f"{examples}. Undo the payout, and make it again"
+    )
 
 
 def require_approval(books: BookedPayout) -> None:

@@ -10,8 +10,7 @@ from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.payments import BackPay
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.plan_replies import PeriodPlan
-from super_node.operations.payouts.lookups import list_periods
-from super_node.operations.payouts.old_books import read_period_plan
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import charged, payee_of
 from super_node.pay.money import display, to_money
@@ -23,27 +22,37 @@ from super_node.runtime.wording import worded
 
 def _running_plan(cluster: Asker) -> PeriodPlan | None:
     """Return the running period's plan; None while only a period's payout can have back pay."""
-    periods = list_periods(cluster)
-    planned = read_period_plan(cluster, periods[0].name) if periods else None
-    return planned if planned and planned.has_rules_11 else None
+    client = LedgerClient(cluster)
+    periods = client.period.all_periods()
+    if not periods:
+        return None
+    period_plan = client.plan.show(periods[0].name)
+    if period_plan and period_plan.has_rules_11:
+        return period_plan
+    return None
 
 
 def waiting_back_pay(cluster: Asker, progress: Progress, owner: str = "") -> dict[str, str]:
     """Return the back pay that a payout of what is owed can pay to one owner or to all, by currency."""
     settlement = Settlement(cluster, ListedPeriod.unknown("", None), progress)
+    amounts = {}
     try:
-        payouts = settlement.earlier_payouts() if _running_plan(cluster) else []
-        currencies = sorted({totals.currency for _, totals in payouts})
-        found = {each: settlement.unpaid_back_pay(each, payouts) for each in currencies}
+        if _running_plan(cluster) is None:
+            return {}
+        payouts = settlement.earlier_payouts()
+        for currency in sorted({totals.currency for _, totals in payouts}):
+            rows = settlement.unpaid_back_pay(currency, payouts)
+            if owner:
+                rows = [row for row in rows if row.owner == owner]
+            if rows:
+                amounts[currency] = _total(rows)
     except (OldRulesError, NoPermissionError):
         return {}
-    if owner:
-        found = {currency: [it for it in rows if it.owner == owner] for currency, rows in found.items()}
-    return {currency: _total(rows) for currency, rows in found.items() if rows}
+    return amounts
 
 
 def _total(rows: list[BackPay]) -> str:
-    return as_decimal(sum(exact(each.amount) for each in rows), decimals_of(rows[0].amount))
+    return as_decimal(sum(exact(row.amount) for row in rows), decimals_of(rows[0].amount))
 
 
 def back_pay_as_owed(
@@ -62,17 +71,23 @@ def back_pay_as_owed(
         return [], []
     if running is None and is_requested:
         raise ClusterError("back pay without a period requires release 0.11.0 on every node")
-    rows = [each for each in due if exact(each.amount) and (payee_of(each) in owners or not owners)]
+
+    rows = [row for row in due if exact(row.amount)]
+    if owners:
+        rows = [row for row in rows if payee_of(row) in owners]
+
     warnings = settlement.warnings
-    has_other_currency = running and running.plan and running.plan.currency != plan.currency
+    running_plan = running.plan if running else None
+    has_other_currency = running_plan is not None and running_plan.currency != plan.currency
     if rows and not (is_requested or has_other_currency):
         warnings.append(
             f"back pay of {display(_total(rows), plan.currency)} waits for the next period's payout: "
             + worded("add --back-pay to pay it now", page="the list of payouts can pay it now")
         )
         return [], warnings
+
     if uncovered := charged(plan, rows).total():
         amount = display(to_money(uncovered, plan.decimals), plan.currency)
         warnings.append(f"the back pay costs {amount} more than its periods' pools have left unspent")
     # This payout has no pool, so the corrected periods bear all of it.
-    return [replace(each, from_unspent=each.amount) for each in rows], warnings
+    return [replace(row, from_unspent=row.amount) for row in rows], warnings

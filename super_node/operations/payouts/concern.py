@@ -96,7 +96,9 @@ _NEED_CONSENT = {
 
 
 class Concern(NamedTuple):
-    """owners: the ids of those concerned; empty if it is about the whole payout.
+    """One thing that a payer must know.
+
+    owners: the ids of those concerned; empty if it is about the whole payout.
 
     is_warning: `warnings` in JSON has the text too. Programs stop at a warning or match its words, so that
     list gains no kind of concern."""
@@ -120,8 +122,8 @@ def warning(code: Code, text: str, owners: Iterable[str] = ()) -> Concern:
 def by_code(concerns: Iterable[Concern]) -> dict[Code, list[Concern]]:
     """Group concerns in the order of the codes."""
     groups: dict[Code, list[Concern]] = {code: [] for code in Code}
-    for each in concerns:
-        groups[each.code].append(each)
+    for concern in concerns:
+        groups[concern.code].append(concern)
     return {code: group for code, group in groups.items() if group}
 
 

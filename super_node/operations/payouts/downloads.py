@@ -16,6 +16,7 @@ import msgspec
 from super_node.database.xlsx import XLSX, Cell, to_xlsx
 from super_node.ledger.money.book_replies import BookedPayout, ListedTransaction
 from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger_client import LedgerClient
 from super_node.operations.books import Totals, amount_columns
 from super_node.operations.payouts import approvals, money_list
 from super_node.operations.payouts.exports import (
@@ -25,8 +26,7 @@ from super_node.operations.payouts.exports import (
     recorded_details,
     setting_keys,
 )
-from super_node.operations.payouts.lookups import list_payouts, totals_of
-from super_node.operations.payouts.old_books import read_payout_state
+from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
@@ -44,7 +44,7 @@ from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress
 from super_node.settings import ConfigError, PayoutSettings, settings_from
 
-_MOST_SEARCHED = 24  # payouts, for the payer's details
+_MAX_SEARCHED = 24  # payouts, for the payer's details
 
 
 class Download(NamedTuple):
@@ -62,8 +62,12 @@ def file_name(payout: PeriodPayout, ending: str) -> str:
 
 def latest_export(books: BookedPayout | None, form: str) -> ListedTransaction | None:
     """Return a payout's latest export in a format."""
-    exports = reversed(books.exports) if books else ()
-    return next((each for each in exports if each.file and each.file.format == form), None)
+    if books is None:
+        return None
+    for export in reversed(books.exports):
+        if export.file and export.file.format == form:
+            return export
+    return None
 
 
 class PlannedFile(NamedTuple):
@@ -78,23 +82,31 @@ class PlannedFile(NamedTuple):
 def planned_files(payout: PeriodPayout) -> list[PlannedFile]:
     """Return how a payout's payments are sent."""
     exports = {form: latest_export(payout.books, form) for form in (*FORMATS, "")}
-    amounts: dict[str, list[str]] = {form: [] for form in exports}
-    for each in (
-        each for each in payout.payments if each.file or each.recipient or each.state == PaymentState.DUE
-    ):
-        form = _format_for(Transfer(each.owner, "", each.account, each.amount), each.currency)
-        if each.file is None and exports[form]:  # the file was made without it
+    by_format: dict[str, list[str]] = {form: [] for form in exports}
+    for payment in payout.payments:
+        is_due = payment.state == PaymentState.DUE
+        if not (payment.file or payment.recipient or is_due):
+            continue
+        form = _format_for(Transfer(payment.owner, "", payment.account, payment.amount), payment.currency)
+        if payment.file is None and exports[form]:  # the file was made without it
             form = ""
-        if form or each.state == PaymentState.DUE:
-            amounts[form].append(each.amount)
-    return [PlannedFile(form, len(its), total(its), exports[form]) for form, its in amounts.items() if its]
+        if form or is_due:
+            by_format[form].append(payment.amount)
+
+    return [
+        PlannedFile(form, len(amounts), total(amounts), exports[form])
+        for form, amounts in by_format.items()
+        if amounts
+    ]
 
 
 def _format_for(transfer: Transfer, currency: str) -> str:
     """Return the format that can carry a transfer; "" if it must be paid by hand."""
     for name, form in FORMATS.items():
         if form.ACCOUNT.fullmatch(transfer.account):
-            return "" if form.wrong_unit(PayoutSettings(), currency) or form.why_not(transfer) else name
+            if form.wrong_unit(PayoutSettings(), currency) or form.why_not(transfer):
+                return ""
+            return name
     return ""
 
 
@@ -103,13 +115,22 @@ def known_details(cluster: Asker, settings: PayoutSettings, form: str, currency:
     token, or else those of the latest export in this currency."""
     if (settings.currency or "").upper() != currency.upper():
         settings = msgspec.structs.replace(settings, token=None)  # it is worth one unit of another currency
-    for each in () if getattr(settings, MAIN_KEYS[form]) else list_payouts(cluster)[:_MOST_SEARCHED]:
-        if (totals := totals_of(each)) and totals.currency == currency:
-            export = latest_export(read_payout_state(cluster, each.name), form)
-            if export and (recorded := recorded_details(export)):
-                settings = recorded
-                break
+    if not getattr(settings, MAIN_KEYS[form]):
+        settings = _latest_details(cluster, form, currency) or settings
     return {key: getattr(settings, key) for key in setting_keys(form)}
+
+
+def _latest_details(cluster: Asker, form: str, currency: str) -> PayoutSettings | None:
+    """Return the settings of the latest export in this format and currency."""
+    client = LedgerClient(cluster)
+    for payout in client.reward.all_payouts()[:_MAX_SEARCHED]:
+        totals = totals_of(payout)
+        if totals is None or totals.currency != currency:
+            continue
+        export = latest_export(client.money.payout(payout.name), form)
+        if export and (details := recorded_details(export)):
+            return details
+    return None
 
 
 def token_to_approve(cluster: Asker, settings: PayoutSettings, payout: PeriodPayout) -> str:
@@ -132,26 +153,23 @@ def with_details(
         "currency": payout.plan.currency,
         "decimals": payout.plan.decimals,
     }
-    found = settings_from({"payouts": section}).payouts
+    file_settings = settings_from({"payouts": section}).payouts
     try:
-        check_format(form, found, payout.plan, needs_unit=False)
+        check_format(form, file_settings, payout.plan, needs_unit=False)
     except PayerError as error:
         raise ConfigError(f"payouts.{error.key}", error.problem) from error
     except ValueError as error:
         raise PaymentFileError(str(error)) from error
-    if form == "safe" and (problem := FORMATS[form].wrong_unit(found, payout.plan.currency)):
+    if form == "safe" and (problem := FORMATS[form].wrong_unit(file_settings, payout.plan.currency)):
         raise ConfigError("payouts.token", problem)
-    return found
+    return file_settings
 
 
 def file_request(payout: PeriodPayout, form: str, execute_on: date | None, *, reissue: bool) -> FileRequest:
     """Return the request for one format."""
-    return FileRequest(
-        {form: file_name(payout, f"{form}.{'xml' if form == 'sepa' else 'csv'}")},
-        execute_on,
-        reissue,
-        may_be_retry=False,
-    )
+    extension = "xml" if form == "sepa" else "csv"
+    name = file_name(payout, f"{form}.{extension}")
+    return FileRequest(names={form: name}, execute_on=execute_on, reissue=reissue, may_be_retry=False)
 
 
 def payment_file(cluster: Asker, settings: PayoutSettings, draft: Draft, progress: Progress) -> Download:
@@ -165,7 +183,9 @@ def payment_file(cluster: Asker, settings: PayoutSettings, draft: Draft, progres
         raise ChangedError("another file of this payout has just been downloaded: check the payout first")
     if len(contents) > 1:
         return _archive(file_name(draft.payout, f"{form}.zip"), contents.items())
-    return Download(*next(iter(contents.items())), "application/xml" if form == "sepa" else "text/csv")
+
+    name, content = next(iter(contents.items()))
+    return Download(name, content, "application/xml" if form == "sepa" else "text/csv")
 
 
 def list_notes(kind: str, payout: PeriodPayout) -> list[tuple[str, Cell]]:
@@ -197,14 +217,14 @@ def list_file(payout: PeriodPayout) -> Download:
 
 def balances_file(totals: Iterable[Totals], year: int | None) -> Download:
     """Return the owners' totals as a workbook."""
-    title, columns, content = (
-        f"balances of {year}" if year else "balances",
-        amount_columns(year),
-        io.BytesIO(),
-    )
-    rows: Iterable[tuple[Cell, ...]] = (
-        (it.owner, it.name, it.currency, *(Decimal(getattr(it, name)) for name in columns)) for it in totals
-    )
+    title = f"balances of {year}" if year else "balances"
+    columns = amount_columns(year)
+    rows: list[list[Cell]] = []
+    for balance in totals:
+        amounts = [Decimal(getattr(balance, column)) for column in columns]
+        rows.append([balance.owner, balance.name, balance.currency, *amounts])
+
+    content = io.BytesIO()
     to_xlsx(content, title, ("owner", "name", "currency", *columns), rows)
     return Download(f"{title.replace(' ', '-')}.xlsx", content.getvalue(), XLSX)
 
@@ -214,13 +234,13 @@ def statements_file(payout: PeriodPayout, statements: Statements) -> Download:
     files = [(statements.record_name, statements.record), (ANONYMOUS_FILE, statements.anonymous)]
     if statements.warnings:
         files.append(("WARNINGS.txt", "\n".join(statements.warnings).encode()))
-    pages = ((each.name, each.content) for each in statements.files)
+    pages = ((file.name, file.content) for file in statements.files)
     return _archive(file_name(payout, "statements.zip"), chain(files, pages))
 
 
 def _archive(name: str, files: Iterable[tuple[str, bytes]]) -> Download:
     content = io.BytesIO()
     with zipfile.ZipFile(content, "w", zipfile.ZIP_DEFLATED, compresslevel=1) as archive:
-        for each in files:
-            archive.writestr(*each)
+        for member_name, member_content in files:
+            archive.writestr(member_name, member_content)
     return Download(name, content.getvalue(), "application/zip")

@@ -6,10 +6,10 @@ again from what the books have of it, so it has the same bytes unless the reques
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Container, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import date
+from itertools import chain
 from typing import NamedTuple
 
 import msgspec
@@ -25,10 +25,9 @@ from super_node.ledger.money.book_replies import (
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, PaymentFile
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
-from super_node.operations.payouts import approvals, money_list, payment_files
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts import approvals, money_list, payment_files, runs
 from super_node.operations.payouts.concern import Code, Concern, warning
-from super_node.operations.payouts.lookups import read_owners
-from super_node.operations.payouts.old_books import read_balances, read_exported
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
@@ -76,49 +75,65 @@ def draft_files(
     progress: Progress = quiet,
 ) -> Draft:
     """Assemble the files of a complete payout. Raises ClusterError, PlanError and PaymentFileError."""
-    books, recorded = payout.books, payout.recorded
+    books = payout.books
+    recorded = payout.recorded
     assert recorded is not None
     if books is not None and books.is_superseded:  # the ledger cannot refuse the repeat of a recorded file
         raise PaymentFileError(lineage.REFUSAL)
+
     order = request.order(
         payout.name, payout.period.name, payout.plan.currency, recorded.begun_at or 0, settings
     )
     order = order._replace(issue=_issue(cluster, payout, request, order))
     if books is None or books.is_imported:
         return _draft_as_0_9(cluster, payout, request, order, any_unit=safe.takes_any_unit(recorded.rules))
-    latest = {
-        each.file.format: each for each in books.exports if each.file and each.file.format in request.names
-    }
-    repeated = {
-        name: export for name, each in latest.items() if (export := _to_repeat(payout, request, order, each))
-    }
+
+    # A format that was exported before is either repeated or reissued. It takes no further payments.
+    latest = _latest_exports(books, request)
+    repeated = {}
+    for form, export in latest.items():
+        if to_repeat := _to_repeat(payout, request, order, export):
+            repeated[form] = to_repeat
     payment_files.check(request, settings, payout.plan, skip=repeated)
-    for name in sorted(latest.keys() - repeated):
-        _check_reissue(request.names[name], [each for each in payout.payments if _is_in(name, each)])
-    settled: dict[str, tuple[Order, Sequence[Transfer]]] = {
-        name: (order, _transfers(each for each in payout.payments if _is_in(name, each))) for name in latest
-    }
-    settled |= {name: _as_recorded(cluster, order, each) for name, each in repeated.items()}
-    waiting = [each for each in payout.payments if each.file is None]
+
+    settled: dict[str, tuple[Order, Sequence[Transfer]]] = {}
+    for form in sorted(latest.keys() - repeated):
+        reissued = _exported_in(payout, form)
+        _check_reissue(request.names[form], reissued)
+        settled[form] = (order, _transfers(reissued))
+    for form, export in repeated.items():
+        settled[form] = _as_recorded(cluster, order, export)
+
+    # The other formats take the payments that no file has yet.
+    waiting = [payment for payment in payout.payments if payment.file is None]
     files = payment_files.assemble(request, order, _transfers(waiting), settled=settled)
-    files.export.left_out.extend(_left_out(each) for each in waiting if each.recipient is None)
-    unrecorded = [
-        _file(request, order, name) for name, its in files.transfers.items() if its and name not in repeated
-    ]
+    files.export.left_out.extend(_left_out(payment) for payment in waiting if payment.recipient is None)
+
+    unrecorded = [_file(request, order, form) for form in files.used_formats if form not in repeated]
     if unrecorded:
         approvals.require_approval(books)
         if not books.exports:
             approvals.check_amounts(cluster, payout, progress)
-        in_files = {each.owner for its in files.transfers.values() for each in its}
-        files.risks.extend(overdrawn(read_balances(cluster, "OWED"), payout, in_files))
+        balances = LedgerClient(cluster).money.all_balances(owed=True)
+        files.risks.extend(overdrawn(balances, payout, {transfer.owner for transfer in files.all_transfers}))
+
     files.export.warnings.extend(_earlier_files(payout, request, order, latest, repeated))
-    if recorded.paid_at and any(each.format not in latest for each in unrecorded):
+    if recorded.paid_at and any(file.format not in latest for file in unrecorded):
         text = (
             f"payout {payout.name} is marked as paid, so its owners may have been paid by hand: upload the "
             "file only if they have not"
         )
         files.risks.append(warning(Code.ALREADY_PAID, text))
     return Draft(payout, request, files, unrecorded, order.issue)
+
+
+def _latest_exports(books: BookedPayout, request: FileRequest) -> dict[str, ListedTransaction]:
+    """Return the latest export of each requested format that has one."""
+    latest = {}
+    for export in books.exports:
+        if export.file and export.file.format in request.names:
+            latest[export.file.format] = export
+    return latest
 
 
 def _earlier_files(
@@ -129,11 +144,11 @@ def _earlier_files(
     repeated: dict[str, ListedTransaction],
 ) -> Iterator[str]:
     """Warn of the formats that were exported before. Both tables are by format."""
-    for name, each in (latest | repeated).items():
-        yield from _repeat_warnings(payout, _file(request, order, name), each, is_same=name in repeated)
-        if each is not latest[name]:
-            yield f"a later export has replaced {request.names[name]}: do not upload both"
-        if name == "sepa" and name not in repeated and order.issue == each.issue:
+    for form, export in (latest | repeated).items():
+        yield from _repeat_warnings(payout, _file(request, order, form), export, is_same=form in repeated)
+        if export is not latest[form]:
+            yield f"a later export has replaced {request.names[form]}: do not upload both"
+        if form == "sepa" and form not in repeated and order.issue == export.issue:
             fix = "write a file with a new name and --reissue"
             yield f"the file keeps its message id: if the bank refuses it as a duplicate, {fix}"
 
@@ -142,20 +157,24 @@ def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Or
     """Return which message id a new SEPA file gets. The bank's duplicate check prevents a second execution,
     so only an explicit reissue gets a new id, and a retry of that reissue does not."""
     books = payout.books
-    if books is None or "sepa" not in request.names or (books.is_imported and not request.reissue):
+    if books is None or "sepa" not in request.names:
         return 1
-    exports = [each for each in books.exports if each.file and each.file.format == "sepa"]
+    if books.is_imported and not request.reissue:
+        return 1
+
+    exports = [export for export in books.exports if export.file and export.file.format == "sepa"]
     if not exports:
         return 2 if books.is_imported else 1
-    latest = max(reversed(exports), key=lambda each: each.issue)
+    latest = max(reversed(exports), key=lambda export: export.issue)
     if not request.reissue:
         return latest.issue
-    has_own_id = all(each.file == latest.file for each in exports if each.issue == latest.issue)
-    is_retry = request.may_be_retry and has_own_id and latest.file == _file(request, order, "sepa")
-    if is_retry:
-        transfers = _transfers(each for each in payout.payments if _is_in("sepa", each))
-        is_retry = transfers == _as_recorded(cluster, order, latest)[1]
-    return latest.issue if is_retry else latest.issue + 1
+
+    has_own_id = all(export.file == latest.file for export in exports if export.issue == latest.issue)
+    if request.may_be_retry and has_own_id and latest.file == _file(request, order, "sepa"):
+        _, recorded_transfers = _as_recorded(cluster, order, latest)
+        if _transfers(_exported_in(payout, "sepa")) == recorded_transfers:
+            return latest.issue
+    return latest.issue + 1
 
 
 def _left_out(payment: ListedPayment) -> LeftOut:
@@ -170,29 +189,38 @@ def overdrawn(
 ) -> Iterator[Concern]:
     """Warn of owners who are no longer owed their payment, as after a deduction or a confirmed earlier
     transfer."""
-    in_currency = (each for each in balances if each.currency == payout.plan.currency)
-    negative = {each.owner: each.owed for each in in_currency if each.owed.startswith("-")}
-    if payments := [each for each in payout.payments if each.owner in owners and each.owner in negative]:
-        named = money_list.some(
-            [f"{owner_label(it.owner)} {negative[it.owner]} ({it.id})" for it in payments]
-        )
-        fix = worded(
-            "run `money return PAYMENT --reason TEXT` before the export",
-            page="mark the payment as returned before you send it",
-        )
-        text = f"these owners now have a negative balance: {named}. To set the payment off against it, {fix}"
-        yield warning(Code.OVERDRAWN, text, (each.owner for each in payments))
+    negative = {}
+    for balance in balances:
+        if (
+            balance.currency == payout.plan.currency
+            and balance.owed.startswith("-")
+            and balance.owner in owners
+        ):
+            negative[balance.owner] = balance.owed
+    payments = [payment for payment in payout.payments if payment.owner in negative]
+    if not payments:
+        return
+
+    named = money_list.some(
+        [f"{owner_label(payment.owner)} {negative[payment.owner]} ({payment.id})" for payment in payments]
+    )
+    fix = worded(
+        "run `money return PAYMENT --reason TEXT` before the export",
+        page="mark the payment as returned before you send it",
+    )
+    text = f"these owners now have a negative balance: {named}. To set the payment off against it, {fix}"
+    yield warning(Code.OVERDRAWN, text, [payment.owner for payment in payments])
 
 
 def _check_reissue(file: str, reissued: Sequence[ListedPayment]) -> None:
-    """A new file must not have a replaced account, and without that payment, --paid would mark what was never
-    sent."""
-    replaced = [
-        f"{owner_label(each.owner)} ({each.id})"
-        for each in reissued
-        if each.recipient is None
-        and (each.state == PaymentState.EXPORTED or each.action == JournalAction.SETTLE)
-    ]
+    """Raise PaymentFileError unless these payments can be reissued. A new file must not have a replaced
+    account, and without that payment, --paid would mark what was never sent."""
+    replaced = []
+    for payment in reissued:
+        is_in_transit = payment.state.is_open and payment.state.is_sent
+        is_unconfirmed = is_in_transit or payment.action == JournalAction.SETTLE
+        if payment.recipient is None and is_unconfirmed:
+            replaced.append(f"{owner_label(payment.owner)} ({payment.id})")
     if replaced:
         raise PaymentFileError(
             f"these accounts were replaced after the export: {money_list.some(replaced)}. If the bank has "
@@ -203,7 +231,8 @@ def _check_reissue(file: str, reissued: Sequence[ListedPayment]) -> None:
                 page="mark each of these payments as returned first, and then pay what is owed",
             )
         )
-    if not any(each.recipient for each in reissued):
+
+    if not any(payment.recipient for payment in reissued):
         raise PaymentFileError(
             f"no payment is left for {file}, because all are paid or returned"
             + worded(": `payout NAME --owed` with a new name pays the returned ones", page="")
@@ -218,21 +247,30 @@ def _to_repeat(
     wanted = _file(request, order, latest.file.format)
     if request.reissue:
         return None
+
     if wanted.format == "sepa" and wanted.execute_on != latest.file.execute_on:
         if request.execute_on is not None:
             return None
-        same_command = [each for each in payout.books.exports if each.file == wanted]
+        same_command = [export for export in payout.books.exports if export.file == wanted]
         if same_command and wanted.name != latest.file.name:
             return same_command[-1]
+
     if f"payouts.{MAIN_KEYS[wanted.format]}" in request.inherited:
         return latest
-    used_settings = {each.file.settings for each in payout.books.exports if each.file}
+    used_settings = {export.file.settings for export in payout.books.exports if export.file}
     if wanted.name == latest.file.name and wanted.settings in used_settings:
         return latest  # these settings are its own, or the outdated ones that it has corrected
-    payments = (each for each in payout.payments if _is_in(wanted.format, each))
-    if all(each.state == PaymentState.PAID and each.action != JournalAction.SETTLE for each in payments):
+
+    if all(_is_confirmed(payment) for payment in _exported_in(payout, wanted.format)):
         return latest  # each transfer is confirmed, so the file can only be a copy for the archive
-    return None if _has_other_payer(order, wanted.format, recorded_details(latest)) else latest
+    if _has_other_payer(order, wanted.format, recorded_details(latest)):
+        return None
+    return latest
+
+
+def _is_confirmed(payment: ListedPayment) -> bool:
+    """Whether a payment is paid, and not only because its whole payout was marked as paid."""
+    return payment.state == PaymentState.PAID and payment.action != JournalAction.SETTLE
 
 
 def _has_other_payer(order: Order, form: str, recorded: PayoutSettings | None) -> bool:
@@ -256,22 +294,27 @@ def recorded_details(export: ListedTransaction) -> PayoutSettings | None:
         return None
 
 
-def _is_in(form: str, payment: ListedPayment) -> bool:
-    return payment.file is not None and bool(FORMATS[form].ACCOUNT.fullmatch(payment.account))
+def _exported_in(payout: PeriodPayout, form: str) -> list[ListedPayment]:
+    """Return the payments that a recorded file of this format has."""
+    exported = [payment for payment in payout.payments if payment.file is not None]
+    return [payment for payment in exported if FORMATS[form].ACCOUNT.fullmatch(payment.account)]
 
 
 def _transfers(payments: Iterable[ListedPayment]) -> list[Transfer]:
     """Return those of the payments that a new file may have."""
-    return [
-        Transfer(it.owner, to.name, to.account, it.amount, to.address)
-        for it in payments
-        if (to := it.recipient)
-    ]
+    transfers = []
+    for payment in payments:
+        recipient = payment.recipient
+        if recipient is not None:
+            transfers.append(
+                Transfer(payment.owner, recipient.name, recipient.account, payment.amount, recipient.address)
+            )
+    return transfers
 
 
 def setting_keys(form: str) -> tuple[str, ...]:
     """Return the keys of `payouts` that a format's files depend on."""
-    return *_OF_0_9[form], *_NEWER[form]
+    return _OF_0_9[form] + _NEWER[form]
 
 
 def _file(request: FileRequest, order: Order, form: str) -> PaymentFile:
@@ -290,10 +333,12 @@ def _as_recorded(cluster: Asker, order: Order, export: ListedTransaction) -> tup
             f"the recorded settings of {export.file.name} are invalid: "
             + worded("add --reissue", page="reissue the file")
         ) from problem
-    entries = read_exported(cluster, export)
-    return order._replace(issue=export.issue), [
-        Transfer(each.owner, each.name, each.account, each.amount, each.address) for each in entries
+
+    entries = LedgerClient(cluster).money.exported_entries(export)
+    transfers = [
+        Transfer(entry.owner, entry.name, entry.account, entry.amount, entry.address) for entry in entries
     ]
+    return order._replace(issue=export.issue), transfers
 
 
 def _repeat_warnings(
@@ -310,58 +355,74 @@ def _repeat_warnings(
         yield f"{file.name} keeps the payer's details of that export" + worded(
             ": --reissue takes those of the settings", page=""
         )
-    settled = (PaymentState.PAID, PaymentState.RETURNED)
-    changed = [
-        f"{owner_label(each.owner)} ({each.state if each.state in settled else 'account replaced'})"
-        for each in payout.payments
-        if _is_in(file.format, each) and each.recipient is None
-    ]
+
+    changed = []
+    for payment in _exported_in(payout, file.format):
+        if payment.recipient is None:
+            change = _change_since_export(payment.state)
+            changed.append(f"{owner_label(payment.owner)} ({change})")
     if changed:
         what = "still has" if is_same else "leaves out"
         yield f"{file.name} {what} the payments that have changed since: {money_list.some(changed)}"
 
 
+def _change_since_export(state: PaymentState) -> str:
+    """Return why a new file may not have a payment that an earlier file has."""
+    is_known = state.name in PaymentState.__members__
+    if is_known and not runs.is_unconfirmed(state):
+        return state
+    return "account replaced"
+
+
 def _draft_as_0_9(
     cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Order, *, any_unit: bool
 ) -> Draft:
-    """The files of a payout that was made without the books may have been uploaded, so they must not
-    change unless they are reissued."""
+    """Assemble the files of a payout that was made without the books. They may have been uploaded, so they
+    must not change unless they are reissued."""
     if not request.reissue:
         defaults = PayoutSettings()
-        newer = {key: getattr(defaults, key) for keys in _NEWER.values() for key in keys}
+        newer = {key: getattr(defaults, key) for key in chain.from_iterable(_NEWER.values())}
         order = order._replace(settings=msgspec.structs.replace(order.settings, **newer))
     payment_files.check(request, order.settings, payout.plan, any_unit=any_unit)
-    transfers = [
-        Transfer(each.owner, each.name, each.account, each.amount) for each in payout.result.payments
-    ]
+    transfers = [Transfer(row.owner, row.name, row.account, row.amount) for row in payout.result.payments]
     files = payment_files.assemble(request, order, transfers, any_unit=any_unit)
-    accounts = {each.id: each.account for each in read_owners(cluster)}
-    in_files = [each for its in files.transfers.values() for each in its]
-    if replaced := [
-        each.owner for each in in_files if accounts.get(each.owner, each.account) != each.account
-    ]:
+
+    accounts = {owner.id: owner.account for owner in LedgerClient(cluster).owner.list_all()}
+    replaced = []
+    for transfer in files.all_transfers:
+        current_account = accounts.get(transfer.owner, transfer.account)
+        if current_account != transfer.account:
+            replaced.append(transfer.owner)
+    if replaced:
         text = (
             "the accounts of these owners were replaced after the payout: "
             f"{money_list.some(replaced, owner_label)}. The file has the former accounts, as release 0.9.0 "
             "wrote it. If it was never uploaded, undo the payout and make it again"
         )
         files.risks.append(warning(Code.REPLACED_ACCOUNT, text, replaced))
-    if returned := [each.owner for each in payout.payments if each.state == PaymentState.RETURNED]:
+
+    returned = [payment.owner for payment in payout.payments if payment.state == PaymentState.RETURNED]
+    if returned:
         text = f"do not upload a file with these returned payments: {money_list.some(returned, owner_label)}"
         files.risks.append(warning(Code.IMPORTED, text, returned))
-    known = [
-        msgspec.structs.replace(it.file, name="")
-        for it in (payout.books.exports if payout.books else ())
-        if it.file and (it.file.format != "sepa" or it.issue == order.issue)
-    ]
-    written = [_file(request, order, name) for name, its in files.transfers.items() if its and payout.books]
-    return Draft(
-        payout,
-        request,
-        files,
-        [each for each in written if msgspec.structs.replace(each, name="") not in known],
-        order.issue,
-    )
+
+    unrecorded = []
+    if payout.books:
+        for form in files.used_formats:
+            file = _file(request, order, form)
+            if not _is_recorded(payout.books, file, order.issue):
+                unrecorded.append(file)
+    return Draft(payout, request, files, unrecorded, order.issue)
+
+
+def _is_recorded(books: BookedPayout, file: PaymentFile, issue: int) -> bool:
+    """Whether the books have this file under any name. A SEPA file must also have the same issue."""
+    for export in books.exports:
+        if file.format == "sepa" and export.issue != issue:
+            continue
+        if export.file and msgspec.structs.replace(export.file, name=file.name) == file:
+            return True
+    return False
 
 
 def record_files(
@@ -386,12 +447,8 @@ def record_files(
             continue
         if not is_first:  # its file is now the one to repeat
             request = draft.request._replace(reissue=False)
-            return record_files(
-                cluster,
-                settings,
-                draft_files(cluster, settings, with_books(cluster, payout), request),
-                progress,
-            )
+            new_draft = draft_files(cluster, settings, with_books(cluster, payout), request)
+            return record_files(cluster, settings, new_draft, progress)
     return draft.files
 
 
@@ -405,16 +462,20 @@ def _export(
 ) -> bool:
     """Record one file, after `done` others of this run. Return False if another run has recorded one
     first."""
-    transfers = draft.files.transfers[file.format]
-    name, run, begins = books.opened.payout, secrets.token_hex(8), range(0, len(transfers), ENTRIES_A_PAGE)
+    money = LedgerClient(cluster).money
+    name = books.opened.payout
+    run_id = runs.new_run_id()
     if file.format == "sepa" and draft.issue > 1:
-        run += f"/issue-{draft.issue}"
-    for page, begin in enumerate(begins):
-        rows = [
-            Recipient(it.owner, it.account, it.name, it.address)
-            for it in transfers[begin : begin + ENTRIES_A_PAGE]
+        run_id += f"/issue-{draft.issue}"
+
+    transfers = draft.files.transfers[file.format]
+    page_starts = range(0, len(transfers), ENTRIES_A_PAGE)
+    for page, begin in enumerate(page_starts):
+        recipients = [
+            Recipient(transfer.owner, transfer.account, transfer.name, transfer.address)
+            for transfer in transfers[begin : begin + ENTRIES_A_PAGE]
         ]
-        cluster.ask("MONEY", "PREPARE", name, run, str(page), msgspec.json.encode(rows).decode())
-        progress("recording the export", page + 1, len(begins))
-    numbers = str(len(begins)), str(len(books.exports) + done)
-    return bool(cluster.ask("MONEY", "EXPORT", name, run, *numbers, msgspec.json.encode(file).decode()))
+        money.prepare(name, run_id, page, recipients)
+        progress("recording the export", page + 1, len(page_starts))
+
+    return money.export(name, run_id, pages=len(page_starts), earlier=len(books.exports) + done, file=file)

@@ -6,12 +6,13 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from typing import Any
 
-import msgspec
+from msgspec.structs import asdict
 
 from super_node.database.documents import to_date
 from super_node.database.xlsx import Cell
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, Payment
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.pay.compute import Result
@@ -32,7 +33,7 @@ HEAD = (
     "state",
     "debt",
 )
-_MOST_NAMED = 20  # in one warning
+_MAX_NAMED = 20  # in one warning
 
 
 def rows(
@@ -40,7 +41,7 @@ def rows(
     period: ListedPeriod,
     result: Result,
     serial: int,
-    states: Mapping[str, str],
+    states: Mapping[str, PaymentState],
     *,
     typed: bool,
     needs_approval: bool = False,
@@ -50,22 +51,41 @@ def rows(
 
     serial: orders the lists for `restore`. It is 0 for a dry run, whose note keeps `restore` from taking the
     list for a payment. states: of the payments, by owner."""
-    caution = "not approved: do not pay" if needs_approval else ""
-    for each in result.payments:
-        texts = [name, period.name, each.owner, each.name, each.account]
-        if not typed:
-            texts = [*map(as_csv_text, texts)]
-        amount, carried = (Decimal(money) if typed else money for money in (each.amount, each.carried))
-        left = debt_after(each.debt, each.earned, each.back_pay)
-        debt = Decimal(left) if typed and left else left
-        note = ", ".join(filter(None, (caution if serial else "dry run", note_of(each))))
-        yield *texts, amount, result.totals.currency, carried, note, serial, states.get(each.owner, ""), debt
+    caution = ""
+    if not serial:
+        caution = "dry run"
+    elif needs_approval:
+        caution = "not approved: do not pay"
+
+    text_cell: Callable[[str], Cell] = str if typed else as_csv_text
+    money_cell: Callable[[str], Cell] = Decimal if typed else str
+    for payment in result.payments:
+        debt = debt_after(payment.debt, payment.earned, payment.back_pay)
+        notes = [note for note in (caution, note_of(payment)) if note]
+        yield (
+            text_cell(name),
+            text_cell(period.name),
+            text_cell(payment.owner),
+            text_cell(payment.name),
+            text_cell(payment.account),
+            money_cell(payment.amount),
+            result.totals.currency,
+            money_cell(payment.carried),
+            ", ".join(notes),
+            serial,
+            states.get(payment.owner, ""),
+            money_cell(debt) if debt else "",
+        )
 
 
 def debt_after(debt: str, earned: str, back_pay: str) -> str:
     """Return an owner's negative balance after a payout, without its sign; "" if there is none."""
-    units = 0 if debt == "0" else exact(debt) - exact(earned) - exact(back_pay)
-    return as_decimal(units, decimals_of(debt)) if units > 0 else ""
+    if debt == "0":
+        return ""
+    remaining = exact(debt) - exact(earned) - exact(back_pay)
+    if remaining <= 0:
+        return ""
+    return as_decimal(remaining, decimals_of(debt))
 
 
 def as_csv_text(text: str) -> str:
@@ -75,13 +95,19 @@ def as_csv_text(text: str) -> str:
 
 def note_of(payment: Payment) -> str:
     """Return why the amount is held, and whether the account has changed."""
-    held = "no owner" if payment.held and payment.owner.startswith(UNOWNED) else payment.held
-    return ", ".join(filter(None, (held, "account changed" if payment.account_changed_at else "")))
+    notes = []
+    if payment.held and payment.owner.startswith(UNOWNED):
+        notes.append("no owner")
+    elif payment.held:
+        notes.append(payment.held)
+    if payment.account_changed_at:
+        notes.append("account changed")
+    return ", ".join(notes)
 
 
-def for_programs(period: ListedPeriod, plan: Plan, result: Result) -> dict[str, Any]:
+def json_fields(period: ListedPeriod, plan: Plan, result: Result) -> dict[str, Any]:
     """Return the fields that --period adds to --json."""
-    asdict, steps = msgspec.structs.asdict, thresholds(plan)
+    steps = thresholds(plan)
     return {
         "period": period.name or None,
         "from": to_date(period.begins_at or None),
@@ -90,12 +116,12 @@ def for_programs(period: ListedPeriod, plan: Plan, result: Result) -> dict[str, 
         "plan": plan,
         **asdict(result.totals),
         "owners": [
-            asdict(each) | {"account_changed_at": to_date(each.account_changed_at)}
-            for each in result.payments
+            asdict(payment) | {"account_changed_at": to_date(payment.account_changed_at)}
+            for payment in result.payments
         ],
         "services": [
-            asdict(each) | {"uptime_percent": percent(each.up_ms, each.down_ms, steps=steps)}
-            for each in result.lines
+            asdict(line) | {"uptime_percent": percent(line.up_ms, line.down_ms, steps=steps)}
+            for line in result.lines
         ],
         "corrections": result.back_pay,
     }
@@ -103,5 +129,7 @@ def for_programs(period: ListedPeriod, plan: Plan, result: Result) -> dict[str, 
 
 def some(names: Sequence[str], label: Callable[[str], str] = str) -> str:
     """Return the first names for a warning, and how many more there are."""
-    more = f", and {len(names) - _MOST_NAMED:,} more" + worded(" (see --json)", page="")
-    return ", ".join(map(label, names[:_MOST_NAMED])) + more * (len(names) > _MOST_NAMED)
+    text = ", ".join(label(name) for name in names[:_MAX_NAMED])
+    if len(names) > _MAX_NAMED:
+        text += f", and {len(names) - _MAX_NAMED:,} more" + worded(" (see --json)", page="")
+    return text

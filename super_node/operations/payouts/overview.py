@@ -7,11 +7,10 @@ from typing import NamedTuple
 
 from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
 from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.ledger.points.payout_replies import PayoutDescription, WaitingClaim
-from super_node.operations.payouts.lookups import list_payouts, list_periods
-from super_node.operations.payouts.old_books import read_balances, read_payments, read_payout_state
-from super_node.operations.payouts.review import next_step
-from super_node.operations.payouts.runs import all_claims, decode_reply
+from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus, WaitingClaim
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.review import PayoutStep, next_step
+from super_node.operations.payouts.runs import all_claims
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 
@@ -28,63 +27,63 @@ class Overview(NamedTuple):
 
 def read_overview(cluster: Asker, progress: Progress = quiet) -> Overview:
     """Return what has been paid, and what waits for payment."""
+    reward = LedgerClient(cluster).reward
     progress("reading payouts", 0, 0)
-    payouts = list_payouts(cluster)
-    for each in payouts:
-        if each.followers is None:  # an older release kept no sums
-            points = [n for _, n in all_claims(cluster, "DUE", each.name, progress=progress)]
-            each.followers, each.points = len(points), sum(points)
-    return Overview(
-        payouts, _unpaid_periods(cluster), _waiting_claims(cluster, progress), *_open_money(cluster, payouts)
-    )
+    payouts = reward.all_payouts()
+    for payout in payouts:
+        if payout.followers is None:  # an older release kept no sums
+            claims = all_claims(reward.due, payout.name, progress)
+            payout.followers = len(claims)
+            payout.points = sum(points for _, points in claims)
+
+    unpaid_periods = _unpaid_periods(cluster)
+    own_claims = _waiting_claims(cluster, progress)
+    left_due, owed = _open_money(cluster, payouts)
+    return Overview(payouts, unpaid_periods, own_claims, left_due, owed)
 
 
-def open_steps(cluster: Asker, payouts: list[PayoutDescription]) -> dict[str, str]:
+def open_steps(cluster: Asker, payouts: list[PayoutDescription]) -> dict[str, PayoutStep]:
     """Return the next_step of each unpaid payout that has payments, if the user may read the books."""
     steps = {}
     with suppress(NoPermissionError):
-        for each in payouts:
-            books = read_payout_state(cluster, each.name) if each.state == "to pay" and each.totals else None
+        for payout in payouts:
+            if payout.state != PayoutStatus.TO_PAY or not payout.totals:
+                continue
+            books = LedgerClient(cluster).money.payout(payout.name)
             if books and any(books.states.values()):
-                steps[each.name] = next_step(each, books)
+                steps[payout.name] = next_step(payout, books)
     return steps
-
-
-def mark_claim_paid(cluster: Asker, follower: str, claim_id: str) -> int:
-    """Mark an own claim as paid. Return when it was first marked, in ms."""
-    return decode_reply(cluster.ask("REWARD", "SETTLE", follower, claim_id), int, "SETTLE")
 
 
 def _open_money(
     cluster: Asker, payouts: list[PayoutDescription]
 ) -> tuple[list[ListedPayment], list[ListedBalance]]:
-    paid = {each.name for each in payouts if each.paid_at}
+    money = LedgerClient(cluster).money
     try:
-        return [each for each in read_payments(cluster, "OPEN") if each.payout in paid], read_balances(
-            cluster, "OWED"
-        )
+        open_payments = money.all_payments(only_open=True)
+        balances = money.all_balances(owed=True)
     except (OldRulesError, NoPermissionError):
         return [], []
+
+    paid = {payout.name for payout in payouts if payout.paid_at}
+    left_due = [payment for payment in open_payments if payment.payout in paid]
+    return left_due, balances
 
 
 def _unpaid_periods(cluster: Asker) -> list[ListedPeriod]:
     try:
-        return [each for each in list_periods(cluster) if each.payout is None]
+        return [period for period in LedgerClient(cluster).period.all_periods() if period.payout is None]
     except OldRulesError:
         return []
 
 
 def _waiting_claims(cluster: Asker, progress: Progress) -> list[WaitingClaim]:
-    found: list[WaitingClaim] = []
-    while True:
-        after = (found[-1].follower, found[-1].id) if found else ()
-        try:
-            reply = cluster.ask("REWARD", "UNPAID", *after)
-        except OldRulesError:
-            if found:
-                raise
-            return []  # the ledger lists own claims only once all nodes are upgraded
-        if not (page := decode_reply(reply, list[WaitingClaim], "UNPAID")):
-            return found
-        found += page
-        progress("reading own claims", len(found), 0)
+    claims: list[WaitingClaim] = []
+    try:
+        for page in LedgerClient(cluster).reward.unpaid_pages():
+            claims += page
+            progress("reading own claims", len(claims), 0)
+    except OldRulesError:  # the ledger lists own claims only once all nodes are upgraded
+        if claims:
+            raise
+    return claims

@@ -82,6 +82,17 @@ class PaymentFiles(NamedTuple):
     risks: list[Concern]  # warnings that the user must see before they get the files
     transfers: dict[str, Sequence[Transfer]]  # by format
 
+    @property
+    def used_formats(self) -> list[str]:
+        """The formats that have any transfer."""
+        return [name for name, transfers in self.transfers.items() if transfers]
+
+    @property
+    def all_transfers(self) -> Iterator[Transfer]:
+        """The transfers of all formats."""
+        for transfers in self.transfers.values():
+            yield from transfers
+
 
 def check(
     request: FileRequest,
@@ -97,7 +108,9 @@ def check(
         raise PaymentFileError("--execute-on is the date of a SEPA file: add --sepa FILE")
     # Beside other formats, `assemble` leaves out the payments in a wrong unit, and the other owners are paid.
     needs_unit = len(request.names) == 1 and not any_unit
-    for name in (each for each in request.names if each not in skip):
+    for name in request.names:
+        if name in skip:
+            continue
         try:
             check_format(name, settings, plan, needs_unit=needs_unit)
         except ValueError as error:
@@ -109,10 +122,14 @@ def check_format(name: str, settings: PayoutSettings, plan: Plan, *, needs_unit:
     FORMATS[name].check(settings, plan.currency, plan.decimals)
     if needs_unit and (problem := FORMATS[name].wrong_unit(settings, plan.currency)):
         raise ValueError(problem)
-    key, account = {
-        "sepa": ("payer_iban", sepa.compact(settings.payer_iban)),
-        "safe": ("token", settings.token or ""),
-    }.get(name, ("", ""))
+
+    if name == "sepa":
+        _verify_checksum("payer_iban", sepa.compact(settings.payer_iban))
+    elif name == "safe":
+        _verify_checksum("token", settings.token or "")
+
+
+def _verify_checksum(key: str, account: str) -> None:
     try:
         accounts.verify(account)
     except ValueError:
@@ -131,40 +148,54 @@ def assemble(
 
     settled: what the formats have that were exported before. They take none of `payments`."""
     settled = settled or {}
-    unfit = {
-        name: form.wrong_unit(order.settings, order.currency)
-        or ("" if name in request.names else f"its account requires --{name}")
-        for name, form in FORMATS.items()
-    }
-    unfit |= {
-        name: worded(
-            f"the --{name} file was written without it: see `money return`",
-            page="the file was made without it",
-        )
-        for name in settled
-    }
+    unfit = {name: _why_unfit(name, request, order, is_settled=name in settled) for name in FORMATS}
     if any_unit and "safe" in request.names:
         unfit["safe"] = ""
     taken, left_out = _assign(payments, unfit)
-    files = PaymentFiles(Export(order.currency, [], left_out, []), {}, [], {})
-    for name, first in request.names.items():
-        its_order, files.transfers[name] = settled.get(name, (order, taken[name]))
+
+    export = Export(currency=order.currency, files=[], left_out=left_out, warnings=[])
+    files = PaymentFiles(export=export, contents={}, risks=[], transfers={})
+    for name, first_file in request.names.items():
+        file_order, transfers = settled.get(name, (order, taken[name]))
+        files.transfers[name] = transfers
         # Scripts expect the file, so a wrong unit gives a file without rows.
         is_blank = name == "safe" and name not in settled and bool(unfit[name] and safe.payable(payments))
-        _add_files(files, name, first, its_order, is_blank=is_blank)
-        if name == "safe" and (risk := safe.unit_warning(its_order, first, files.transfers[name])):
+        _add_files(files, name, first_file, file_order, is_blank=is_blank)
+        if name == "safe" and (risk := safe.unit_warning(file_order, first_file, transfers)):
             files.risks.append(warning(Code.TOKEN, risk))
-    files.export.warnings.extend(_sepa_warnings(*settled.get("sepa", (order, taken["sepa"]))))
+
+    sepa_order, sepa_transfers = settled.get("sepa", (order, taken["sepa"]))
+    export.warnings.extend(_sepa_warnings(sepa_order, sepa_transfers))
     return files
 
 
+def _why_unfit(name: str, request: FileRequest, order: Order, *, is_settled: bool) -> str:
+    """Return why a format takes no payments; "" if it takes them."""
+    if is_settled:
+        return worded(
+            f"the --{name} file was written without it: see `money return`",
+            page="the file was made without it",
+        )
+    if problem := FORMATS[name].wrong_unit(order.settings, order.currency):
+        return problem
+    if name not in request.names:
+        return f"its account requires --{name}"
+    return ""
+
+
 def _add_files(files: PaymentFiles, name: str, first: str, order: Order, *, is_blank: bool) -> None:
-    transfers, export, files.contents[name] = files.transfers[name], files.export, {}
+    """Encode a format's transfers in as many files as it requires. first: the name of the first file."""
+    transfers = files.transfers[name]
+    export = files.export
+    files.contents[name] = {}
     for number, part in enumerate([[]] if is_blank else parts(FORMATS[name], transfers), 1):
-        file = first if number == 1 else str(PurePath(first).with_stem(f"{PurePath(first).stem}-{number}"))
+        file = first
+        if number > 1:
+            file = str(PurePath(first).with_stem(f"{PurePath(first).stem}-{number}"))
         files.contents[name][file] = FORMATS[name].encode(order, number, part)
         token = order.settings.token if name == "safe" and part else None
         export.files.append(FileSummary(name, file, len(part), total_of(part), token))
+
     if is_blank:
         export.warnings.append(f"{first} has only its header: correct payouts.token, and repeat the command")
     elif not transfers:
@@ -179,16 +210,22 @@ def _assign(
     """Return each format's payments, and the others. unfit: why a format takes none, or ""."""
     taken: dict[str, list[Transfer]] = {name: [] for name in FORMATS}
     left_out = []
-    for each in (each for each in payments if Decimal(each.amount)):
-        name = next((name for name, form in FORMATS.items() if form.ACCOUNT.fullmatch(each.account)), None)
-        if each.account.startswith(OTHER):
-            left_out.append(LeftOut(each.owner, each.amount, "its account is paid by hand, from the list"))
-        elif name is None:  # the payout was restored from a list without accounts
-            left_out.append(LeftOut(each.owner, each.amount, "the payout has no valid account for it"))
-        elif reason := unfit[name] or FORMATS[name].why_not(each):
-            left_out.append(LeftOut(each.owner, each.amount, reason))
+    for payment in payments:
+        if not Decimal(payment.amount):
+            continue
+
+        name = next((name for name, form in FORMATS.items() if form.ACCOUNT.fullmatch(payment.account)), "")
+        if payment.account.startswith(OTHER):
+            reason = "its account is paid by hand, from the list"
+        elif not name:  # the payout was restored from a list without accounts
+            reason = "the payout has no valid account for it"
         else:
-            taken[name].append(each)
+            reason = unfit[name] or FORMATS[name].why_not(payment)
+
+        if reason:
+            left_out.append(LeftOut(payment.owner, payment.amount, reason))
+        else:
+            taken[name].append(payment)
     return taken, left_out
 
 
@@ -200,7 +237,7 @@ def _sepa_warnings(order: Order, payments: Sequence[Transfer]) -> Iterator[str]:
                 "set payouts.payer_town and payouts.payer_country", page="enter the town and the country"
             )
             + ", or ask your bank whether it adds the address. "
-            f"This concerns: {', '.join(owner_label(each.owner) for each in abroad)}"
+            f"This concerns: {', '.join(owner_label(payment.owner) for payment in abroad)}"
         )
-    if nameless := [each.owner for each in payments if not sepa.recipient(each)]:
+    if nameless := [payment.owner for payment in payments if not sepa.recipient(payment)]:
         yield f"the SEPA file has the id instead of a name without letters or digits: {', '.join(nameless)}"

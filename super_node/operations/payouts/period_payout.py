@@ -1,4 +1,12 @@
-"""Pays a closed period under its pay plan. ledger/money/period_payouts.py describes the commands."""
+"""Pays a closed period under its pay plan. ledger/money/period_payouts.py describes the commands.
+
+`pay_period` takes these steps. The ledger records steps 2 to 4, so a later run resumes an interrupted payout.
+
+    1. Choose the plan, and compute the amounts. Settlement reads the figures, and calls pay/compute.py.
+    2. Begin the payout, which freezes the plan.
+    3. Claim the period's points, and compute the amounts again if their inputs have changed.
+    4. Record the amounts. The ledger then books them as payments.
+"""
 
 from __future__ import annotations
 
@@ -9,18 +17,18 @@ import msgspec
 
 from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
 from super_node.ledger.money.journal import is_zero
-from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import ROWS_A_PAGE, Page
 from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import ClaimedPoints, PayoutDescription
-from super_node.ledger_client.reward import decode_payout
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import payment_files, runs
 from super_node.operations.payouts.concern import Code, Concern, warning
-from super_node.operations.payouts.lookups import find_payout, frozen_plan, list_payouts, list_periods
-from super_node.operations.payouts.old_books import finish_booking, read_payments, read_payout_state
+from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
 from super_node.operations.payouts.periods import find_period
-from super_node.operations.payouts.runs import Run
+from super_node.operations.payouts.runs import Run, RunState
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.plans import choose_plan, effective_variables
 from super_node.pay import record
@@ -55,7 +63,9 @@ class PeriodPayout(NamedTuple):
     @property
     def serial(self) -> int:
         """A number that is larger for a later payout: the Unix time at which it began. 0 for a dry run."""
-        return (self.recorded.begun_at or 0) // 1000 if self.recorded else 0
+        if self.recorded is None:
+            return 0
+        return (self.recorded.begun_at or 0) // 1000
 
     @property
     def needs_approval(self) -> bool:
@@ -63,29 +73,52 @@ class PeriodPayout(NamedTuple):
         return self.books is not None and self.books.lacks_approval and not self.books.is_paid_as_approved
 
     @property
-    def states(self) -> dict[str, str]:
+    def states(self) -> dict[str, PaymentState]:
         """The payments' states by owner. It is empty until any of them has left the state due."""
-        states: dict[str, str] = {each.owner: each.state for each in self.payments}
-        return states if set(states.values()) - {PaymentState.DUE} else {}
+        states = {payment.owner: payment.state for payment in self.payments}
+        if set(states.values()) == {PaymentState.DUE}:
+            return {}
+        return states
 
     @property
     def holders(self) -> dict[str, str]:
         """By owner, the account holder that a file would name, if that is not the owner."""
-        names = {each.owner: each.name for each in self.result.payments}
-        recipients = (each.recipient for each in self.payments if each.recipient)
-        return {each.owner: each.name for each in recipients if each.name != names[each.owner]}
+        names = {row.owner: row.name for row in self.result.payments}
+        holders = {}
+        for payment in self.payments:
+            recipient = payment.recipient
+            if recipient and recipient.name != names[recipient.owner]:
+                holders[recipient.owner] = recipient.name
+        return holders
 
     @property
     def listed(self) -> Result:
         """The result with the accounts that the payments go to, which an owner may have replaced since."""
-        accounts = {each.owner: each.account for each in self.payments}
-        rows = [
-            each
-            if accounts.get(each.owner, each.account) == each.account
-            else msgspec.structs.replace(each, account=accounts[each.owner])
-            for each in self.result.payments
-        ]
+        accounts = {payment.owner: payment.account for payment in self.payments}
+        rows = []
+        for row in self.result.payments:
+            account = accounts.get(row.owner, row.account)
+            if account == row.account:
+                rows.append(row)
+            else:
+                rows.append(msgspec.structs.replace(row, account=account))
         return msgspec.structs.replace(self.result, payments=rows)
+
+
+class _LedgerInputs(NamedTuple):
+    """What can still change a closed period's amounts: a correction, or another payout."""
+
+    corrected_at: dict[str, int | None]  # by period
+    other_payouts: list[PayoutDescription]
+
+
+class _Precomputed(NamedTuple):
+    """A result from before the payout began. It still holds if the plan, the inputs and the claimed points
+    are the same. The ledger checks the balances and the accounts."""
+
+    inputs: _LedgerInputs
+    plan: Plan
+    result: Result
 
 
 def pay_period(
@@ -111,132 +144,161 @@ def pay_period(
     writes_list: the amounts go into a spreadsheet, from which somebody may pay.
 
     Raises ClusterError, ConfigError, PlanError and PaymentFileError."""
-    # Refuse every fault that is known before anything is claimed.
-    known = find_payout(cluster, name)
+    existing = LedgerClient(cluster).reward.find_payout(name)
     if mark_paid:
-        runs.check_exists(known, name)
-        runs.check_period(known, period_name)
+        runs.check_exists(existing, name)
+        runs.check_period(existing, period_name)
+
     if dry_run:
-        period = find_period(cluster, period_name or (known.period if known else ""), progress)
+        period = _requested_period(cluster, period_name, existing, progress)
         settlement = Settlement(cluster, period, progress)
-        return _preview(settings, name, settlement, pool, variables, files, known)
-    period = _payable_period(cluster, name, period_name, known, progress)
+        return _preview(settings, name, settlement, pool, variables, files, existing)
+
+    period = _payable_period(cluster, name, period_name, existing, progress)
     settlement = Settlement(cluster, period, progress)
-    first: _Computed | None = None
-    if known:
-        warnings = [f"{each}. This payout keeps its recorded plan" for each in ambiguities(settings)]
-        payout = runs.settle_payments(cluster, name, progress) if mark_paid else known
-        run = runs.standing(payout)
-    else:
+
+    if existing is None:
+        # Steps 1 and 2. Compute first, so that a faulty plan or a missing permission claims nothing.
         plan, unit, warnings = choose_plan(settlement.period_plan, settings, pool, variables)
         payment_files.check(files, settings, plan)
         if problem := _wrong_length(unit, pool, period, plan):
-            raise PlanError(problem[0])
-        payout, run, first = _begin(cluster, settlement, name, plan, variables, reviewed)
+            raise PlanError(problem)
+        precomputed = _Precomputed(_read_inputs(cluster, name), plan, settlement.compute(plan))
+        runs.check_reviewed(precomputed.result, reviewed)
+        payout, run = _begin(cluster, settlement, name, plan, variables)
+    else:
+        warnings = [
+            f"{ambiguity}. This payout keeps its recorded plan" for ambiguity in ambiguities(settings)
+        ]
+        precomputed = None
+        payout = runs.settle_payments(cluster, name, progress) if mark_paid else existing
+        run = runs.of_existing(payout)
 
-    # Claim the points, and record the amounts. Another run may have begun the payout under another plan.
-    plan, result = frozen_plan(payout), None
+    # Only the frozen plan counts from here on: another run may have begun the payout under another plan.
+    plan = frozen_plan(payout)
     if files.names or writes_list:
         _refuse_other_plan(settlement, settings, pool, variables, payout)
+
+    # Steps 3 and 4
+    own_result = None
     if not payout.complete_at:
-        payout, result = _complete(cluster, settlement, payout, first, reviewed, progress)
+        payout, own_result = _claim_and_record(cluster, settlement, payout, precomputed, reviewed, progress)
 
-    is_checked = result is not None
-    result = result or settlement.recorded(payout)
-    run = _finished(run, result, known, _plan_note(settlement, settings, pool, variables, plan))
-    run = run._replace(repeated=not mark_paid and (run.repeated or period.payout is not None))
-    noted = noted_by(settlement, warnings)
-    return with_books(cluster, PeriodPayout(name, run, period, plan, result, noted, "", payout, is_checked))
+    # Report the amounts that the ledger has, whichever run has recorded them.
+    result = own_result or settlement.recorded(payout)
+    run = _finished(run, result, existing, _plan_note(settlement, settings, pool, variables, plan))
+    was_begun_earlier = run.repeated or period.payout is not None
+    outcome = PeriodPayout(
+        name=name,
+        run=run._replace(repeated=was_begun_earlier and not mark_paid),
+        period=period,
+        plan=plan,
+        result=result,
+        noted=noted_by(settlement, warnings),
+        recorded=payout,
+        is_checked=own_result is not None,
+    )
+    return with_books(cluster, outcome)
 
 
-def _finished(run: Run, result: Result, known: PayoutDescription | None, plan_note: str) -> Run:
+def _finished(run: Run, result: Result, existing: PayoutDescription | None, plan_note: str) -> Run:
+    """Return the run with its claims and its final note."""
     note = run.note
-    if run.state == "continued":
+    if run.state == RunState.CONTINUED:
         note += runs.PAY_ONCE
     return run._replace(
         note=note + plan_note,
         claims=_claims(result),
-        claimed_before=(known.followers or 0) if known else 0,
-        to_pay=run.state != "paid",
+        claimed_before=_claimed_before(existing),
+        to_pay=run.state != RunState.PAID,
     )
+
+
+def _claimed_before(existing: PayoutDescription | None) -> int:
+    """Return for how many followers earlier runs have claimed points."""
+    if existing is None:
+        return 0
+    return existing.followers or 0
 
 
 def noted_by(settlement: Settlement, about_plan: Iterable[str] = ()) -> list[Concern]:
     """Return the warnings that arose from computing the amounts and from choosing the plan."""
-    return [
-        *(warning(Code.EARLIER_PERIODS, text) for text in settlement.warnings),
-        *(warning(Code.PLAN, text) for text in about_plan),
-    ]
+    concerns = [warning(Code.EARLIER_PERIODS, text) for text in settlement.warnings]
+    concerns += [warning(Code.PLAN, text) for text in about_plan]
+    return concerns
 
 
 def _begin(
-    cluster: Asker,
-    settlement: Settlement,
-    name: str,
-    plan: Plan,
-    variables: PlanVariables,
-    reviewed: str | None,
-) -> tuple[PayoutDescription, Run, _Computed]:
-    """Begin a payout. Compute it first, so that a faulty plan or a missing permission claims nothing."""
-    first = _Computed(_inputs(cluster, name), plan, settlement.compute(plan))
-    runs.check_reviewed(first.result, reviewed)
-    planned = settlement.period_plan
-    command = "OVERRIDE" if variables.keys and planned and planned.is_overridden_by(plan) else "START"
-    payout, run = runs.start(cluster, "PERIOD", command, name, settlement.period.name, _json(plan))
+    cluster: Asker, settlement: Settlement, name: str, plan: Plan, variables: PlanVariables
+) -> tuple[PayoutDescription, Run]:
+    """Begin the payout in the ledger, unless another run has just done so."""
+    client = LedgerClient(cluster)
+    run_id = runs.new_run_id()
+    period_plan = settlement.period_plan
+    if variables.keys and period_plan and period_plan.is_overridden_by(plan):
+        payout = client.period.override(name, settlement.period.name, plan, run_id)
+    else:
+        payout = client.period.start(name, settlement.period.name, plan, run_id)
+
     if payout.period != settlement.period.name:
         raise ClusterError(f"another run has just taken the name '{name}': see `payouts`")
-    return payout, run, first
+    return payout, runs.after_start(payout, run_id)
 
 
-def _complete(
+def _claim_and_record(
     cluster: Asker,
     settlement: Settlement,
     payout: PayoutDescription,
-    first: _Computed | None,
+    precomputed: _Precomputed | None,
     reviewed: str | None,
     progress: Progress,
 ) -> tuple[PayoutDescription, Result | None]:
-    """Return the complete payout, and its result unless another run has recorded another one."""
-    name, plan = payout.name, frozen_plan(payout)
-    claims = dict(runs.all_claims(cluster, "PAYOUT", name, progress=progress))
-    is_valid = first is not None and (first.plan, dict(_claims(first.result))) == (plan, claims)
-    result = (
-        first.result
-        if first and is_valid and first.inputs == _inputs(cluster, name)
-        else settlement.compute(plan)
-    )
+    """Return the complete payout and its result. The result is None if another run's result was recorded."""
+    name = payout.name
+    plan = frozen_plan(payout)
+    claims = runs.all_claims(LedgerClient(cluster).reward.payout, name, progress)
+
+    if (
+        precomputed is not None
+        and precomputed.plan == plan
+        and dict(_claims(precomputed.result)) == dict(claims)
+        and precomputed.inputs == _read_inputs(cluster, name)
+    ):
+        result = precomputed.result
+    else:
+        result = settlement.compute(plan)
     runs.check_reviewed(result, reviewed)
+
     sha256 = record.sha256_of(record.encode(name, PeriodInfo.of(settlement.period), plan, result))
     payout = record_result(cluster, name, sha256, result, progress)
-    return payout, result if payout.sha256 == sha256 else None
+    if payout.sha256 != sha256:
+        return payout, None
+    return payout, result
 
 
-class _Computed(NamedTuple):
-    """A result from before the payout began. It still holds if the inputs and the claimed points are the
-    same. The ledger checks the balances and the accounts."""
-
-    inputs: object
-    plan: Plan
-    result: Result
-
-
-def _inputs(cluster: Asker, name: str) -> object:
-    """Return what changes with a correction or with another payout."""
-    corrections = [(each.name, each.corrected_at) for each in list_periods(cluster)]
-    return corrections, [each for each in list_payouts(cluster) if each.name != name]
+def _read_inputs(cluster: Asker, name: str) -> _LedgerInputs:
+    client = LedgerClient(cluster)
+    return _LedgerInputs(
+        corrected_at={period.name: period.corrected_at for period in client.period.all_periods()},
+        other_payouts=[payout for payout in client.reward.all_payouts() if payout.name != name],
+    )
 
 
 def with_books(cluster: Asker, payout: PeriodPayout) -> PeriodPayout:
     """Return a complete payout with the states of its payments."""
-    if (books := read_payout_state(cluster, payout.name)) is None:
+    money = LedgerClient(cluster).money
+    books = money.payout(payout.name)
+    if books is None:
         return payout
-    payments = read_payments(cluster, "PAYOUT", payout.name)
-    wanted = {each.owner: each.amount for each in payout.result.payments if not is_zero(each.amount)}
-    booked = {each.owner: each.amount for each in payments}
-    if payout.is_checked and booked != wanted:  # the ledger cannot check a result's hash
+
+    payments = money.all_payments(payout=payout.name)
+    expected = {row.owner: row.amount for row in payout.result.payments if not is_zero(row.amount)}
+    booked = {payment.owner: payment.amount for payment in payments}
+    if payout.is_checked and booked != expected:  # the ledger cannot check a result's hash
         raise ClusterError(f"another run has recorded other amounts for payout {payout.name}: run this again")
+
     run = payout.run
-    if payments and not any(each.state in OPEN_STATES for each in payments):  # all have come back
+    if payments and not any(payment.state.is_open for payment in payments):  # all have come back
         run = run._replace(to_pay=False)
     return payout._replace(run=run, books=books, payments=payments)
 
@@ -248,68 +310,83 @@ def _preview(
     pool: str | None,
     variables: PlanVariables,
     files: FileRequest,
-    known: PayoutDescription | None,
+    existing: PayoutDescription | None,
 ) -> PeriodPayout:
-    """A period that has a payout cannot be paid again, so its dry run shows what the settings' plan would
-    do."""
+    """Return a dry run. A period that has a payout cannot be paid again, so its dry run shows what the
+    settings' plan would do."""
     period = settlement.period
     plan, unit, warnings = choose_plan(
         settlement.period_plan, settings, pool, variables, prefer_settings=period.payout is not None
     )
     payment_files.check(files, settings, plan)
     result = settlement.compute(plan)
-    run = _dry_run(period)._replace(
-        claims=_claims(result), claimed_before=(known.followers or 0) if known else 0
+
+    run = _dry_run(period)._replace(claims=_claims(result), claimed_before=_claimed_before(existing))
+    if problem := _wrong_length(unit, pool, period, plan):
+        warnings.append(problem)
+    return PeriodPayout(
+        name=name,
+        run=run,
+        period=period,
+        plan=plan,
+        result=result,
+        noted=noted_by(settlement, warnings),
+        unit=unit,
     )
-    warnings += _wrong_length(unit, pool, period, plan)
-    return PeriodPayout(name, run, period, plan, result, noted_by(settlement, warnings), unit)
+
+
+def _requested_period(
+    cluster: Asker, typed: str | None, existing: PayoutDescription | None, progress: Progress
+) -> ListedPeriod:
+    """Return the period that the user has named, or else the existing payout's period."""
+    if existing and not typed:
+        return find_period(cluster, existing.period, progress)
+    return find_period(cluster, typed or "", progress)
 
 
 def _payable_period(
-    cluster: Asker, name: str, typed: str | None, known: PayoutDescription | None, progress: Progress
+    cluster: Asker, name: str, typed: str | None, existing: PayoutDescription | None, progress: Progress
 ) -> ListedPeriod:
     """Return the period, unless it is still running, or it or the name belongs to another payout."""
-    if known and known.paid_at and not known.sha256 and not typed:
+    if existing and existing.paid_at and not existing.sha256 and not typed:
         # Restored from its list, perhaps into a backup that does not have the period.
-        unknown = ListedPeriod.unknown(known.period, known.name)
-        return next((each for each in list_periods(cluster) if each.name == known.period), unknown)
-    period = find_period(cluster, typed or (known.period if known else ""), progress)
-    if known and known.undone is not None:
-        raise ClusterError(f"payout '{known.name}' was undone: choose another name")
-    if known and known.period != period.name:
-        pays = f"period {known.period}" if known.period else "balances, not a period"
-        raise ClusterError(f"payout '{known.name}' exists and pays {pays}: choose another name")
+        periods = {period.name: period for period in LedgerClient(cluster).period.all_periods()}
+        return periods.get(existing.period) or ListedPeriod.unknown(existing.period, existing.name)
+
+    period = _requested_period(cluster, typed, existing, progress)
+    if existing and existing.undone is not None:
+        raise ClusterError(f"payout '{existing.name}' was undone: choose another name")
+    if existing and existing.period != period.name:
+        pays = f"period {existing.period}" if existing.period else "balances, not a period"
+        raise ClusterError(f"payout '{existing.name}' exists and pays {pays}: choose another name")
+
     if period.payout not in (None, name):
-        raise ClusterError(
-            f"period {period.name} already has the payout '{period.payout}'"
-            + worded(": use that name", page="")
-        )
-    if period.state == "running" and not known:
-        raise ClusterError(
-            f"period {period.name} runs until {local_time(period, period.until)} ({period.zone}): "
-            + worded("pay it then, or add --dry-run to preview the amounts so far", page="pay it then")
-        )
+        fix = worded(": use that name", page="")
+        raise ClusterError(f"period {period.name} already has the payout '{period.payout}'{fix}")
+    if period.state == PeriodState.RUNNING and not existing:
+        end = local_time(period, period.until)
+        fix = worded("pay it then, or add --dry-run to preview the amounts so far", page="pay it then")
+        raise ClusterError(f"period {period.name} runs until {end} ({period.zone}): {fix}")
     return period
 
 
-def _wrong_length(unit: str, pool: str | None, period: ListedPeriod, plan: Plan) -> list[str]:
+def _wrong_length(unit: str, pool: str | None, period: ListedPeriod, plan: Plan) -> str | None:
     """Return the problem if, for example, a day would be paid with a month's pool or rate."""
     has_rate_by_time = plan.rate is not None and plan.basis == "time"
-    if period.kind == unit or not (has_rate_by_time or plan.budgets or (plan.pool and pool is None)):
-        return []
-    problem = (
-        f"period {period.name} is a {period.kind}, but the plan's amounts are for a {unit}: give it a plan "
-        + worded(
-            f"with `period: {period.kind}`, using `plan set FILE --from {period.name}`",
-            page="of its own",
-        )
+    uses_plans_pool = bool(plan.pool) and pool is None
+    if period.kind == unit or not (has_rate_by_time or plan.budgets or uses_plans_pool):
+        return None
+
+    problem = f"period {period.name} is a {period.kind}, but the plan's amounts are for a {unit}"
+    how = worded(
+        f"with `period: {period.kind}`, using `plan set FILE --from {period.name}`", page="of its own"
     )
-    return [problem]
+    return f"{problem}: give it a plan {how}"
 
 
 def _dry_run(period: ListedPeriod) -> Run:
     note = runs.DRY_RUN.note
-    if period.state == "running":
+    if period.state == PeriodState.RUNNING:
         note += "; the period so far"
     if period.payout:
         note += f"; period {period.name} already has the payout '{period.payout}'"
@@ -324,19 +401,27 @@ def _refuse_other_plan(
     payout: PayoutDescription,
 ) -> None:
     """Raise PlanError if --pool or a variable contradicts the plan that the payout has frozen."""
-    planned, frozen = settlement.period_plan, frozen_plan(payout)
-    if planned and variables.configure_nodes(settings, planned.configured):
+    period_plan = settlement.period_plan
+    frozen = frozen_plan(payout)
+    if period_plan and variables.configure_nodes(settings, period_plan.configured):
         variables = NO_VARIABLES
-    elif planned:
-        variables, _ = effective_variables(planned, settings, pool, variables)
+    elif period_plan:
+        variables, _ = effective_variables(period_plan, settings, pool, variables)
+
     if payout.complete_at and not payout.sha256:  # restored from its list, which has no plan
         return
-    if variables.apply(frozen, settings, pool) != frozen:
-        given = [worded("--pool", page="the pool") if pool else "", variables.names]
-        raise PlanError(
-            f"payout '{payout.name}' exists with another plan: {in_words(frozen, settlement.period.kind)} To "
-            f"export its amounts, omit {', '.join(filter(None, given))}. To pay other amounts, undo it"
-        )
+    if variables.apply(frozen, settings, pool) == frozen:
+        return
+
+    overrides = []
+    if pool:
+        overrides.append(worded("--pool", page="the pool"))
+    if variables.names:
+        overrides.append(variables.names)
+    raise PlanError(
+        f"payout '{payout.name}' exists with another plan: {in_words(frozen, settlement.period.kind)} To "
+        f"export its amounts, omit {', '.join(overrides)}. To pay other amounts, undo it"
+    )
 
 
 def _plan_note(
@@ -353,30 +438,30 @@ def record_result(
     cluster: Asker, name: str, sha256: str, result: Result, progress: Progress
 ) -> PayoutDescription:
     """Store the amounts in the ledger, have it book them, and return the complete payout."""
+    client = LedgerClient(cluster)
     pages = list(_pages(result))
     for number, page in enumerate(pages):
-        cluster.ask("PERIOD", "RECORD", name, sha256, str(number), _json(page))
+        client.period.record(name, sha256, number, page)
         progress("recording the amounts", number + 1, len(pages))
-    payout = decode_payout(
-        cluster.ask("PERIOD", "COMMIT", name, sha256, str(len(pages)), _json(result.totals))
-    )
-    finish_booking(cluster, progress)
+
+    payout = client.period.commit(name, sha256, len(pages), result.totals)
+    client.money.finish_booking(progress)
     return payout
 
 
 def _pages(result: Result) -> Iterator[Page]:
-    for table in Page.__struct_fields__:
-        rows = getattr(result, table)
-        for begin in range(0, len(rows), ROWS_A_PAGE):
-            yield Page(**{table: tuple(rows[begin : begin + ROWS_A_PAGE])})
-
-
-def _json(value: msgspec.Struct) -> str:
-    return msgspec.json.encode(value).decode()
+    """Split a result into pages. Readers expect the payments on the last pages."""
+    for begin in range(0, len(result.lines), ROWS_A_PAGE):
+        yield Page(lines=tuple(result.lines[begin : begin + ROWS_A_PAGE]))
+    for begin in range(0, len(result.back_pay), ROWS_A_PAGE):
+        yield Page(back_pay=tuple(result.back_pay[begin : begin + ROWS_A_PAGE]))
+    for begin in range(0, len(result.payments), ROWS_A_PAGE):
+        yield Page(payments=tuple(result.payments[begin : begin + ROWS_A_PAGE]))
 
 
 def _claims(result: Result) -> list[ClaimedPoints]:
-    points: dict[str, int] = {}
+    """Return the points that a result pays for. A follower has a line for each of its owners."""
+    by_follower: dict[str, int] = {}
     for line in result.lines:
-        points[line.follower] = points.get(line.follower, 0) + line.payable_points
-    return [(follower, each) for follower, each in points.items() if each]
+        by_follower[line.follower] = by_follower.get(line.follower, 0) + line.payable_points
+    return [(follower, points) for follower, points in by_follower.items() if points]

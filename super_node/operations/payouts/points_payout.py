@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from super_node.ledger.points.payout_replies import ClaimedPoints
+from super_node.ledger_client import LedgerClient
+from super_node.ledger_client.reward import all_batches
 from super_node.operations.payouts import runs
-from super_node.operations.payouts.lookups import find_payout
-from super_node.operations.payouts.runs import Run, sum_in_words
+from super_node.operations.payouts.runs import Run, RunState, sum_in_words
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 
@@ -16,37 +19,43 @@ def pay_points(
     """Claim what the payout has not claimed yet, and return its whole list.
 
     least: skip the followers with fewer points. members: include the cluster's own nodes."""
-    first, run = runs.start(cluster, "REWARD", "START", name, *_selection(least, members))
+    reward = LedgerClient(cluster).reward
+    run_id = runs.new_run_id()
+    payout = reward.start(name, least, members=members, run=run_id)
+    run = runs.after_start(payout, run_id)
+
     claims: list[ClaimedPoints] = []
-    before = 0
-    for begin, batch in runs.claim_batches(cluster, "PAYOUT", name, progress=progress):
-        claims += batch
-        if begin < first.done:
-            before = len(claims)
-    if first.followers is not None:  # a restored payout may resume in the middle of a batch
-        before = first.followers
+    claimed_before = 0
+    for begin, batch in all_batches(reward.payout, name):
+        progress(f"payout {name}", batch.done, batch.total)
+        claims += batch.claims
+        if begin < payout.done:
+            claimed_before = len(claims)
+    if payout.followers is not None:  # a restored payout may resume in the middle of a batch
+        claimed_before = payout.followers
+
     note = run.note
-    if run.state == "continued":
-        earlier, later = sum_in_words(claims[:before]), sum_in_words(claims[before:])
+    if run.state == RunState.CONTINUED:
+        earlier = sum_in_words(claims[:claimed_before])
+        later = sum_in_words(claims[claimed_before:])
         note += f": {earlier} claimed before this run, {later} since then{runs.PAY_ONCE}"
-    if (first.least, bool(first.members)) != (least, members):
-        nodes = "with" if first.members else "without"
-        note += f". As the first run wanted it: --min {first.least}, {nodes} the cluster's own nodes"
-    to_pay = first.applied_index is not None and run.state != "paid"
-    return run._replace(note=note, claims=claims, claimed_before=before, to_pay=to_pay)
+    if payout.least != least or payout.members != members:
+        nodes = "with" if payout.members else "without"
+        note += f". As the first run wanted it: --min {payout.least}, {nodes} the cluster's own nodes"
+
+    to_pay = payout.applied_index is not None and run.state != RunState.PAID
+    return run._replace(note=note, claims=claims, claimed_before=claimed_before, to_pay=to_pay)
 
 
 def preview_points(
     cluster: Asker, name: str, least: int = 1, *, members: bool = True, progress: Progress = quiet
 ) -> Run:
     """Return what `pay_points` would claim now. Nothing changes."""
-    claims = runs.all_claims(cluster, "DUE", name, *_selection(least, members), progress=progress)
+    reward = LedgerClient(cluster).reward
+    claims = runs.all_claims(partial(reward.due, minimum=least, members=members), name, progress)
     run = runs.DRY_RUN._replace(claims=claims)
-    if known := find_payout(cluster, name):
-        note = f"{run.note}; this payout is there already, {runs.standing(known).note}"
+
+    if existing := reward.find_payout(name):
+        note = f"{run.note}; this payout is there already, {runs.of_existing(existing).note}"
         return run._replace(note=note, repeated=True)
     return run
-
-
-def _selection(least: int, members: bool) -> tuple[str, str]:
-    return str(least), "all" if members else "outside"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
-from itertools import chain, count
+from enum import StrEnum
 from typing import NamedTuple
 
 import msgspec
@@ -12,9 +12,10 @@ import msgspec
 from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import runs
-from super_node.operations.payouts.lookups import find_payout, frozen_plan, list_periods, read_page, totals_of
+from super_node.operations.payouts.lookups import frozen_plan, totals_of
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, noted_by, pay_period
 from super_node.operations.payouts.settlement import Settlement
@@ -27,13 +28,18 @@ from super_node.settings import PayoutSettings
 
 def unused_name(cluster: Asker, wanted: str) -> str:
     """Return a name for a new payout: the wanted one, or else NAME-2, NAME-3 and so on."""
-    names = chain([wanted], (f"{wanted}-{number}" for number in count(2)))
-    return next(each for each in names if find_payout(cluster, each) is None)
+    name = wanted
+    number = 1
+    while LedgerClient(cluster).reward.find_payout(name):
+        number += 1
+        name = f"{wanted}-{number}"
+    return name
 
 
 def owed_name(cluster: Asker) -> str:
     """Return a name for a new payout of what is owed."""
-    return unused_name(cluster, "-".join(["owed", *(each.name for each in list_periods(cluster)[:1])]))
+    periods = LedgerClient(cluster).period.all_periods()
+    return unused_name(cluster, f"owed-{periods[0].name}" if periods else "owed")
 
 
 def preview_period(
@@ -46,12 +52,23 @@ def preview_period(
     """Return what a new payout of the period would pay, or its interrupted payout once that is finished.
 
     Raises the errors of pay_period."""
-    if period.payout and (known := find_payout(cluster, period.payout)):
-        settlement, plan = Settlement(cluster, period, progress), frozen_plan(known)
-        result = settlement.compute(plan)
-        return PeriodPayout(known.name, runs.DRY_RUN, period, plan, result, noted_by(settlement), period.kind)
-    name = unused_name(cluster, period.name)
-    return pay_period(cluster, settings, name, period.name, pool=pool, dry_run=True, progress=progress)
+    existing = LedgerClient(cluster).reward.find_payout(period.payout) if period.payout else None
+    if existing is None:
+        name = unused_name(cluster, period.name)
+        return pay_period(cluster, settings, name, period.name, pool=pool, dry_run=True, progress=progress)
+
+    settlement = Settlement(cluster, period, progress)
+    plan = frozen_plan(existing)
+    result = settlement.compute(plan)
+    return PeriodPayout(
+        name=existing.name,
+        run=runs.DRY_RUN,
+        period=period,
+        plan=plan,
+        result=result,
+        noted=noted_by(settlement),
+        unit=period.kind,
+    )
 
 
 def is_in_force(payout: PayoutDescription) -> bool:
@@ -60,13 +77,16 @@ def is_in_force(payout: PayoutDescription) -> bool:
 
 
 def read_payout(
-    cluster: Asker, settings: PayoutSettings, known: PayoutDescription, progress: Progress = quiet
+    cluster: Asker, settings: PayoutSettings, payout: PayoutDescription, progress: Progress = quiet
 ) -> PeriodPayout:
     """Return a payout that is in force, with its payments."""
-    if not is_in_force(known):
-        undone = worded("was undone", page="was cancelled")
-        raise ClusterError(f"payout '{known.name}' {undone if known.totals else 'is not complete'}")
-    return (pay_period if known.period else pay_owed)(cluster, settings, known.name, progress=progress)
+    if not is_in_force(payout):
+        problem = worded("was undone", page="was cancelled") if payout.totals else "is not complete"
+        raise ClusterError(f"payout '{payout.name}' {problem}")
+
+    if payout.period:
+        return pay_period(cluster, settings, payout.name, progress=progress)
+    return pay_owed(cluster, settings, payout.name, progress=progress)
 
 
 class Earlier(NamedTuple):
@@ -78,21 +98,35 @@ class Earlier(NamedTuple):
 
 def read_earlier(cluster: Asker, period: ListedPeriod, currency: str) -> Earlier | None:
     """Return the earnings of the latest earlier period that was paid in this currency."""
-    for each in list_periods(cluster):
-        payout = find_payout(cluster, each.payout) if each.payout and each.until <= period.begins_at else None
-        if payout and (totals := totals_of(payout)) and totals.currency == currency:
-            earned: dict[str, str] = {}
-            for number in reversed(range(payout.pages)):  # the payments are on the last pages
-                if not (rows := read_page(cluster, payout, number).payments):
-                    break
-                earned |= {row.owner: row.earned for row in rows}
-            return Earlier(each.name, earned)
+    client = LedgerClient(cluster)
+    for earlier in client.period.all_periods():
+        if not earlier.payout or earlier.until > period.begins_at:
+            continue
+        payout = client.reward.find_payout(earlier.payout)
+        if payout is None:
+            continue
+        totals = totals_of(payout)
+        if totals and totals.currency == currency:
+            return Earlier(earlier.name, _earned_by_owner(cluster, payout))
     return None
+
+
+def _earned_by_owner(cluster: Asker, payout: PayoutDescription) -> dict[str, str]:
+    earned = {}
+    for number in reversed(range(payout.pages)):  # the payments are on the last pages
+        page = LedgerClient(cluster).money.recorded_page(payout, number)
+        if not page.payments:
+            break
+        for payment in page.payments:
+            earned[payment.owner] = payment.earned
+    return earned
 
 
 def total(amounts: Sequence[str]) -> str:
     """Return the exact sum."""
-    return as_decimal(sum(map(exact, amounts)), max(map(decimals_of, amounts), default=0))
+    units = sum(map(exact, amounts))
+    decimals = max(map(decimals_of, amounts), default=0)
+    return as_decimal(units, decimals)
 
 
 def difference(before: str, after: str) -> str:
@@ -100,16 +134,35 @@ def difference(before: str, after: str) -> str:
     return as_decimal(exact(after) - exact(before), decimals_of(after))
 
 
-def next_step(payout: PayoutDescription, books: BookedPayout | None) -> str:
-    """Return what a payout of money waits for: finish, finish undo, approve, export or confirm; else ""."""
+class PayoutStep(StrEnum):
+    """What a payout of money waits for. NOTHING is false."""
+
+    NOTHING = ""
+    FINISH = "finish"
+    FINISH_UNDO = "finish undo"
+    APPROVE = "approve"
+    EXPORT = "export"
+    CONFIRM = "confirm"
+
+
+def next_step(payout: PayoutDescription, books: BookedPayout | None) -> PayoutStep:
+    """Return what a payout of money waits for."""
     if not is_in_force(payout):
-        return {"broken off": "finish", "half undone": "finish undo"}.get(payout.state, "")
+        if payout.state == PayoutStatus.INTERRUPTED:
+            return PayoutStep.FINISH
+        if payout.state == PayoutStatus.HALF_UNDONE:
+            return PayoutStep.FINISH_UNDO
+        return PayoutStep.NOTHING
+
     if books is None:
-        return "" if payout.paid_at else "export"
-    return payout_step(books.states, books.lacks_approval) or ""
+        return PayoutStep.NOTHING if payout.paid_at else PayoutStep.EXPORT
+    step = payout_step(books.states, books.lacks_approval)
+    return PayoutStep(step) if step else PayoutStep.NOTHING
 
 
 def version_of(books: BookedPayout | None) -> str:
     """Return a hash that changes with a payout's accounts, its exports and the states of its payments."""
-    seen = books and (books.fingerprint, books.states, len(books.exports))
+    seen = None
+    if books:
+        seen = (books.fingerprint, books.states, len(books.exports))
     return hashlib.sha256(msgspec.json.encode(seen)).hexdigest()

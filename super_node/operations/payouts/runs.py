@@ -4,21 +4,20 @@ from __future__ import annotations
 
 import hashlib
 import secrets
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import dropwhile, takewhile
-from typing import NamedTuple, TypeVar
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from enum import StrEnum
+from typing import NamedTuple
 
 import msgspec
 
 from super_node.ledger.enrollment.account_syntax import OTHER
 from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.money.payment_states import PaymentState
-from super_node.ledger.points.payout_replies import ClaimedPoints, PayoutDescription
+from super_node.ledger.points.payout_replies import ClaimBatch, ClaimedPoints, PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
-from super_node.ledger_client.reward import decode_payout
-from super_node.operations.payouts.lookups import find_payout, list_payouts, totals_of
+from super_node.ledger_client.reward import all_batches
+from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.money_list import some
-from super_node.operations.payouts.old_books import finish_booking, read_payments, read_payout_state
 from super_node.operations.payouts.periods import period_name
 from super_node.pay.compute import Result
 from super_node.pay.money import display
@@ -27,16 +26,24 @@ from super_node.runtime.formatting import counted, utc_minute
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import moment_label, owner_label, worded
 
-# follower, points
-_Decoded = TypeVar("_Decoded")
-
 PAY_ONCE = ". If the other run prints this list too, pay it once"
+
+
+class RunState(StrEnum):
+    """The state of a payout as one run sees it. `payout --json` prints the values."""
+
+    NEW = "new"  # this run began it
+    CONTINUED = "continued"  # another run began it
+    COMPLETE = "complete"  # before this run
+    PAID = "paid"
+    UNDONE = "undone"
+    DRY_RUN = "dry run"
 
 
 class Run(NamedTuple):
     """The outcome of one run of a payout."""
 
-    state: str  # new, continued, complete, paid, undone or dry run
+    state: RunState
     since_ms: int | None  # when the payout entered this state
     note: str  # the state for people
     claims: Sequence[ClaimedPoints] = ()
@@ -45,7 +52,7 @@ class Run(NamedTuple):
     repeated: bool = False  # another run may have returned this list, so somebody could pay it twice
 
 
-DRY_RUN = Run("dry run", None, "dry run, nothing claimed")
+DRY_RUN = Run(RunState.DRY_RUN, None, "dry run, nothing claimed")
 
 
 class ChangedError(ClusterError):
@@ -55,8 +62,8 @@ class ChangedError(ClusterError):
 def fingerprint(result: Result) -> str:
     """Return a hash of the amounts and accounts that a user reviews."""
     digest = hashlib.sha256(msgspec.json.encode(result.totals))
-    for each in result.payments:
-        digest.update(msgspec.json.encode(each))
+    for payment in result.payments:
+        digest.update(msgspec.json.encode(payment))
     return digest.hexdigest()
 
 
@@ -66,70 +73,97 @@ def check_reviewed(result: Result, reviewed: str | None) -> None:
         raise ChangedError("the amounts or accounts have changed since your review: check them again")
 
 
-def start(cluster: Asker, *command: str) -> tuple[PayoutDescription, Run]:
-    """Send REWARD START, PERIOD START or MONEY OWED, which begins a payout unless its name exists."""
-    token = secrets.token_hex(8)
-    payout = decode_payout(cluster.ask(*command, token))
-    run = standing(payout)
-    if run.state == "continued" and payout.run == token:
-        run = Run("new", run.since_ms, f"new, claimed {utc_minute(run.since_ms)}")
-    return payout, run
+def new_run_id() -> str:
+    """Return the id by which a run recognizes what it has begun in the ledger."""
+    return secrets.token_hex(8)
 
 
-def standing(payout: PayoutDescription) -> Run:
+def after_start(payout: PayoutDescription, run_id: str) -> Run:
+    """Return the state of a run that has tried to begin a payout. Another run may have been faster."""
+    if payout.state == PayoutStatus.INTERRUPTED and payout.run == run_id:
+        return Run(RunState.NEW, payout.begun_at, f"new, claimed {utc_minute(payout.begun_at)}")
+    return of_existing(payout)
+
+
+def of_existing(payout: PayoutDescription) -> Run:
     """Return the state in which a run finds an existing payout."""
-    if payout.state == "paid":
-        state, since_ms, note = "paid", payout.paid_at, "paid since {}, nothing taken now"
-    elif payout.state == "broken off":
-        state, since_ms, note = "continued", payout.begun_at, "begun at {} and broken off, or still running"
-    else:
-        since_ms = payout.complete_at or payout.begun_at  # an older release kept only the first claim's time
-        state, note = "complete", "complete since {}, nothing taken now"
-    return Run(state, since_ms, note.format(utc_minute(since_ms)), repeated=True)
+    if payout.state == PayoutStatus.PAID:
+        note = f"paid since {utc_minute(payout.paid_at)}, nothing taken now"
+        return Run(RunState.PAID, payout.paid_at, note, repeated=True)
+
+    if payout.state == PayoutStatus.INTERRUPTED:
+        note = f"begun at {utc_minute(payout.begun_at)} and broken off, or still running"
+        return Run(RunState.CONTINUED, payout.begun_at, note, repeated=True)
+
+    since_ms = payout.complete_at or payout.begun_at  # an older release kept only the first claim's time
+    note = f"complete since {utc_minute(since_ms)}, nothing taken now"
+    return Run(RunState.COMPLETE, since_ms, note, repeated=True)
 
 
 def undo(cluster: Asker, name: str, period: str | None = None, progress: Progress = quiet) -> Run:
     """Return to every follower what the payout has claimed. period: refuse if the payout is for another."""
-    known = find_payout(cluster, name)
-    check_period(known, period)
-    claims = all_claims(cluster, "UNDO", name, progress=progress)
-    if known and known.pays_money:
-        finish_booking(cluster, progress)
-    since_ms = LedgerClient(cluster).reward.payouts(name)[0].undone_at
-    if known and known.state == "undone":
+    client = LedgerClient(cluster)
+    payout = client.reward.find_payout(name)
+    check_period(payout, period)
+
+    claims = all_claims(client.reward.undo, name, progress)
+    if payout and payout.pays_money:
+        client.money.finish_booking(progress)
+
+    since_ms = client.reward.payouts(name)[0].undone_at
+    if payout and payout.state == PayoutStatus.UNDONE:
         note = f"undone since {utc_minute(since_ms)}, nothing given back now"
-        return Run("undone", since_ms, note, claims, repeated=True)
-    done = (
-        [f"{sum_in_words(claims)} given back"]
-        if known is None or known.period or not known.pays_money
-        else []
-    )
-    if known and (totals := totals_of(known)):
-        done.append(f"payments of {display(totals.total, totals.currency)} cancelled")
-    return Run("undone", since_ms, ", ".join(["undone", *done]), claims)
+        return Run(RunState.UNDONE, since_ms, note, claims, repeated=True)
+
+    note = "undone"
+    if payout is None or payout.period or not payout.pays_money:
+        note += f", {sum_in_words(claims)} given back"
+    if payout and (totals := totals_of(payout)):
+        note += f", payments of {display(totals.total, totals.currency)} cancelled"
+    return Run(RunState.UNDONE, since_ms, note, claims)
 
 
 def undone_payouts(cluster: Asker, period: str, name: str) -> list[PayoutDescription]:
     """Return the undone payouts that the payout with this name replaces. period: "" for a payout of what is
     owed, which replaces those since the latest payout in force."""
-    payouts = [each for each in list_payouts(cluster) if each.pays_money]
-    if any(each.name == name and each.undone is None for each in payouts):
-        payouts = [*dropwhile(lambda each: each.name != name, payouts)][1:]
-    if not period:
-        payouts = [*takewhile(lambda each: each.undone is not None, payouts)]
-    return [each for each in payouts if each.period == period and each.undone is not None]
+    payouts = [payout for payout in LedgerClient(cluster).reward.all_payouts() if payout.pays_money]
+    if any(payout.name == name and payout.undone is None for payout in payouts):
+        payouts = payouts_before(payouts, name)
+
+    replaced = []
+    for payout in payouts:
+        is_undone = payout.undone is not None
+        if not period and not is_undone:
+            break
+        if is_undone and payout.period == period:
+            replaced.append(payout)
+    return replaced
+
+
+def payouts_before(newest_first: list[PayoutDescription], name: str) -> list[PayoutDescription]:
+    """Return the payouts that began before the payout with this name; none if it is not listed."""
+    for position, payout in enumerate(newest_first):
+        if payout.name == name:
+            return newest_first[position + 1 :]
+    return []
 
 
 def _payable_by_hand(cluster: Asker, books: BookedPayout) -> list[str]:
     """Return the owners of the unconfirmed payments to `other:` accounts, which no export records."""
     if books.lacks_approval and not books.approved:
         return []
-    payments = read_payments(cluster, "PAYOUT", books.opened.payout)
-    return [
-        it.owner
-        for it in payments
-        if it.account.startswith(OTHER) and it.state in (PaymentState.DUE, PaymentState.CANCELLED)
-    ]
+
+    owners = []
+    for payment in LedgerClient(cluster).money.all_payments(payout=books.opened.payout):
+        counts_as_unsent = is_unconfirmed(payment.state) and not payment.state.is_sent
+        if counts_as_unsent and payment.account.startswith(OTHER):
+            owners.append(payment.owner)
+    return owners
+
+
+def is_unconfirmed(state: PaymentState) -> bool:
+    """Whether neither a user nor the bank has reported what became of a payment."""
+    return state.is_open or state == PaymentState.CANCELLED
 
 
 def uploaded_files(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list[str]:
@@ -137,112 +171,104 @@ def uploaded_files(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list
     undone."""
     warnings = []
     for payout in payouts:
+        if not payout.totals:
+            continue
         try:
-            books = read_payout_state(cluster, payout.name) if payout.totals else None
+            books = LedgerClient(cluster).money.payout(payout.name)
         except NoPermissionError:  # an undo requires no permission to read the books
             warnings.append(
                 f"this user may not read whether payout {payout.name} has been exported. If a file was "
                 "uploaded, a new payout pays its owners twice"
             )
             continue
-        if (
-            books is None
-            or not books.states[PaymentState.DUE]
-            + books.states[PaymentState.EXPORTED]
-            + books.states[PaymentState.CANCELLED]
-        ):
-            continue
-        if by_hand := _payable_by_hand(cluster, books):
-            warnings.append(
-                f"these owners may have been paid by hand from the list of payout {payout.name}: "
-                f"{some(by_hand, owner_label)}. Confirm such payments, or a new payout pays them twice"
-            )
-        files = [
-            f"{each.file.name} (written by {each.user} on {moment_label(each.at)})"
-            for each in books.exports
-            if each.file
-        ]
-        if books.is_imported:
-            files.append("any payment file that release 0.9.0 wrote")
-        if files:
-            exported = worded("exported to", page="downloaded as")
-            warnings.append(
-                f"payout {payout.name} has been {exported} {', '.join(files)}. If a file was uploaded, a "
-                "new payout pays its owners twice. To pay one owner again, "
-                + worded(
-                    "use `money return` and `payout NAME --owed` instead; to record a transfer that was "
-                    "made all the same, use `money confirm --reason`",
-                    page="mark that payment as returned and pay what is owed instead. If a cancelled "
-                    "payment was sent all the same, mark it as paid",
-                )
-            )
+        if books and any(count for state, count in books.states.items() if is_unconfirmed(state)):
+            warnings.extend(_double_payment_warnings(cluster, payout.name, books))
     return warnings
+
+
+def _double_payment_warnings(cluster: Asker, name: str, books: BookedPayout) -> Iterator[str]:
+    if by_hand := _payable_by_hand(cluster, books):
+        yield (
+            f"these owners may have been paid by hand from the list of payout {name}: "
+            f"{some(by_hand, owner_label)}. Confirm such payments, or a new payout pays them twice"
+        )
+
+    files = [
+        f"{export.file.name} (written by {export.user} on {moment_label(export.at)})"
+        for export in books.exports
+        if export.file
+    ]
+    if books.is_imported:
+        files.append("any payment file that release 0.9.0 wrote")
+
+    if files:
+        exported = worded("exported to", page="downloaded as")
+        fix = worded(
+            "use `money return` and `payout NAME --owed` instead; to record a transfer that was "
+            "made all the same, use `money confirm --reason`",
+            page="mark that payment as returned and pay what is owed instead. If a cancelled "
+            "payment was sent all the same, mark it as paid",
+        )
+        yield (
+            f"payout {name} has been {exported} {', '.join(files)}. If a file was uploaded, a "
+            f"new payout pays its owners twice. To pay one owner again, {fix}"
+        )
 
 
 def settle_payments(cluster: Asker, name: str, progress: Progress) -> PayoutDescription:
     """Mark a payout of money as paid, and return it."""
-    cluster.ask("REWARD", "PAID", name)
-    finish_booking(cluster, progress)
-    return LedgerClient(cluster).reward.payouts(name)[0]
+    client = LedgerClient(cluster)
+    client.reward.paid(name)
+    client.money.finish_booking(progress)
+    return client.reward.payouts(name)[0]
 
 
 def mark_paid(cluster: Asker, name: str, period: str | None = None, progress: Progress = quiet) -> Run:
     """Record that the money is sent. period: refuse if the payout is for another."""
-    check_period(find_payout(cluster, name), period)
-    cluster.ask("REWARD", "PAID", name)
-    since_ms = LedgerClient(cluster).reward.payouts(name)[0].paid_at
-    claims = all_claims(cluster, "DUE", name, progress=progress)
-    return Run("paid", since_ms, f"paid since {utc_minute(since_ms)}, cannot be undone any more", claims)
+    reward = LedgerClient(cluster).reward
+    check_period(reward.find_payout(name), period)
+    reward.paid(name)
+
+    since_ms = reward.payouts(name)[0].paid_at
+    claims = all_claims(reward.due, name, progress)
+    note = f"paid since {utc_minute(since_ms)}, cannot be undone any more"
+    return Run(RunState.PAID, since_ms, note, claims)
 
 
-def check_exists(known: PayoutDescription | None, name: str) -> None:
+def check_exists(payout: PayoutDescription | None, name: str) -> None:
     """Raise ClusterError unless there is a complete payout to mark as paid."""
-    if known is None or known.complete_at is None:
-        raise ClusterError(f"payout '{name}' {'is not complete' if known else 'was never begun'}")
+    if payout is None:
+        raise ClusterError(f"payout '{name}' was never begun")
+    if payout.complete_at is None:
+        raise ClusterError(f"payout '{name}' is not complete")
 
 
-def check_period(known: PayoutDescription | None, period: str | None) -> None:
+def check_period(payout: PayoutDescription | None, period: str | None) -> None:
     """Raise ClusterError if the user has named a period that the payout does not pay."""
-    if known and period and period_name(period) != known.period:
-        raise ClusterError(f"payout '{known.name}' does not pay that period: see `payouts`")
+    if payout and period and period_name(period) != payout.period:
+        raise ClusterError(f"payout '{payout.name}' does not pay that period: see `payouts`")
 
 
 def similar_payouts(cluster: Asker, name: str) -> list[PayoutDescription]:
     """Return the payouts whose names differ from a new name only in case or spacing."""
-
-    def folded(text: str) -> str:
-        return "".join(text.lower().split())
-
-    similar = [each for each in list_payouts(cluster) if folded(each.name) == folded(name)]
-    return similar if similar and not find_payout(cluster, name) else []
-
-
-def all_claims(
-    cluster: Asker, command: str, name: str, *more: str, progress: Progress
-) -> list[ClaimedPoints]:
-    """Run REWARD PAYOUT, DUE or UNDO for all followers, and return the claims."""
-    batches = claim_batches(cluster, command, name, *more, progress=progress)
-    return [claim for _, batch in batches for claim in batch]
+    reward = LedgerClient(cluster).reward
+    similar = [payout for payout in reward.all_payouts() if _folded(payout.name) == _folded(name)]
+    if similar and reward.find_payout(name):
+        return []
+    return similar
 
 
-def claim_batches(
-    cluster: Asker, command: str, name: str, *more: str, progress: Progress
-) -> Iterator[tuple[int, list[ClaimedPoints]]]:
-    """Like all_claims, but yield each batch with the position of its first follower."""
-    done, total = 0, 1
-    while done < total:
-        begin, reply = done, cluster.ask("REWARD", command, name, str(done), *more)
-        done, total, claims = decode_reply(reply, tuple[int, int, list[ClaimedPoints]], command)
-        progress(f"payout {name}", done, total)
-        yield begin, claims
+def _folded(name: str) -> str:
+    return "".join(name.lower().split())
 
 
-def decode_reply(reply: object, kind: type[_Decoded], command: str) -> _Decoded:
-    """Convert the reply to a subcommand of REWARD."""
-    try:
-        return msgspec.convert(reply, kind)
-    except msgspec.ValidationError as problem:
-        raise ClusterError(f"unexpected reply to REWARD {command}: {str(reply)[:100]!r}") from problem
+def all_claims(send: Callable[[str, int], ClaimBatch], name: str, progress: Progress) -> list[ClaimedPoints]:
+    """Return the claims of all followers. send: the client's reward.payout, reward.due or reward.undo."""
+    claims = []
+    for _, batch in all_batches(send, name):
+        progress(f"payout {name}", batch.done, batch.total)
+        claims += batch.claims
+    return claims
 
 
 def sum_in_words(claims: Sequence[ClaimedPoints]) -> str:

@@ -54,21 +54,28 @@ def assemble_statements(
     """Return the statements of a payout or a dry run. Raises StatementError and ClusterError.
 
     open_records: connects to MongoDB. It is called only if the ledger has dropped some outages."""
-    figures, recorded = (
-        (payout.name, PeriodInfo.of(payout.period), payout.plan, payout.result),
-        payout.recorded,
-    )
-    content = record.encode(*figures)
+    recorded = payout.recorded
+    period = PeriodInfo.of(payout.period)
+    content = record.encode(payout.name, period, payout.plan, payout.result)
     sha256 = record.sha256_of(content)
     if recorded and sha256 != recorded.sha256:
         raise StatementError(
             f"the ledger's data for payout {payout.name} does not match the recorded hash, which happens "
             "after a restore from the payout's list: use the statements that were written earlier"
         )
+
     progress("reading changes and outages", 0, 0)
     payer = settings.payouts.payer_name or settings.web.title or settings.cluster.name
     facts = Facts(
-        cluster, payer, *figures, sha256, recorded.complete_at if recorded else None, settings.web.contact
+        cluster,
+        payer,
+        payout.name,
+        period,
+        payout.plan,
+        payout.result,
+        sha256,
+        recorded.complete_at if recorded else None,
+        settings.web.contact,
     )
     warnings = _complete_outages(facts, open_records)
     if facts.changes_from:
@@ -97,14 +104,16 @@ def _render(facts: Facts, progress: Progress) -> Iterator[StatementFile]:
 def file_names(payees: Iterable[str]) -> dict[str, str]:
     """Return the name of each owner's file. Some file systems ignore case, so ids that differ only in case
     get a suffix that no id can have."""
-    owners = [each for each in payees if not each.startswith(UNOWNED)]
-    alike = Counter(map(str.lower, owners))
-    return {
-        each: f"{each}.html"
-        if alike[each.lower()] == 1
-        else f"{each}~{hashlib.sha256(each.encode()).hexdigest()[:8]}.html"
-        for each in owners
-    }
+    owners = [payee for payee in payees if not payee.startswith(UNOWNED)]
+    spellings = Counter(owner.lower() for owner in owners)
+    names = {}
+    for owner in owners:
+        if spellings[owner.lower()] == 1:
+            names[owner] = f"{owner}.html"
+        else:
+            suffix = hashlib.sha256(owner.encode()).hexdigest()[:8]
+            names[owner] = f"{owner}~{suffix}.html"
+    return names
 
 
 def _complete_outages(facts: Facts, open_records: Callable[[], AbstractContextManager[Records]]) -> list[str]:
@@ -121,7 +130,9 @@ def _complete_outages(facts: Facts, open_records: Callable[[], AbstractContextMa
         advice = _when_up_to_date(str(error))
     if not (lines := facts.lacking()):
         return []
-    examples = ", ".join(line.follower for line in lines[:5]) + ", …" * (len(lines) > 5)
+    examples = ", ".join(line.follower for line in lines[:5])
+    if len(lines) > 5:
+        examples += ", …"
     return [
         f"some downtime of {counted(len(lines), 'service')} ({examples}) is not itemized. The amounts "
         f"are not affected. {advice}"

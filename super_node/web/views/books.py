@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
+from enum import StrEnum
 from functools import partial
 from operator import attrgetter
+from typing import assert_never
 
 from flask import abort, request, url_for
 from werkzeug import Response
@@ -12,19 +14,14 @@ from wtforms import FileField, HiddenField, RadioField, SelectChoice, SelectFiel
 from wtforms.validators import DataRequired, InputRequired, Regexp
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.book_replies import ListedPayment
-from super_node.ledger.money.journal_kinds import BookAccount, JournalAction
-from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
+from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
+from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger_client import LedgerClient
 from super_node.operations import books
 from super_node.operations.payouts import downloads
-from super_node.operations.payouts.lookups import read_owners
-from super_node.operations.payouts.old_books import (
-    find_payments,
-    read_currencies,
-    read_entries,
-    read_payout_state,
-)
-from super_node.operations.reconcile import reconcile
+from super_node.operations.reconcile import Change, Reconciliation, reconcile
 from super_node.pay.bank_archives import MOST_BYTES_IN_NODE
 from super_node.pay.bank_replies import BankReplyError
 from super_node.pay.money import display
@@ -50,11 +47,12 @@ from super_node.web.money_pages import (
     searched,
 )
 from super_node.web.pages import number
+from super_node.web.payment_labels import STAFF_LABELS
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
 MOST_SHOWN = 500  # suggested owners, and rows of each table in the preview of a bank's reply
-_ALL_PENDING = "all pending"
+
 
 pages = Routes("books")
 
@@ -77,8 +75,15 @@ def balances() -> Response:
 @pages.get("/payouts/entries", Needs(*READ, "MONEY ENTRIES"), slow=True)
 def entries() -> Response:
     owner = request.args.get("owner") or abort(404, "choose an owner in the list of balances")
-    found = [(it, entry) for it, entry in read_entries(visit.cluster, owner) if entry.debit != entry.credit]
-    return show("money/entries.html", owner=owner, name=owner_label(owner), paged=Paged(found[::-1]))
+    journal = LedgerClient(visit.cluster).money.all_entries(owner)
+    rows = [(transaction, entry) for transaction, entry in journal if entry.debit != entry.credit]
+    return show(
+        "money/entries.html",
+        owner=owner,
+        name=owner_label(owner),
+        paged=Paged(rows[::-1]),
+        state_after={state.entry_kind: label for state, label in STAFF_LABELS.items()},
+    )
 
 
 class AdjustForm(Form):
@@ -99,20 +104,22 @@ class AdjustForm(Form):
 @pages.form("/payouts/adjust", Needs(*READ, "MONEY ADJUST"), slow=True)
 def adjust() -> Response:
     """Parameters: `owner`, `currency`, and the `period` and `pool` of the review to return to."""
-    cluster, settings, period = visit.cluster, visit.settings.payouts, request.args.get("period")
-    back = (
-        url_for("payouts.review", period=period, pool=request.args.get("pool"))
-        if period
-        else url_for("books.balances")
-    )
-    owners = read_owners(cluster)
-    alike = Counter(text for each in owners for text in {each.name.casefold(), each.id.casefold()})
-    names = {it.id: it.name if it.name and alike[it.name.casefold()] == 1 else it.id for it in owners}
+    cluster = visit.cluster
+    settings = visit.settings.payouts
+    if period := request.args.get("period"):
+        back = url_for("payouts.review", period=period, pool=request.args.get("pool"))
+    else:
+        back = url_for("books.balances")
+
+    owners = LedgerClient(cluster).owner.list_all()
+    names = _unique_names(owners)
     form = AdjustForm(owner=names.get(request.args.get("owner", "")), currency=request.args.get("currency"))
     form.currency.choices = []
     with refusals(form, form.currency):
-        usual = books.choose_currency(cluster, settings, None)[0]
-        form.currency.choices = [SelectChoice(each, each) for each in {usual: 0} | read_currencies(cluster)]
+        default, _ = books.choose_currency(cluster, settings, None)
+        others = [currency for currency in LedgerClient(cluster).money.currencies() if currency != default]
+        form.currency.choices = [SelectChoice(currency, currency) for currency in (default, *others)]
+
     if form.validate_on_submit():
         typed = form.data
         with refusals(form, form.owner):
@@ -125,6 +132,23 @@ def adjust() -> Response:
                 amount = display(posted.amount.lstrip("-"), posted.currency)
                 return done(f"{owner_label(owner)} gets {what} of {amount} with the next payout.", back)
     return show("money/adjust.html", form=form, back=back, names=sorted(names.values())[:MOST_SHOWN])
+
+
+def _unique_names(owners: list[ListedOwner]) -> dict[str, str]:
+    """Return each owner's name by id, or the id if the name also means another owner."""
+    uses: Counter[str] = Counter()
+    for owner in owners:
+        uses.update({owner.name.casefold(), owner.id.casefold()})
+    return {owner.id: owner.name if uses[owner.name.casefold()] == 1 else owner.id for owner in owners}
+
+
+class _PaymentChoice(StrEnum):
+    """What a user can report about a payment."""
+
+    PAID = "paid"
+    RETURNED = "returned"
+    PENDING = "pending"
+    ALL_PENDING = "all pending"
 
 
 class PaymentForm(Reviewed):
@@ -140,54 +164,72 @@ class PaymentForm(Reviewed):
 
 @pages.form("/payouts/payment", Needs(*READ, "MONEY CONFIRM", "MONEY RETURN"), slow=True)
 def payment() -> Response:
-    found = next(iter(find_payments(visit.cluster, [request.args.get("id", "")])), None)
-    if found is None:
+    payments = LedgerClient(visit.cluster).money.find([request.args.get("id", "")])
+    if not payments:
         abort(404, "there is no such payment")
+    payment = payments[0]
+
     form = PaymentForm()
-    form.outcome.choices = [SelectChoice(*each) for each in _outcomes(found).items()]
-    if form.confirms(f"{found.state} {found.at} {found.account} {found.overpaid}"):
-        if not form.reason.data and not (
-            form.outcome.data == PaymentState.PAID and found.state in OPEN_STATES
-        ):
+    form.outcome.choices = [SelectChoice(choice.value, label) for choice, label in _outcomes(payment).items()]
+    if form.confirms(f"{payment.state} {payment.at} {payment.account} {payment.overpaid}"):
+        outcome = _PaymentChoice(form.outcome.data)
+        is_expected = outcome == _PaymentChoice.PAID and payment.state.is_open
+        if not form.reason.data and not is_expected:
             refuse(form, form.reason, "Enter a reason.")
         else:
             with refusals(form):
-                return done(
-                    _change(found, form.outcome.data, form.reason.data or ""), payout_url(found.payout)
-                )
-    return show("money/payment.html", form=form, payment=found, name=owner_label(found.owner))
+                return done(_change(payment, outcome, form.reason.data or ""), payout_url(payment.payout))
+
+    return show(
+        "money/payment.html",
+        form=form,
+        payment=payment,
+        name=owner_label(payment.owner),
+        state_labels=STAFF_LABELS,
+    )
 
 
-def _outcomes(found: ListedPayment) -> dict[str, str]:
-    state = read_payout_state(visit.cluster, found.payout) if found.state == PaymentState.DUE else None
-    choices: dict[str, str] = {}
-    if found.state != PaymentState.PAID and not (state and state.lacks_approval):
-        choices[PaymentState.PAID] = "Paid: the owner has the money"
-    if books.can_reopen(found):
-        choices[BookAccount.PENDING] = "Pending: it was marked as paid by mistake"
-        if found.action == JournalAction.SETTLE:
-            choices[_ALL_PENDING] = "All pending: the whole payout was marked as paid by mistake"
-    if found.overpaid:
-        choices[PaymentState.RETURNED] = "Returned: one overpayment came back, and the payment stays paid"
-    elif found.state not in (PaymentState.RETURNED, PaymentState.CANCELLED):
-        choices[PaymentState.RETURNED] = "Returned: the money came back, or will not be sent"
+def _outcomes(payment: ListedPayment) -> dict[_PaymentChoice, str]:
+    lacks_approval = False
+    if payment.state == PaymentState.DUE:
+        payout = LedgerClient(visit.cluster).money.payout(payment.payout)
+        lacks_approval = payout is not None and payout.lacks_approval
+
+    choices = {}
+    if payment.state != PaymentState.PAID and not lacks_approval:
+        choices[_PaymentChoice.PAID] = "Paid: the owner has the money"
+    if books.can_reopen(payment):
+        choices[_PaymentChoice.PENDING] = "Pending: it was marked as paid by mistake"
+        if payment.action == JournalAction.SETTLE:
+            choices[_PaymentChoice.ALL_PENDING] = (
+                "All pending: the whole payout was marked as paid by mistake"
+            )
+    if payment.overpaid:
+        choices[_PaymentChoice.RETURNED] = "Returned: one overpayment came back, and the payment stays paid"
+    elif not payment.state.is_owed_again:
+        choices[_PaymentChoice.RETURNED] = "Returned: the money came back, or will not be sent"
     return choices
 
 
-def _change(found: ListedPayment, outcome: str, reason: str) -> str:
+def _change(payment: ListedPayment, outcome: _PaymentChoice, reason: str) -> str:
     """Record the outcome, and return the message for the user."""
-    if outcome in (BookAccount.PENDING, _ALL_PENDING):
-        reopened = books.reopen(
-            visit.cluster, found.id, reason, whole_payout=outcome == _ALL_PENDING, progress=visit.progress
-        )
-        return f"Put {counted(len(reopened), 'payment')} back to pending."
-    after, _ = books.settle(
-        visit.cluster, found.id, is_paid=outcome == PaymentState.PAID, reason=reason or None
-    )
-    if outcome == PaymentState.RETURNED and after.state == PaymentState.PAID:
-        return "The overpayment is returned. The payment stays paid."
-    state = "paid" if outcome == PaymentState.PAID else "returned, and is owed again"
-    return f"The payment to {owner_label(found.owner)} is marked as {state}."
+    match outcome:
+        case _PaymentChoice.PENDING | _PaymentChoice.ALL_PENDING:
+            whole_payout = outcome == _PaymentChoice.ALL_PENDING
+            reopened = books.reopen(
+                visit.cluster, payment.id, reason, whole_payout=whole_payout, progress=visit.progress
+            )
+            return f"Put {counted(len(reopened), 'payment')} back to pending."
+        case _PaymentChoice.PAID:
+            books.settle(visit.cluster, payment.id, is_paid=True, reason=reason or None)
+            return f"The payment to {owner_label(payment.owner)} is marked as paid."
+        case _PaymentChoice.RETURNED:
+            after, _ = books.settle(visit.cluster, payment.id, is_paid=False, reason=reason)
+            if after.state == PaymentState.PAID:
+                return "The overpayment is returned. The payment stays paid."
+            return f"The payment to {owner_label(payment.owner)} is marked as returned, and is owed again."
+        case _:
+            assert_never(outcome)
 
 
 class BankForm(Form):
@@ -219,31 +261,34 @@ def _reconcile(form: BankForm, name: str, content: bytes) -> Response:
     read = partial(reconcile, visit.cluster, content, most_bytes=MOST_BYTES_IN_NODE, progress=visit.progress)
     if form.carried.data:
         with refusals(form):
-            found = read(reviewed=form.seen.data or "")
-            states = Counter(
-                {
-                    it.id: PaymentState.PAID if it.action == JournalAction.DEBIT else PaymentState.RETURNED
-                    for it in found.changes
-                }.values()
-            )
-            paid = counted(states[PaymentState.PAID], "payment")
-            recorded = f"{paid} paid, {states[PaymentState.RETURNED]:,} returned"
-            return done(
-                f"The bank's reply is recorded: {recorded if states else 'nothing was new'}.",
-                url_for("payouts.index"),
-            )
-    found = read(dry_run=True)
+            recorded = read(reviewed=form.seen.data or "")
+            return done(f"The bank's reply is recorded: {_summary(recorded)}.", url_for("payouts.index"))
+
+    preview = read(dry_run=True)
     form.carried.put(name, content)
-    form.seen.data = found.fingerprint
-    changes = sorted(
-        {each.id: each for each in found.changes}.values(), key=lambda each: each.kind == PaymentState.PAID
-    )
+    form.seen.data = preview.fingerprint
+    paid_last = sorted(_final_changes(preview), key=lambda change: change.kind == EntryKind.PAID)
     return show(
         "money/bank.html",
         form=form,
         name=name,
-        found=found,
-        changes=changes,
+        found=preview,
+        changes=paid_last,
         most=MOST_SHOWN,
         name_of=owner_label,
+        state_labels=STAFF_LABELS,
     )
+
+
+def _final_changes(reconciliation: Reconciliation) -> list[Change]:
+    """Return the last change of each payment."""
+    by_payment = {change.id: change for change in reconciliation.changes}
+    return list(by_payment.values())
+
+
+def _summary(reconciliation: Reconciliation) -> str:
+    changes = _final_changes(reconciliation)
+    if not changes:
+        return "nothing was new"
+    debits = [change for change in changes if change.action == JournalAction.DEBIT]
+    return f"{counted(len(debits), 'payment')} paid, {len(changes) - len(debits):,} returned"

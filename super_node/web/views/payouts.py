@@ -14,13 +14,14 @@ from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.ledger.money.periods import PeriodState
+from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import approvals, downloads, runs
 from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.back_pay import waiting_back_pay
 from super_node.operations.payouts.concerns import concerns, of_undoing
-from super_node.operations.payouts.lookups import find_payout, list_periods, read_owners, totals_of
-from super_node.operations.payouts.old_books import read_payments, read_payout_state
+from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.overview import read_overview
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
@@ -41,16 +42,18 @@ from super_node.web.money_pages import (
     payout_url,
     searched,
 )
+from super_node.web.payment_labels import LAST_RANK, RANKS, STAFF_LABELS, count_by_label
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
 _LISTED = 24  # periods and payouts on a page
-_FINISHED = {"paid": 1, "undone": 1, "complete": 1, "expired": 2}  # these states are listed last
-_URGENT: dict[str, int] = {
-    PaymentState.RETURNED: 0,
-    PaymentState.DUE: 1,
-    PaymentState.EXPORTED: 2,
-}  # payments in these states are listed first
+# These states are listed last.
+_FINISHED: dict[PayoutStatus | PeriodState, int] = {
+    PayoutStatus.PAID: 1,
+    PayoutStatus.UNDONE: 1,
+    PayoutStatus.COMPLETE: 1,
+    PeriodState.EXPIRED: 2,
+}
 _MADE = "The payout is made. No money has been sent yet."
 _EXISTS = "Nothing was added, because this payout already exists. Check that it pays what you intended."
 _RECORD = ("PERIOD RECORD", "PERIOD COMMIT")
@@ -82,19 +85,26 @@ class ApprovalForm(Reviewed):
 def index() -> Response:
     overview = read_overview(visit.cluster, visit.progress)
     rows: list[ListedPeriod | PayoutDescription] = [*overview.payouts, *overview.unpaid_periods]
-    paged = Paged(sorted(rows, key=lambda each: _FINISHED.get(each.state, 0)), _LISTED)
+    paged = Paged(sorted(rows, key=lambda row: _FINISHED.get(row.state, 0)), _LISTED)
+
+    periods = []
     payouts = []
-    for each in (each for each in paged.rows if isinstance(each, PayoutDescription)):
-        books = read_payout_state(visit.cluster, each.name) if reviews.is_in_force(each) else None
-        payouts.append((each, totals_of(each), books, reviews.next_step(each, books)))
+    for row in paged.rows:
+        if isinstance(row, ListedPeriod):
+            periods.append(row)
+        else:
+            books = LedgerClient(visit.cluster).money.payout(row.name) if reviews.is_in_force(row) else None
+            payouts.append((row, totals_of(row), books, reviews.next_step(row, books)))
+
     return show(
         "money/index.html",
         paged=paged,
-        periods=[each for each in paged.rows if isinstance(each, ListedPeriod)],
+        periods=periods,
         payouts=payouts,
         proposals=read_proposals(visit.cluster),
         back_pay=waiting_back_pay(visit.cluster, visit.progress),
-        owed=Counter(each.currency for each in overview.owed if exact(each.owed) > 0),
+        owed=Counter(balance.currency for balance in overview.owed if exact(balance.owed) > 0),
+        count_by_label=count_by_label,
     )
 
 
@@ -112,16 +122,21 @@ def make(period: str) -> Response:
 
 
 def _review(period_name: str) -> Response:
-    cluster, settings, form = visit.cluster, visit.settings.payouts, MakeForm()
-    period = next((each for each in list_periods(cluster) if each.name == period_name), None)
+    cluster = visit.cluster
+    settings = visit.settings.payouts
+    form = MakeForm()
+
+    periods = LedgerClient(cluster).period.all_periods()
+    period = next((period for period in periods if period.name == period_name), None)
     if period is None:
         abort(404, "no period with this name has begun")
-    known = find_payout(cluster, period.payout) if period.payout else None
-    if known and known.state != "broken off":
-        return _existing(known)
+    description = LedgerClient(cluster).reward.find_payout(period.payout) if period.payout else None
+    if description and description.state != PayoutStatus.INTERRUPTED:
+        return _existing(description)
+
     pool = request.args.get("pool", "").strip() or None
-    page = partial(_page, form, period=period, known=known, pool=pool)
-    if period.state not in ("running", "closed"):
+    page = partial(_page, form, period=period, known=description, pool=pool)
+    if period.state not in (PeriodState.RUNNING, PeriodState.CLOSED):
         return page(None)
     try:
         preview = reviews.preview_period(cluster, settings, period, pool, visit.progress)
@@ -131,6 +146,7 @@ def _review(period_name: str) -> Response:
         if error.key == "--pool":
             return page(None, pool_problem=sentence(error.problem))
         return page(None, lacks_plan=True)
+
     if form.accepts(preview):
         with money_refusals(form):
             reviewed = form.amounts.data
@@ -147,51 +163,64 @@ def _review(period_name: str) -> Response:
     return page(preview)
 
 
-def _page(form: Reviewed, found: PeriodPayout | None, **more: object) -> Response:
-    """Return the page that the maker and the approver share. found: None if there are no amounts."""
-    if found is None:
+def _page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> Response:
+    """Return the page that the maker and the approver share. payout: None if there are no amounts."""
+    if payout is None:
         if form.is_submitted():
             refuse(form, None, STALE)
         return show("money/payout.html", form=form, **more)
-    earlier = reviews.read_earlier(visit.cluster, found.period, found.plan.currency)
-    before = earlier.earned if earlier else {}
-    payments = {each.owner: each for each in found.payments}
+
+    earlier = reviews.read_earlier(visit.cluster, payout.period, payout.plan.currency)
+    earned_before = earlier.earned if earlier else {}
+    payments = {payment.owner: payment for payment in payout.payments}
 
     def urgency(row: Payment) -> tuple[int, int]:
-        state = payments[row.owner].state if row.owner in payments else ""
-        change = abs(exact(row.earned) - exact(before.get(row.owner, "0")))
-        return _URGENT.get(state, len(_URGENT)), -change
+        payment = payments.get(row.owner)
+        rank = RANKS.get(payment.state, LAST_RANK) if payment else LAST_RANK
+        change = abs(exact(row.earned) - exact(earned_before.get(row.owner, "0")))
+        return rank, -change
 
-    has_plan = found.period.name and (found.recorded is None or found.recorded.sha256)
+    paged = searched(sorted(payout.listed.payments, key=urgency), attrgetter("owner"))
+    plan = ""
+    if payout.period.name and (payout.recorded is None or payout.recorded.sha256):
+        plan = in_words(payout.plan, payout.unit or payout.period.kind)
+    if payout.books:
+        holders = payout.holders
+    else:
+        holders = {owner.id: owner.holder for owner in LedgerClient(visit.cluster).owner.list_all()}
+
     return show(
         "money/payout.html",
         form=form,
-        payout=found,
-        plan=in_words(found.plan, found.unit or found.period.kind) if has_plan else "",
+        payout=payout,
+        plan=plan,
         earlier=earlier,
-        absent=sorted(before.keys() - {each.owner for each in found.result.payments}),
-        paged=searched(sorted(found.listed.payments, key=urgency), attrgetter("owner")),
+        absent=sorted(earned_before.keys() - {row.owner for row in payout.result.payments}),
+        paged=paged,
         payments=payments,
-        holders=found.holders if found.books else {it.id: it.holder for it in read_owners(visit.cluster)},
+        holders=holders,
         difference=reviews.difference,
         name_of=owner_label,
+        state_labels=STAFF_LABELS,
+        count_by_label=count_by_label,
         **more,
     )
 
 
-def _existing(known: PayoutDescription) -> Response:
-    url = payout_url(known.name)
+def _existing(description: PayoutDescription) -> Response:
+    url = payout_url(description.name)
     return done(_EXISTS, url) if request.method == "POST" else redirect(url)
 
 
 @pages.form("/payouts/owed", Needs(*READ, "MONEY OWED", *_RECORD), slow=True)
 def owed() -> Response:
     """Parameters: `currency`, `owner`, `back_pay`, and the `name` of an interrupted payout."""
-    cluster, form = visit.cluster, MakeForm()
+    cluster = visit.cluster
+    form = MakeForm()
     name = form.seen.data or request.args.get("name") or reviews.owed_name(cluster)
-    known = find_payout(cluster, name)
-    if known and known.state != "broken off":
-        return _existing(known)
+    description = LedgerClient(cluster).reward.find_payout(name)
+    if description and description.state != PayoutStatus.INTERRUPTED:
+        return _existing(description)
 
     def pay(*, dry_run: bool) -> PeriodPayout:
         return pay_owed(
@@ -210,11 +239,12 @@ def owed() -> Response:
         preview = pay(dry_run=True)
     except ConfigError as error:
         raise ClusterError(str(error)) from error
+
     if form.accepts(preview):
         with money_refusals(form):
             pay(dry_run=False)
             return done(_MADE, payout_url(name))
-    return _page(form, preview, period=preview.period, known=known)
+    return _page(form, preview, period=preview.period, known=description)
 
 
 # --- A payout that is made
@@ -222,18 +252,21 @@ def owed() -> Response:
 
 @pages.get("/payouts/payout", Needs(*READ), slow=True)
 def payout() -> Response:
-    known = named_payout()
-    if reviews.is_in_force(known):
-        return _made(known)
-    has_books = known.totals and read_payout_state(visit.cluster, known.name)
+    description = named_payout()
+    if reviews.is_in_force(description):
+        return _made(description)
+
+    money = LedgerClient(visit.cluster).money
+    books = money.payout(description.name) if description.totals else None
+    warnings = [concern.text for concern in of_undoing(visit.cluster, [description])]
+    payments = money.all_payments(payout=description.name) if books else []
     return show(
         "money/stopped.html",
-        known=known,
-        warnings=[each.text for each in of_undoing(visit.cluster, [known])],
-        paged=searched(
-            read_payments(visit.cluster, "PAYOUT", known.name) if has_books else [], attrgetter("owner")
-        ),
+        known=description,
+        warnings=warnings,
+        paged=searched(payments, attrgetter("owner")),
         name_of=owner_label,
+        state_labels=STAFF_LABELS,
     )
 
 
@@ -242,41 +275,49 @@ def approve() -> Response:
     return _made(named_payout())
 
 
-def _made(known: PayoutDescription) -> Response:
+def _made(description: PayoutDescription) -> Response:
     form = ApprovalForm()
-    found, books = booked(known)
-    step = reviews.next_step(known, books)
-    token = downloads.token_to_approve(visit.cluster, visit.settings.payouts, found)
-    shown = concerns(visit.cluster, found, visit.progress) if step or not found.payments else ()
-    if form.confirms(approvals.version_of(found, token), shown):
+    payout, books = booked(description)
+    step = reviews.next_step(description, books)
+    token = downloads.token_to_approve(visit.cluster, visit.settings.payouts, payout)
+    shown = concerns(visit.cluster, payout, visit.progress) if step or not payout.payments else ()
+    if form.confirms(approvals.version_of(payout, token), shown):
         with money_refusals(form):
             if token and "only_token" in request.form:
                 approvals.approve_token(visit.cluster, books, token)
-                return done("You have approved the token.", payout_url(known.name))
-            waiting = approvals.approve(visit.cluster, found, visit.progress, token)
+                return done("You have approved the token.", payout_url(description.name))
+            waiting = approvals.approve(visit.cluster, payout, visit.progress, token)
             message = f"You have approved the payout. {sentence(waiting) if waiting else ''}"
-            return done(message.strip(), payout_url(known.name))
-    files = downloads.planned_files(found)
+            return done(message.strip(), payout_url(description.name))
+    files = downloads.planned_files(payout)
     return _page(
-        form, found, period=found.period, known=known, books=books, step=step, files=files, token=token
+        form,
+        payout,
+        period=payout.period,
+        known=description,
+        books=books,
+        step=step,
+        files=files,
+        token=token,
     )
 
 
 @pages.form("/payouts/paid", Needs(*READ, "REWARD PAID"), slow=True)
 def mark_paid() -> Response:
-    known, form = named_payout(), Reviewed()
-    found, books = booked(known)
-    states = (PaymentState.EXPORTED, PaymentState.DUE) if books.marks_due else (PaymentState.EXPORTED,)
-    covered = [each.amount for each in found.payments if each.state in states]
+    description = named_payout()
+    form = Reviewed()
+    payout, books = booked(description)
+    states = books.states_to_mark
+    covered = [payment.amount for payment in payout.payments if payment.state in states]
     lacks_approval = books.lacks_approval and not books.exports
     if covered and not lacks_approval and form.confirms(reviews.version_of(books)):
         with money_refusals(form):
-            runs.settle_payments(visit.cluster, known.name, visit.progress)
-            return done("The payments are marked as paid.", payout_url(known.name))
+            runs.settle_payments(visit.cluster, description.name, visit.progress)
+            return done("The payments are marked as paid.", payout_url(description.name))
     return show(
         "money/paid.html",
         form=form,
-        known=known,
+        known=description,
         books=books,
         lacks_approval=lacks_approval,
         count=len(covered),
@@ -286,13 +327,16 @@ def mark_paid() -> Response:
 
 @pages.form("/payouts/undo", Needs(*READ, "REWARD UNDO"), slow=True)
 def undo() -> Response:
-    known, form = named_payout(), Reviewed()
-    if known.state == "undone":
-        return redirect(payout_url(known.name), 303)
-    books = read_payout_state(visit.cluster, known.name)
-    is_paid = known.undone is None and bool(known.paid_at or (books and books.states[PaymentState.PAID]))
-    if not is_paid and form.confirms(reviews.version_of(books), of_undoing(visit.cluster, [known])):
+    description = named_payout()
+    form = Reviewed()
+    if description.state == PayoutStatus.UNDONE:
+        return redirect(payout_url(description.name), 303)
+    books = LedgerClient(visit.cluster).money.payout(description.name)
+    is_paid = description.undone is None and bool(
+        description.paid_at or (books and books.states[PaymentState.PAID])
+    )
+    if not is_paid and form.confirms(reviews.version_of(books), of_undoing(visit.cluster, [description])):
         with money_refusals(form):
-            runs.undo(visit.cluster, known.name, progress=visit.progress)
-            return done(f"Payout {known.name} is cancelled.", url_for("payouts.index"))
-    return show("money/undo.html", form=form, known=known, is_paid=is_paid)
+            runs.undo(visit.cluster, description.name, progress=visit.progress)
+            return done(f"Payout {description.name} is cancelled.", url_for("payouts.index"))
+    return show("money/undo.html", form=form, known=description, is_paid=is_paid)

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from redis import RedisError
 
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.runs import all_claims
 from super_node.remote.cluster import connect
 from super_node.runtime.progress import quiet
@@ -31,14 +32,16 @@ def test_the_first_payout_is_listed_after_its_claims_have_left_the_memory(tmp_pa
             client.ask_all([("FOLLOWER", "SET", name, "ENROLL") for name in NAMES])
             for payout in "123":
                 client.ask_all([("REWARD", "ADJUST", name, payout, "work", payout) for name in NAMES])
-                all_claims(client, "PAYOUT", payout, progress=quiet)
+                all_claims(LedgerClient(client).reward.payout, payout, progress=quiet)
             cluster.agree()
             for node in cluster.ids:
                 cluster.execute(node, "RAFT", "SNAPSHOT")
             cluster.kill(*cluster.ids)
             cluster.start()
             cluster.ready()
-            assert all_claims(client, "UNDO", "1", progress=quiet) == [(name, 1) for name in NAMES]
+            assert all_claims(LedgerClient(client).reward.undo, "1", progress=quiet) == [
+                (name, 1) for name in NAMES
+            ]
         cluster.agree()
         for node, process in cluster.processes.items():
             assert any(each.stat().st_nlink == 0 for each in open_files(cluster.data(node), process.pid))

@@ -16,15 +16,15 @@ from datetime import date, datetime
 
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.concern import Code, Concern, warning
 from super_node.operations.payouts.concerns import amounts, bank, changes, payees
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
-from super_node.operations.payouts.lookups import list_periods
 from super_node.operations.payouts.money_list import some
-from super_node.operations.payouts.old_books import read_period_plan
 from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.runs import RunState
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
@@ -58,34 +58,44 @@ def concerns(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -
 
     A lookup that the user may not make becomes a concern itself. A settled payout has only its warnings."""
     scope = Scope(cluster, payout)
-    found = [*amounts.warnings(payout), *payees.warnings(payout.result), *payout.noted]
+    all_concerns = list(amounts.warnings(payout))
+    all_concerns += payees.warnings(payout.result)
+    all_concerns += payout.noted
+
     if scope.is_open:
-        found += amounts.unpaid_services(payout)
-        found += amounts.corrections(payout)
-        for done, (subject, permission, lookup) in enumerate(_LOOKUPS):
-            progress("reviewing the payout", done, len(_LOOKUPS))
-            try:
-                found += lookup(scope)
-            except NoPermissionError:
-                found.append(_forbidden(subject, permission))
-            except OldRulesError:
-                found.append(Concern(Code.UNKNOWN, f"{subject} are not checked until all nodes are upgraded"))
-        is_new = payout.run.state != "complete"
-        undone = before_paying(cluster, payout.period.name, payout.name)
-        found += (each._replace(is_warning=is_new) for each in undone)
-    return [*found, *payees.due_payments(payout), *payees.reopened_payments(payout)]
+        all_concerns += amounts.unpaid_services(payout)
+        all_concerns += amounts.corrections(payout)
+        all_concerns += _look_up(scope, progress)
+        is_new = payout.run.state != RunState.COMPLETE
+        about_undone = before_paying(cluster, payout.period.name, payout.name)
+        all_concerns += [concern._replace(is_warning=is_new) for concern in about_undone]
+
+    all_concerns += payees.due_payments(payout)
+    all_concerns += payees.reopened_payments(payout)
+    return all_concerns
+
+
+def _look_up(scope: Scope, progress: Progress) -> Iterator[Concern]:
+    for done, (subject, permission, lookup) in enumerate(_LOOKUPS):
+        progress("reviewing the payout", done, len(_LOOKUPS))
+        try:
+            yield from lookup(scope)
+        except NoPermissionError:
+            yield _forbidden(subject, permission)
+        except OldRulesError:
+            yield Concern(Code.UNKNOWN, f"{subject} are not checked until all nodes are upgraded")
 
 
 def _forbidden(subject: str, permission: str) -> Concern:
     return Concern(Code.UNKNOWN, f"this user may not read {subject}: an operator can grant {permission}")
 
 
-def with_files(found: Sequence[Concern], draft: Draft, settings: PayoutSettings) -> list[Concern]:
+def with_files(about_payout: Sequence[Concern], draft: Draft, settings: PayoutSettings) -> list[Concern]:
     """Return a payout's concerns together with those about its drafted payment files."""
     today = datetime.now(zone_named(settings.timezone)).date()
-    added = [*draft.files.risks, *_of_files(draft, today)]
-    texts = {each.text for each in added}
-    return [*(each for each in found if each.text not in texts), *added]
+    about_files = draft.files.risks + list(_of_files(draft, today))
+    texts = {concern.text for concern in about_files}
+    return [concern for concern in about_payout if concern.text not in texts] + about_files
 
 
 def _of_files(draft: Draft, today: date) -> Iterator[Concern]:
@@ -95,14 +105,16 @@ def _of_files(draft: Draft, today: date) -> Iterator[Concern]:
     if payout.books and payout.books.is_imported:
         text = "this payout was restored or made by an earlier release, so it may have been sent already"
         yield Concern(Code.IMPORTED, text)
-    in_files = {each.owner for transfers in draft.files.transfers.values() for each in transfers}
-    if paid := [
-        each.owner for each in payout.payments if each.state == PaymentState.PAID and each.owner in in_files
-    ]:
+
+    owners = {transfer.owner for transfer in draft.files.all_transfers}
+    in_files = [payment for payment in payout.payments if payment.owner in owners]
+    paid = [payment.owner for payment in in_files if payment.state == PaymentState.PAID]
+    if paid:
         text = f"the file has transfers that are already marked as paid: {some(paid, owner_label)}"
         if not payout.period.name:
             text += worded(". To pay what is owed now, give --owed a new name", page="")
         yield Concern(Code.ALREADY_PAID, text, paid)
+
     for file in draft.unrecorded:
         if file.format == "sepa" and date.fromisoformat(file.execute_on) < today:
             fix = worded("--execute-on DATE writes a file with another date", page="enter another date")
@@ -128,13 +140,16 @@ def of_points(cluster: Asker, settings: PayoutSettings) -> list[Concern]:
     )
     if settings.currency:
         return [Concern(Code.NO_PERIOD, f"config.yaml {problem}")]
+
+    client = LedgerClient(cluster)
     try:
-        latest = [read_period_plan(cluster, each.name) for each in list_periods(cluster)[:2]]
+        latest = [client.plan.show(period.name) for period in client.period.all_periods()[:2]]
     except OldRulesError:  # such a cluster stores no plan
         return []
     except NoPermissionError:
         return [_forbidden("whether a pay plan requires --period", "+period|list and +period|shares")]
-    if not any(each and each.plan for each in latest):
+
+    if not any(period_plan.plan for period_plan in latest if period_plan):
         return []
     text = f"the cluster {problem}. With `basis: points`, it pays nothing for them; --undo returns the points"
     return [Concern(Code.NO_PERIOD, text)]

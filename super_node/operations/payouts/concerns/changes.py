@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import takewhile
 
 from msgspec.structs import replace
 
@@ -20,12 +19,11 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.plan_replies import ListedPlanChange
 from super_node.ledger.money.plans import read_plan
 from super_node.operations.payouts.concern import Code, Concern
-from super_node.operations.payouts.concerns.corrections import corrections_in
+from super_node.operations.payouts.concerns.corrections import corrections_in, overlaps
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import recorded_details
 from super_node.operations.payouts.lookups import frozen_plan, totals_of
 from super_node.operations.payouts.money_list import some
-from super_node.operations.payouts.old_books import read_journal, read_payout_state, read_period_plan
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.pay.history import Entry
 from super_node.pay.money import display
@@ -53,79 +51,103 @@ def _by(change: ListedTransaction | Entry | ListedPlanChange) -> str:
 def in_books(scope: Scope) -> Iterator[Concern]:
     """Yield what was entered by hand and is in no payout that was sent, the largest amount first."""
     payout = scope.payout
-    sent = {each.name for each, _ in scope.sent}
-    after = scope.previous_serial
+    sent = {earlier.name for earlier, _ in scope.sent}
+    last_serial = payout.books.opened.serial if payout.books else MOST
     by_hand = []
     paid_up_to: dict[str, int] = {}  # a serial number for each owner
-    for each in read_journal(scope.cluster, after, payout.books.opened.serial if payout.books else MOST):
-        is_automatic = each.action == JournalAction.MOVE and not each.key  # to a service's first owner
-        if each.action in _BY_HAND and each.currency == payout.plan.currency and not is_automatic:
-            by_hand.append(each)
-        elif each.action == JournalAction.BOOK and each.payout in sent:
-            paid_up_to.update((entry.owner, each.serial) for entry in each.entries)
-    for each in sorted(by_hand, key=lambda each: -journal.exact(each.entries[0].amount)):
-        unpaid = {entry.owner for entry in each.entries if paid_up_to.get(entry.owner, 0) < each.serial}
-        if unpaid and (payout.period.name or unpaid & scope.owners):
-            code, what = _entered(each)
-            yield Concern(code, f"{what} {_by(each)}: {each.reason}", [it.owner for it in each.entries])
+    for transaction in scope.client.money.all_transactions(scope.previous_serial, last_serial):
+        if _is_by_hand(transaction) and transaction.currency == payout.plan.currency:
+            by_hand.append(transaction)
+        elif transaction.action == JournalAction.BOOK and transaction.payout in sent:
+            for entry in transaction.entries:
+                paid_up_to[entry.owner] = transaction.serial
+
+    by_hand.sort(key=lambda transaction: journal.exact(transaction.entries[0].amount), reverse=True)
+    for transaction in by_hand:
+        owners = [entry.owner for entry in transaction.entries]
+        unpaid = [owner for owner in owners if paid_up_to.get(owner, 0) < transaction.serial]
+        if any(scope.covers(owner) for owner in unpaid):
+            code, text = _entered(transaction)
+            yield Concern(code, f"{text} {_by(transaction)}: {transaction.reason}", owners)
+
+
+def _is_by_hand(transaction: ListedTransaction) -> bool:
+    if transaction.action == JournalAction.MOVE and not transaction.key:
+        return False  # the ledger has moved a service's balance to its first owner
+    return transaction.action in _BY_HAND
 
 
 def _entered(transaction: ListedTransaction) -> tuple[Code, str]:
+    """Return the code and the description of a transaction that was entered by hand."""
     entry = transaction.entries[0]
     amount = display(entry.amount, transaction.currency)
     owner = owner_label(entry.owner)
     is_credit = entry.credit == BookAccount.OWED
+
     if transaction.action == JournalAction.ADJUST:
-        return (
-            Code.ADJUSTMENT,
-            f"a {'bonus' if is_credit else 'deduction'} of {amount} for {owner} was entered",
-        )
+        kind = "bonus" if is_credit else "deduction"
+        return Code.ADJUSTMENT, f"a {kind} of {amount} for {owner} was entered"
+
     if transaction.action == JournalAction.MOVE:
+        kind = "debt" if is_credit else "balance"
         target = owner_label(transaction.entries[1].owner)
-        return (
-            Code.MOVE,
-            f"a {'debt' if is_credit else 'balance'} of {amount} was moved from {owner} to {target}",
-        )
-    state = "returned" if transaction.action == JournalAction.TAKE_BACK else "paid after all"
-    if transaction.action == JournalAction.REOPEN:
+        return Code.MOVE, f"a {kind} of {amount} was moved from {owner} to {target}"
+
+    if transaction.action == JournalAction.TAKE_BACK:
+        state = "returned"
+    elif transaction.action == JournalAction.REOPEN:
         state = "pending instead of paid"
+    else:
+        state = "paid after all"
     if entry.kind == EntryKind.REFUNDED:
         amount = f"overpaid {amount}"
-    return (
-        Code.SETTLED_BY_HAND,
-        f"the {amount} for {owner} in payout {transaction.payout} were marked as {state}",
-    )
+    text = f"the {amount} for {owner} in payout {transaction.payout} were marked as {state}"
+    return Code.SETTLED_BY_HAND, text
 
 
 def unapproved_credits(scope: Scope) -> Iterator[Concern]:
     """Yield the earlier payouts that have credited balances although only their maker has seen them."""
     if journal.is_zero(scope.payout.result.totals.carried_in):
         return
-    for each in takewhile(lambda each: each is not scope.previous, scope.earlier):
-        sums = totals_of(each)
+
+    for payout in scope.earlier:
+        if payout is scope.previous:
+            break
+        sums = totals_of(payout)
         if sums and sums.remainder == sums.budget and journal.is_zero(sums.total):  # it has credited nothing
             continue
-        books = read_payout_state(scope.cluster, each.name)
-        # A payout that carries everything requires no approval. A lapsed approval still covers the amounts.
-        if books and not books.approved and (books.lacks_approval or not any(books.states.values())):
-            text = f"the balances may come from payout {each.name}, which was made {_by(books.opened)}"
+        books = scope.client.money.payout(payout.name)
+        if books is None or books.approved:  # a lapsed approval still covers the amounts
+            continue
+
+        carries_everything = not any(books.states.values())  # such a payout requires no approval
+        if books.lacks_approval or carries_everything:
+            text = f"the balances may come from payout {payout.name}, which was made {_by(books.opened)}"
             yield Concern(Code.EARLIER_PERIODS, f"{text} and is not approved: review that payout too")
 
 
 def of_token(scope: Scope) -> Iterator[Concern]:
     """Yield a token that is not that of the previous Safe file, or not the first one named for the payout."""
     books = scope.payout.books
-    named = books.approval.tokens if books and books.approval else []
-    if not named:
+    if books is None or books.approval is None or not books.approval.tokens:
         return
-    latest = named[-1].token.lower()
-    details = (recorded_details(each) for _, sent in scope.sent for each in reversed(sent.exports))
-    before = next((each.token for each in details if each and each.token), named[0].token)
+
+    approvals = books.approval.tokens
+    latest = approvals[-1].token.lower()
+    before = _previous_token(scope) or approvals[0].token
     if before.lower() != latest:
-        first = next(each for each in named if each.token.lower() == latest)
-        yield Concern(
-            Code.CHANGED_TOKEN, f"the token was changed from {before} to {first.token} by {first.user}"
-        )
+        first = next(approval for approval in approvals if approval.token.lower() == latest)
+        text = f"the token was changed from {before} to {first.token} by {first.user}"
+        yield Concern(Code.CHANGED_TOKEN, text)
+
+
+def _previous_token(scope: Scope) -> str | None:
+    for _, books in scope.sent:
+        for export in reversed(books.exports):
+            details = recorded_details(export)
+            if details and details.token:
+                return details.token
+    return None
 
 
 # --- The plan
@@ -137,19 +159,21 @@ def of_plan(scope: Scope) -> Iterator[Concern]:
     period = payout.period
     if not period.until or (payout.recorded and not payout.recorded.sha256):  # it has no plan
         return
-    planned = read_period_plan(scope.cluster, period.name)
+
+    period_plan = scope.client.plan.show(period.name)
     before = _previous_plan(scope)
     subject = f"this payout, made {_by(payout.books.opened)}," if payout.books else "this payout"
-    if planned is None or planned.change is None or (plan := planned.plan) is None:
+    if period_plan is None or period_plan.change is None or (plan := period_plan.plan) is None:
         if before and before != payout.plan:
             text = f"{subject} differs from the previous one: {_difference(before, payout.plan, period.kind)}"
             yield Concern(Code.CHANGED_PLAN, text)
         return
+
     if payout.plan != plan:
         text = f"{subject} overrides the period's plan: {_difference(plan, payout.plan, period.kind)}"
         yield Concern(Code.OVERRIDDEN_PLAN, text)
     if before and before != plan:
-        yield _changed_plan(planned.change, before, plan, period)
+        yield _changed_plan(period_plan.change, before, plan, period)
 
 
 def _changed_plan(
@@ -162,8 +186,10 @@ def _changed_plan(
 def _previous_plan(scope: Scope) -> Plan | None:
     if scope.preceding is None or not scope.preceding.sha256:
         return None
-    planned = read_period_plan(scope.cluster, scope.preceding.period)
-    return (planned.plan if planned else None) or frozen_plan(scope.preceding)
+    period_plan = scope.client.plan.show(scope.preceding.period)
+    if period_plan and period_plan.plan:
+        return period_plan.plan
+    return frozen_plan(scope.preceding)
 
 
 def _difference(before: Plan, after: Plan, unit: str) -> str:
@@ -178,10 +204,13 @@ def _difference(before: Plan, after: Plan, unit: str) -> str:
 def in_audit_trail(scope: Scope) -> Iterator[Concern]:
     """Yield the excuses, and the changes of services and of the owners' accounts."""
     payout = scope.payout
-    previous_at = (scope.previous.begun_at or 0) if scope.previous else 0
     since = payout.period.begins_at
-    if scope.previous and (not since or previous_at < since):
-        since = previous_at
+    previous_at = 0
+    if scope.previous:
+        previous_at = scope.previous.begun_at or 0
+        if not since or previous_at < since:
+            since = previous_at
+
     entries, known_from = read_audit(scope.cluster, since)
     if known_from:
         yield Concern(
@@ -189,33 +218,52 @@ def in_audit_trail(scope: Scope) -> Iterator[Concern]:
             f"the cluster's audit trail begins on {moment_label(known_from)}, so earlier excuses and changes "
             "of services and owners are not listed",
         )
-    for each in entries:
-        is_payee = each.action in ("owner.account", "owner.holder") and each.at >= max(since, previous_at)
-        if is_payee and each.owner and each.owner in scope.unsent:
-            field = "account" if each.action == "owner.account" else "account holder"
-            text = f"the {field} of {owner_label(each.owner)} {_from_to(each)} {_by(each)}"
-            yield Concern(Code.PAYEE, text, [each.owner])
-    made_at = (payout.recorded.complete_at or MOST) if payout.recorded else MOST
-    entries = [each for each in entries if since <= each.at <= made_at]
+    yield from _changed_payees(scope, entries, since=max(since, previous_at))
+
+    # The other changes affect the amounts, so they count only until the payout was made.
+    made_at = MOST
+    if payout.recorded and payout.recorded.complete_at:
+        made_at = payout.recorded.complete_at
+    entries = [entry for entry in entries if since <= entry.at <= made_at]
+
     yield from corrections_in(payout, entries)
     yield from _excuses(scope, entries, previous_at)
     if scope.preceding is None:  # so `of_plan` has nothing to compare with
         yield from _replaced_plans(payout.period, entries)
-    services = {line.follower for line in payout.result.lines}
-    for each in entries:
-        is_first_owner = each.action == "owner" and not each.old  # who also gets the time before
-        counts = payout.period.begins_at <= each.at and (each.at < payout.period.until or is_first_owner)
-        if counts and each.follower in services and (concern := _of_service(scope, each)):
-            yield concern
+    yield from _changed_services(scope, entries)
     free_in_steps(entries)
 
 
+def _changed_payees(scope: Scope, entries: Sequence[Entry], since: int) -> Iterator[Concern]:
+    fields = {AuditAction.OWNER_ACCOUNT: "account", AuditAction.OWNER_HOLDER: "account holder"}
+    for entry in entries:
+        if entry.action not in fields or entry.at < since:
+            continue
+        if entry.owner and entry.owner in scope.unsent:
+            text = f"the {fields[entry.action]} of {owner_label(entry.owner)} {_from_to(entry)} {_by(entry)}"
+            yield Concern(Code.PAYEE, text, [entry.owner])
+
+
+def _changed_services(scope: Scope, entries: Sequence[Entry]) -> Iterator[Concern]:
+    period = scope.payout.period
+    services = {line.follower for line in scope.payout.result.lines}
+    for entry in entries:
+        if entry.follower not in services or entry.at < period.begins_at:
+            continue
+        is_first_owner = entry.action == AuditAction.OWNER and not entry.old  # who also gets the time before
+        if entry.at >= period.until and not is_first_owner:
+            continue
+        if concern := _of_service(scope, entry):
+            yield concern
+
+
 def _replaced_plans(period: ListedPeriod, entries: Sequence[Entry]) -> Iterator[Concern]:
-    for each in entries:
-        if each.action == "plan" and each.old and each.new["period"] == period.name:
-            before, after = (read_plan(side["plan"] or "") for side in (each.old, each.new))
+    for entry in entries:
+        if entry.action == AuditAction.PLAN and entry.old and entry.new["period"] == period.name:
+            before = read_plan(entry.old["plan"] or "")
+            after = read_plan(entry.new["plan"] or "")
             if before and after and before != after:
-                yield _changed_plan(each, before, after, period)
+                yield _changed_plan(entry, before, after, period)
 
 
 def _from_to(entry: Entry) -> str:
@@ -225,23 +273,23 @@ def _from_to(entry: Entry) -> str:
 def _of_service(scope: Scope, entry: Entry) -> Concern | None:
     owners = [entry.owner] if entry.owner else []
     match entry.action:
-        case "weight" | "group":
-            code = Code(entry.action)
+        case AuditAction.WEIGHT | AuditAction.GROUP:
+            code = Code.WEIGHT if entry.action == AuditAction.WEIGHT else Code.GROUP
             text = f"the {entry.action} of {_service(entry)} {_from_to(entry)} {_by(entry)}"
-        case "owner":
+        case AuditAction.OWNER:
             code = Code.TRANSFER
-            owners = [each for each in (entry.old, entry.new) if each]
+            owners = [owner for owner in (entry.old, entry.new) if owner]
             target = owner_label(entry.new) if entry.new else "nobody"
             text = f"service {_service(entry)} was transferred to {target} {_by(entry)}"
-        case "add" if scope.earlier:  # for the first payout, every service is new
+        case AuditAction.ADD if scope.earlier:  # for the first payout, every service is new
             code = Code.ENROLLMENT
             text = (
                 f"service {_service(entry)} was added with weight {entry.new.get('weight', 1)} {_by(entry)}"
             )
-        case "retire" | "remove":
+        case AuditAction.RETIRE | AuditAction.REMOVE:
             code = Code.ENROLLMENT
             text = f"service {_service(entry)} was {entry.new} {_by(entry)}"
-        case "adjustment" if scope.payout.plan.basis == "points":
+        case AuditAction.POINTS_ADJUST if scope.payout.plan.basis == "points":
             code = Code.POINTS
             points = entry.new["balance"] - entry.old["balance"]
             text = (
@@ -253,34 +301,42 @@ def _of_service(scope: Scope, entry: Entry) -> Concern | None:
 
 
 def _service(entry: Entry) -> str:
-    return (
-        f"{service_label(entry.follower or '')} ({owner_label(entry.owner) if entry.owner else 'no owner'})"
-    )
+    owner = owner_label(entry.owner) if entry.owner else "no owner"
+    return f"{service_label(entry.follower or '')} ({owner})"
 
 
 def _excuses(scope: Scope, entries: Sequence[Entry], previous_at: int) -> Iterator[Concern]:
-    """Yield one concern for each correction that has changed this period or given back pay."""
+    """Yield one concern for each excuse that has changed this period or given back pay."""
     period = scope.payout.period
-    windows = {each.new["id"]: each for each in entries if each.action == "correction"}
-    withdrawn = {
-        (each.new["id"], each.follower)
-        for each in entries
-        if each.action == AuditAction.WITHDRAW and each.new["from"] < period.until
-    }
-    with_back_pay = {each.follower for each in scope.payout.result.back_pay}
-    excused: dict[str, list[Entry]] = defaultdict(list)
-    for each in entries:
-        if each.action == "excuse" and (window := windows.get(each.new["id"])):
-            is_in_period = window.new["from"] < period.until and period.begins_at < window.new["until"]
-            if is_in_period or (each.follower in with_back_pay and each.at >= previous_at):
-                excused[each.new["id"]].append(each)
-    for key, parts in excused.items():
-        window = windows[key]
-        downtime = duration(str(sum(each.old["down_s"] - each.new["down_s"] for each in parts)))
+    excuses = {}  # by id
+    effects = []  # of an excuse on one service
+    withdrawn = set()
+    for entry in entries:
+        if entry.action == AuditAction.EXCUSE_BEGIN:
+            excuses[entry.new["id"]] = entry
+        elif entry.action == AuditAction.EXCUSE:
+            effects.append(entry)
+        elif entry.action == AuditAction.WITHDRAW and entry.new["from"] < period.until:
+            withdrawn.add((entry.new["id"], entry.follower))
+
+    with_back_pay = {row.follower for row in scope.payout.result.back_pay}
+    by_excuse: dict[str, list[Entry]] = defaultdict(list)
+    for effect in effects:
+        excuse = excuses.get(effect.new["id"])
+        if excuse is None:
+            continue
+        gives_back_pay = effect.follower in with_back_pay and effect.at >= previous_at
+        if overlaps(excuse, period) or gives_back_pay:
+            by_excuse[effect.new["id"]].append(effect)
+
+    for excuse_id, parts in by_excuse.items():
+        excuse = excuses[excuse_id]
+        excused_s = sum(part.old["down_s"] - part.new["down_s"] for part in parts)
+        services = some([_service(part) for part in parts])
         text = (
-            f"{downtime} of downtime of {some([*map(_service, parts)])} "
-            f"since {moment_label(window.new['from'])} was excused {_by(window)}: {window.new['reason']}"
+            f"{duration(str(excused_s))} of downtime of {services} "
+            f"since {moment_label(excuse.new['from'])} was excused {_by(excuse)}: {excuse.new['reason']}"
         )
-        if all((key, each.follower) in withdrawn for each in parts):
+        if all((excuse_id, part.follower) in withdrawn for part in parts):
             text += " (withdrawn later)"
-        yield Concern(Code.EXCUSE, text, sorted({each.owner for each in parts if each.owner}))
+        yield Concern(Code.EXCUSE, text, sorted({part.owner for part in parts if part.owner}))

@@ -9,11 +9,11 @@ import msgspec
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.money.corrections import Values
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.operations.payouts.concern import Code, Concern
 from super_node.operations.payouts.money_list import some
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.pay.history import Entry
-from super_node.pay.record import PeriodInfo
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
 _LONG_PERCENT = 10  # of a service's time; less maintenance is routine
@@ -23,31 +23,43 @@ def corrections_in(payout: PeriodPayout, entries: Sequence[Entry]) -> Iterator[C
     """Yield one concern for all services that got the same correction or withdrawal."""
     period = payout.period
     alike: dict[tuple[str, str], list[Entry]] = defaultdict(list)
-    for each in entries:
-        if each.action in (AuditAction.CORRECT, AuditAction.WITHDRAW) and each.concerns(
-            PeriodInfo.of(period)
-        ):
-            alike[each.new["id"], _what(each)].append(each)
-    for (_, what), parts in alike.items():
+    for entry in entries:
+        if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW) and overlaps(entry, period):
+            alike[entry.new["id"], _describe(entry)].append(entry)
+
+    for (_, description), parts in alike.items():
         first = parts[0]
-        services = some([each.follower or "" for each in parts], service_label)
-        since = f" since {moment_label(first.new['from'])}" if first.new["from"] > period.begins_at else ""
-        owners = {each.owner for each in parts} | {first.new.get("values", {}).get("owner")}
-        text = f"for {services}{since}, {what} by {first.user} on {moment_label(first.at)}"
-        yield Concern(Code.CORRECTION, f"{text}: {first.new['reason']}", sorted(filter(None, owners)))
+        services = some([part.follower or "" for part in parts], service_label)
+        text = f"for {services}"
+        if first.new["from"] > period.begins_at:
+            text += f" since {moment_label(first.new['from'])}"
+        text += f", {description} by {first.user} on {moment_label(first.at)}: {first.new['reason']}"
+
+        owners = {part.owner for part in parts if part.owner}
+        if new_owner := first.new.get("values", {}).get("owner"):
+            owners.add(new_owner)
+        yield Concern(Code.CORRECTION, text, sorted(owners))
+
     yield from _long_maintenance(payout)
 
 
-def _what(entry: Entry) -> str:
+def overlaps(entry: Entry, period: ListedPeriod) -> bool:
+    """Whether the time of an excuse, a correction or a withdrawal reaches into a period."""
+    return bool(entry.new["from"] < period.until and period.begins_at < entry.new["until"])
+
+
+def _describe(entry: Entry) -> str:
     if entry.action == AuditAction.WITHDRAW:
         return f"the {entry.new['kind']} was withdrawn"
     return f"the period was corrected ({msgspec.convert(entry.new['values'], Values).in_words(owner_label)})"
 
 
 def _long_maintenance(payout: PeriodPayout) -> Iterator[Concern]:
-    """Nothing is measured during maintenance, so a long window would also pay a dead service, or keep
-    a repaired service below a step."""
-    for line in payout.result.lines if payout.plan.basis == "time" else ():
+    """Yield the services with long maintenance. Nothing is measured during maintenance, so a long window
+    would also pay a dead service, or keep a repaired service below a step."""
+    if payout.plan.basis != "time":
+        return
+    for line in payout.result.lines:
         percent = 100 * (line.maintenance_ms - line.excused_ms) // (line.enrolled_ms or 1)
         if percent >= _LONG_PERCENT:
             effect = "earns nothing, and had" if line.factor == "0" else "is paid for"

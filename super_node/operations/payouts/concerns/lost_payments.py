@@ -22,51 +22,70 @@ def in_journal(transactions: Sequence[ListedTransaction], currency: str) -> Iter
     """Yield a concern for each booking that is not settled. All transactions must have this currency."""
     for owner, bookings in _unsettled(transactions).items():
         recipient = owner_label(owner) if owner else "the recipients in the bank's statement"
-        for each in bookings:
-            text = (
-                f"the bank has {'returned' if each.is_return else 'debited'} "
-                f"{display(each.amount, currency)} for {recipient} on {each.day}, but {lost_advice(each)}"
-            )
+        for booking in bookings:
+            verb = "returned" if booking.is_return else "debited"
+            amount = display(booking.amount, currency)
+            advice = lost_advice(booking)
+            text = f"the bank has {verb} {amount} for {recipient} on {booking.day}, but {advice}"
             yield Concern(Code.UNMATCHED_BOOKING, text, [owner] if owner else [])
 
 
 def _unsettled(transactions: Sequence[ListedTransaction]) -> dict[str, list[Booking]]:
+    """Return the bookings that are not settled, by owner. Those of unknown owners are under ""."""
     lost = _by_serial(transactions)
-    owners = {hash_in(it.subject): it.owner for each in transactions if (it := each.booking) and it.owner}
-    found: dict[str, list[Booking]] = {}
+    bookings = [transaction.booking for transaction in transactions if transaction.booking]
+    owners = {hash_in(booking.subject): booking.owner for booking in bookings if booking.owner}
+
+    unsettled: dict[str, list[Booking]] = {}
     paid: Counter[str] = Counter()
     deducted: Counter[str] = Counter()
     for transaction in transactions:
         if booking := lost.get(transaction.serial):
             owner = owners.get(hash_in(booking.subject), "")
-            found.setdefault(owner, []).append(booking)
-            paid[owner] += -exact(booking.amount) if booking.is_return else exact(booking.amount)
+            unsettled.setdefault(owner, []).append(booking)
+            if booking.is_return:
+                paid[owner] -= exact(booking.amount)
+            else:
+                paid[owner] += exact(booking.amount)
             is_settled = paid[owner] == deducted[owner]
         elif transaction.action == JournalAction.ADJUST:
             entry = transaction.entries[0]
-            owner = entry.owner if entry.owner in found else ""
-            units, missing = exact(entry.amount), paid[owner] - deducted[owner]
-            if entry.lowers_owed != (missing > 0) or units > max(abs(paid[owner]), abs(missing)):
+            owner = entry.owner if entry.owner in unsettled else ""
+            units = exact(entry.amount)
+            missing = paid[owner] - deducted[owner]
+            needs_deduction = missing > 0
+            if entry.lowers_owed != needs_deduction or units > max(abs(paid[owner]), abs(missing)):
                 continue  # it has another purpose
-            deducted[owner] += units if entry.lowers_owed else -units
+            if entry.lowers_owed:
+                deducted[owner] += units
+            else:
+                deducted[owner] -= units
             is_settled = units >= abs(missing)
         else:
             continue
+
         if is_settled:
-            del found[owner], paid[owner], deducted[owner]
-    return found
+            del unsettled[owner], paid[owner], deducted[owner]
+    return unsettled
 
 
 def _by_serial(transactions: Sequence[ListedTransaction]) -> dict[int, Booking]:
     """Return the first report of each booking, unless a payout that was made again has taken the booking."""
-    first: dict[tuple[str, str, bool, int], tuple[int, Booking]] = {}
-    taken: set[tuple[str, str]] = set()
-    for each in transactions:
-        booking = each.booking
-        if booking and not each.payout:
-            key = hash_in(booking.subject), booking.day, booking.is_return, booking.number
-            first.setdefault(key, (each.serial, booking))
-        elif booking and first:
-            ids = booking.subject, *(entry.payment for entry in each.entries)
-            taken.update((hash_in(it), booking.day) for it in ids)
-    return dict(report for key, report in first.items() if key[:2] not in taken)
+    first_reports: dict[tuple[str, str, bool, int], tuple[int, Booking]] = {}
+    taken: set[tuple[str, str]] = set()  # the hash in an id, and the day
+    for transaction in transactions:
+        booking = transaction.booking
+        if booking is None:
+            continue
+        if not transaction.payout:
+            key = (hash_in(booking.subject), booking.day, booking.is_return, booking.number)
+            first_reports.setdefault(key, (transaction.serial, booking))
+        elif first_reports:
+            taken.add((hash_in(booking.subject), booking.day))
+            taken.update((hash_in(entry.payment), booking.day) for entry in transaction.entries)
+
+    return {
+        serial: booking
+        for serial, booking in first_reports.values()
+        if (hash_in(booking.subject), booking.day) not in taken
+    }

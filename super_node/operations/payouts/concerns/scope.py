@@ -4,25 +4,26 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cached_property
-from itertools import dropwhile
 
 from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.payout_replies import PayoutDescription
-from super_node.operations.payouts.lookups import list_payouts, list_periods, totals_of
-from super_node.operations.payouts.old_books import read_payments, read_payout_state
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import is_in_force
+from super_node.operations.payouts.runs import payouts_before
 from super_node.runtime.asking import Asker
 
 
 class Scope:
-    """The properties that read the cluster raise ClusterError."""
+    """The payout under review. The properties that read the cluster raise ClusterError."""
 
     def __init__(self, cluster: Asker, payout: PeriodPayout) -> None:
         self.cluster = cluster
+        self.client = LedgerClient(cluster)
         self.payout = payout
 
     @property
@@ -35,72 +36,83 @@ class Scope:
         """The account of each owner whose payment is not in a file yet."""
         payout = self.payout
         if payout.books:
-            return {each.owner: each.account for each in payout.payments if each.state == PaymentState.DUE}
-        return {each.owner: each.account for each in payout.result.payments if not is_zero(each.amount)}
+            due = [payment for payment in payout.payments if payment.state == PaymentState.DUE]
+            return {payment.owner: payment.account for payment in due}
+        return {row.owner: row.account for row in payout.result.payments if not is_zero(row.amount)}
 
     @cached_property
     def owners(self) -> set[str]:
         """The owners who have a row in the payout."""
-        return {each.owner for each in self.payout.result.payments}
+        return {row.owner for row in self.payout.result.payments}
+
+    def covers(self, owner: str) -> bool:
+        """Whether an owner's books matter to the payout. A period's payout covers all owners."""
+        return bool(self.payout.period.name) or owner in self.owners
 
     @cached_property
     def earlier(self) -> list[PayoutDescription]:
         """The payouts in force that were made before this one in its currency, newest first."""
-        payouts = list_payouts(self.cluster)
-        if own := self.payout.name if self.payout.recorded else self.payout.period.payout:
-            payouts = [*dropwhile(lambda each: each.name != own, payouts)][1:]
-        currency = self.payout.plan.currency
-        return [
-            it for it in payouts if is_in_force(it) and (sums := totals_of(it)) and sums.currency == currency
-        ]
+        payouts = self.client.reward.all_payouts()
+        own_name = self.payout.name if self.payout.recorded else self.payout.period.payout
+        if own_name:
+            payouts = payouts_before(payouts, own_name)
+
+        earlier = []
+        for payout in filter(is_in_force, payouts):
+            totals = totals_of(payout)
+            if totals and totals.currency == self.payout.plan.currency:
+                earlier.append(payout)
+        return earlier
 
     @cached_property
     def sent(self) -> list[tuple[PayoutDescription, BookedPayout]]:
         """The earlier payouts that were sent, back to the latest that paid a period.
 
         A payout that was only made does not count, or its maker could use it to hide a bonus."""
-        found = []
-        for each, books in self._sent_among(self.earlier):
-            found.append((each, books))
-            if each.period:
+        sent = []
+        for payout, books in self._sent_among(self.earlier):
+            sent.append((payout, books))
+            if payout.period:
                 break
-        return found
+        return sent
 
     def _sent_among(
         self, payouts: list[PayoutDescription]
     ) -> Iterator[tuple[PayoutDescription, BookedPayout]]:
-        for each in payouts:
-            books = read_payout_state(self.cluster, each.name)
+        for payout in payouts:
+            books = self.client.money.payout(payout.name)
             if books and self._was_sent(books):
-                yield each, books
+                yield payout, books
 
     def _was_sent(self, books: BookedPayout) -> bool:
-        """A debit requires no approval, and one user could invent it. So it alone does not count."""
-        if books.exports or books.approved or not books.lacks_approval:
-            return bool(books.exports or books.states[PaymentState.PAID])
-        payments = read_payments(self.cluster, "PAYOUT", books.opened.payout)
-        return any(
-            each.state == PaymentState.PAID and each.action != JournalAction.DEBIT for each in payments
-        )
+        """Whether a payout was exported, or any of its payments is paid."""
+        if books.exports:
+            return True
+        if books.approved or not books.lacks_approval:
+            return books.states[PaymentState.PAID] > 0
+
+        # A debit requires no approval, and one user could invent it. So it alone does not count.
+        for payment in self.client.money.all_payments(payout=books.opened.payout):
+            if payment.state == PaymentState.PAID and payment.action != JournalAction.DEBIT:
+                return True
+        return False
 
     @property
     def previous(self) -> PayoutDescription | None:
         """The latest of the sent payouts that paid a period."""
-        return next((each for each, _ in self.sent if each.period), None)
+        return next((payout for payout, _ in self.sent if payout.period), None)
 
     @cached_property
     def preceding(self) -> PayoutDescription | None:
         """The sent payout of the nearest earlier period. Periods may be paid in any order."""
-        starts = {each.name: each.begins_at for each in list_periods(self.cluster)}
-        before = [
-            each
-            for each in self.earlier
-            if each.period and starts.get(each.period, 0) < self.payout.period.begins_at
-        ]
-        before.sort(key=lambda each: -starts.get(each.period, 0))
-        return next((each for each, _ in self._sent_among(before)), None)
+        starts = {period.name: period.begins_at for period in self.client.period.all_periods()}
+        own_start = self.payout.period.begins_at
+        of_periods = [payout for payout in self.earlier if payout.period]
+        before = [payout for payout in of_periods if starts.get(payout.period, 0) < own_start]
+        before.sort(key=lambda payout: starts.get(payout.period, 0), reverse=True)
+        return next((payout for payout, _ in self._sent_among(before)), None)
 
     @property
     def previous_serial(self) -> int:
         """The serial number at which `previous` begins in the journal; 0 if there is no such payout."""
-        return next((books.opened.serial for each, books in self.sent if each.period), 0)
+        return next((books.opened.serial for payout, books in self.sent if payout.period), 0)

@@ -1,0 +1,48 @@
+"""How the pages name and order the states of a payment. Templates take these tables, and list no states."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple, assert_never
+
+from super_node.ledger.money.payment_states import PaymentState
+
+LAST_RANK = 3
+
+
+class _StateDisplay(NamedTuple):
+    for_staff: str
+    for_owner: str
+    rank: int  # a payout's page lists the lowest rank first
+
+
+def _display_of(state: PaymentState) -> _StateDisplay:
+    match state:
+        case PaymentState.RETURNED:
+            return _StateDisplay("Returned", "Returned, and owed again", rank=0)
+        case PaymentState.DUE:
+            return _StateDisplay("Pending", "Pending", rank=1)
+        case PaymentState.EXPORTED:
+            return _StateDisplay("Pending", "Pending", rank=2)
+        case PaymentState.PAID:
+            return _StateDisplay("Paid", "Paid", rank=LAST_RANK)
+        case PaymentState.CANCELLED:
+            return _StateDisplay("Cancelled", "Cancelled", rank=LAST_RANK)
+        case _:
+            assert_never(state)
+
+
+# A state that only a newer node knows is in none of these tables.
+STAFF_LABELS = {state: _display_of(state).for_staff for state in PaymentState}
+OWNER_LABELS = {state: _display_of(state).for_owner for state in PaymentState}
+RANKS = {state: _display_of(state).rank for state in PaymentState}
+
+
+def count_by_label(states: Mapping[PaymentState, int]) -> dict[str, int]:
+    """Return the number of payments under each staff label that has any. The labels are in lower case."""
+    counts: dict[str, int] = {}
+    for state in PaymentState:
+        if count := states.get(state):
+            label = STAFF_LABELS[state].lower()
+            counts[label] = counts.get(label, 0) + count
+    return counts

@@ -32,9 +32,9 @@ from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.money import book_commands, book_queries, booking
 from super_node.ledger.money.books import PayoutBook
+from super_node.ledger_client import LedgerClient
 from super_node.operations import books, reconcile
 from super_node.operations.payouts import approvals, exports, period_payout, runs
-from super_node.operations.payouts.lookups import list_payouts, list_periods
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest, PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
@@ -220,7 +220,9 @@ class Office(FaultyOffice):
         return self._recent([each for each in self.model.live() if each.is_complete])
 
     def _periods(self, state: str) -> list[str]:
-        return sorted(each.name for each in list_periods(self.cluster) if each.state == state)
+        return sorted(
+            each.name for each in LedgerClient(self.cluster).period.all_periods() if each.state == state
+        )
 
     def _lacks_approval(self, payout: Payout) -> bool:
         return self.model.lacks_approval(payout, *self._periods("running"))
@@ -245,7 +247,11 @@ class Office(FaultyOffice):
         cluster.project(self.rng.randrange(60))
         machine = cluster.machine
         cluster.restore()
-        live = [each for each in list_payouts(cluster) if each.complete_at and each.undone is None]
+        live = [
+            each
+            for each in LedgerClient(cluster).reward.all_payouts()
+            if each.complete_at and each.undone is None
+        ]
         periods = [each.period for each in live if each.period]
         assert len(set(periods)) == len(periods)
         credited = sum(sum(model.payouts[each.name].credits.values()) for each in live)
@@ -284,7 +290,11 @@ class Office(FaultyOffice):
 
     @action(4, is_old=True)
     def excuse_a_period(self) -> None:
-        closed = [each for each in reversed(list_periods(self.cluster)) if each.state == "closed"]
+        closed = [
+            each
+            for each in reversed(LedgerClient(self.cluster).period.all_periods())
+            if each.state == "closed"
+        ]
         period = self._recent([each for each in closed if each.payout] or closed)
         words = self._new_name(), str(period.begins_at), str(period.until), "storm"
         name = self.rng.choice([*MISSES])

@@ -7,10 +7,10 @@ import pytest
 from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger_client import LedgerClient
 from super_node.operations import books
 from super_node.operations.payouts import approvals, exports, runs
 from super_node.operations.payouts.concerns import concerns
-from super_node.operations.payouts.lookups import list_payouts, list_periods
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest, PaymentFileError
 from super_node.operations.yearly_statement import read_year
@@ -79,7 +79,7 @@ def test_one_user_cannot_send_it_again(state: str, user: str, other: str) -> Non
 def test_a_whole_payout_is_put_back_in_its_own_year_and_restored(server: EmbeddedServer) -> None:
     with new_client(server.uri) as client:
         desk = Desk(server.uri, client)
-        year = int(list_periods(desk)[0].name[:4])
+        year = int(LedgerClient(desk).period.all_periods()[0].name[:4])
         before = [books.read_totals(desk, year=each) for each in (year, year + 1)]
         desk.ask("REWARD", "PAID", "p")
         desk.back_up()
@@ -87,7 +87,7 @@ def test_a_whole_payout_is_put_back_in_its_own_year_and_restored(server: Embedde
         books.reopen(desk, desk.payment, "too early", whole_payout=True)
         desk.project()
         desk.restore()
-    assert (desk.states(), list_payouts(desk)[0].state) == (["due", "due"], "to pay")
+    assert (desk.states(), LedgerClient(desk).reward.all_payouts()[0].state) == (["due", "due"], "to pay")
     assert [books.read_totals(desk, year=each) for each in (year, year + 1)] == before
     (statement,) = read_year(desk, "ann", year, books.zone_of_books(desk))
     assert statement.paid == 0 and "too early" in statement.lines[-1].text

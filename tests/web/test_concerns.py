@@ -19,10 +19,9 @@ from super_node.ledger.measurement.unmeasured import Unmeasured
 from super_node.ledger.money import doubts
 from super_node.ledger.money.journal_kinds import EntryKind
 from super_node.ledger.state import Context
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.concern import Code
 from super_node.operations.payouts.concerns import payees
-from super_node.operations.payouts.lookups import list_periods
-from super_node.operations.payouts.old_books import read_payments
 from super_node.operations.reconcile import reconcile
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST
@@ -58,10 +57,10 @@ class Desk:
         return result.json
 
     def make(self, *options: str, name: str = "second") -> Any:
-        return self.pay(name, "--period", list_periods(self.club)[1].name, *options)
+        return self.pay(name, "--period", LedgerClient(self.club).period.all_periods()[1].name, *options)
 
     def review(self) -> str:
-        return f"/payouts/periods/{list_periods(self.club)[1].name}"
+        return f"/payouts/periods/{LedgerClient(self.club).period.all_periods()[1].name}"
 
     def do(self, *steps: Step) -> None:
         """Run functions, and commands of the user Eve. Bob's latest payment and the latest period have
@@ -71,7 +70,10 @@ class Desk:
             if callable(step):
                 step(self)
             else:
-                values = {"payment": read_payments(self.club)[-1].id, "period": list_periods(self.club)[1]}
+                values = {
+                    "payment": LedgerClient(self.club).money.all_payments()[-1].id,
+                    "period": LedgerClient(self.club).period.all_periods()[1],
+                }
                 self.club.ask(*(each.format(**values) for each in step.split(" ")))
             self.club.now_ms += 1
 
@@ -136,7 +138,9 @@ def restore_with_doubt(desk: Desk) -> None:
 def debit(amount: str, times: int) -> Step:
     def read(desk: Desk) -> None:
         booking = bank.entry(
-            "DBIT", bank.at("NtryDtls", bank.transfer(read_payments(desk.club)[-1].id)), amount=amount
+            "DBIT",
+            bank.at("NtryDtls", bank.transfer(LedgerClient(desk.club).money.all_payments()[-1].id)),
+            amount=amount,
         )
         reconcile(desk.club, bank.statement(booking * times))
 
@@ -296,7 +300,7 @@ def test_an_ordinary_period_has_no_concerns_even_after_an_eventful_one(desk: Des
 
 def test_paying_periods_out_of_order_is_no_change_of_the_plan(desk: Desk, tess: Visitor) -> None:
     desk.do(day())
-    skipped = list_periods(desk.club)[1].name
+    skipped = LedgerClient(desk.club).period.all_periods()[1].name
     desk.do(plan(pool="900"), day())
     assert "changed_plan" in codes(desk.make("--sepa", "early.xml", name="early"))
     assert "changed_plan" not in codes(desk.pay("late", "--period", skipped, "--sepa", "late.xml"))
@@ -332,7 +336,7 @@ def test_long_maintenance_is_named_if_its_service_earns_nothing(desk: Desk) -> N
 
 def test_an_invented_debit_does_not_make_an_unapproved_payout_count_as_sent(desk: Desk) -> None:
     desk.do(plan(approval=True), BONUS, "MONEY ADJUST o-1 900 EUR mine other", pay("unapproved", "--owed"))
-    desk.do(debit("77.31", 1), f"MONEY RETURN {read_payments(desk.club)[-2].id} closed")
+    desk.do(debit("77.31", 1), f"MONEY RETURN {LedgerClient(desk.club).money.all_payments()[-2].id} closed")
     assert desk.club.states()[-2:] == ["returned", "paid"]
     assert "adjustment" in codes(desk.pay("rest", "--owed"))
 
@@ -340,7 +344,7 @@ def test_an_invented_debit_does_not_make_an_unapproved_payout_count_as_sent(desk
 def test_returning_an_overpayment_says_that_the_payment_stays_paid(desk: Desk, tess: Visitor) -> None:
     desk.do(debit("200", 2))
     assert "Debited again" in tess.get("/payouts/payout?name=first").text
-    form = tess.get(f"/payouts/payment?id={read_payments(desk.club)[-1].id}")
+    form = tess.get(f"/payouts/payment?id={LedgerClient(desk.club).money.all_payments()[-1].id}")
     assert "stays paid" in tess.send(form, "Save", outcome="returned", reason="refund").text
     assert tess.send(form, "Save", outcome="returned", reason="reworded").code == 422
     assert desk.club.states() == ["paid", "paid"] and desk.club.owed() == {}

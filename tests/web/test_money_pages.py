@@ -18,8 +18,6 @@ from super_node.ledger_client import LedgerClient
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.downloads import known_details
 from super_node.operations.payouts.exports import draft_files
-from super_node.operations.payouts.lookups import list_payouts, list_periods
-from super_node.operations.payouts.old_books import read_balances, read_payments
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import FileRequest
 from super_node.operations.payouts.period_payout import pay_period
@@ -71,10 +69,10 @@ class Club(LocalCluster):
         return self.close_period({name.replace("_", "-"): count for name, count in misses.items()})
 
     def states(self) -> list[str]:
-        return [each.state for each in read_payments(self)]
+        return [each.state for each in LedgerClient(self).money.all_payments()]
 
     def owed(self) -> dict[str, str]:
-        return {each.owner: each.owed for each in read_balances(self, "OWED")}
+        return {each.owner: each.owed for each in LedgerClient(self).money.all_balances(owed=True)}
 
 
 @pytest.fixture
@@ -135,7 +133,7 @@ def transfers(file: Document) -> list[tuple[str, str]]:
 
 def reply(club: Club) -> tuple[str, bytes]:
     """The bank has paid Ann, and rejected the payment to Bob."""
-    ann, bob = (each.id for each in read_payments(club)[:2])
+    ann, bob = (each.id for each in LedgerClient(club).money.all_payments()[:2])
     return "reply.xml", status_report(
         "", listed(ann, "ACSC"), listed(bob, "RJCT", why("AC04")), listed("x", "RJCT")
     )
@@ -196,7 +194,7 @@ def test_the_payer_of_the_last_file_stands_in_for_missing_settings(club: Club, t
 def test_the_review_has_warnings_first_and_the_change(club: Club, tess: Visitor) -> None:
     make(tess)
     club.day(s_2=3)
-    period, before = list_periods(club)[1], click(tess, "/payouts", "Review")
+    period, before = LedgerClient(club).period.all_periods()[1], click(tess, "/payouts", "Review")
     assert "300.00 +200.00" in before.text and "0.00 -200.00" in before.text
     LedgerClient(club).request.dispute("d", "s-2", period.begins_at, period.until, "it was up")
     assert tess.send(before, MAKE).invalid == ["understood"]
@@ -206,7 +204,7 @@ def test_the_review_has_warnings_first_and_the_change(club: Club, tess: Visitor)
 
 def test_a_payout_tells_of_a_dispute_that_was_accepted_since(club: Club, tess: Visitor) -> None:
     club.day(s_2=3)
-    payout, period = make(tess), list_periods(club)[1]
+    payout, period = make(tess), LedgerClient(club).period.all_periods()[1]
     LedgerClient(club).request.dispute("d", "s-2", period.begins_at, period.until, "it was up")
     club.ok("REQUEST", "ACCEPT", "d")
     assert "was excused after" in tess.get(payout).text
@@ -231,10 +229,10 @@ def test_only_the_reviewed_amounts_are_paid(club: Club, tess: Visitor, otto: Vis
     page, other = tess.get(f"{url}?pool=600"), otto.get(url)
     club.ok("OWNER", "SET", "o-2", "ACCOUNT", NEW_IBAN)
     page = tess.send(page, MAKE)
-    assert (page.code, list_payouts(club)) == (422, [])
+    assert (page.code, LedgerClient(club).reward.all_payouts()) == (422, [])
 
     assert tess.send(page, MAKE).url == otto.send(other, MAKE).url
-    assert [each.amount for each in read_payments(club)] == ["200.00", "400.00"]
+    assert [each.amount for each in LedgerClient(club).money.all_payments()] == ["200.00", "400.00"]
 
 
 def test_a_second_user_approves_the_accounts_that_they_see(club: Club, tess: Visitor, otto: Visitor) -> None:
@@ -337,7 +335,9 @@ def test_an_interrupted_payout_of_what_is_owed(club: Club, tess: Visitor) -> Non
         club.ok("MONEY", "ADJUST", owner, 5, "EUR", "bonus", owner)
     assert club.interrupt(lambda: pay_owed(club, PayoutSettings(), "rest"), lambda words: "COMMIT" in words)
     tess.send(click(tess, "/payouts", "Finish", "Review and finish", "Pay only Bob"), "Finish")
-    assert [(each.payout, each.owner) for each in read_payments(club)] == [("rest", "o-2")]
+    assert [(each.payout, each.owner) for each in LedgerClient(club).money.all_payments()] == [
+        ("rest", "o-2")
+    ]
 
 
 def test_the_file_of_an_earlier_release_keeps_its_bytes_and_has_a_warning(
@@ -368,7 +368,7 @@ def test_the_downloaded_list_restores_the_payout(club: Club, tess: Visitor, tmp_
 def test_the_records(club: Club, tess: Visitor) -> None:
     payout = make(tess)
     archive = zipfile.ZipFile(io.BytesIO(click(tess, payout, "Download the statements").body))
-    assert verify(archive.read("payout.json")).sha256 == list_payouts(club)[0].sha256
+    assert verify(archive.read("payout.json")).sha256 == LedgerClient(club).reward.all_payouts()[0].sha256
     assert b"help@example.org" in archive.read("o-1.html")
     for file in (click(tess, payout, "Download the list"), tess.get("/payouts/balances?xlsx=1")):
         rows = [*openpyxl.load_workbook(io.BytesIO(file.body)).worksheets[0].values]
@@ -388,7 +388,7 @@ def test_a_reply_reads_no_file_and_applies_only_as_previewed(
     stale = tess.send("/payouts/bank", "Show", file=reply(club))
     with mock.patch("super_node.web.forms.MAX_FILE_BYTES", 100):  # the carried file unpacks to more
         assert tess.send(stale, "Record").invalid == ["file"]
-    club.ok("MONEY", "RETURN", read_payments(club)[0].id, "by hand")
+    club.ok("MONEY", "RETURN", LedgerClient(club).money.all_payments()[0].id, "by hand")
     assert (tess.send(stale, "Record").code, club.states()) == (422, ["returned", "exported"])
 
 

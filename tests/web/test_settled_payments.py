@@ -10,7 +10,6 @@ from super_node.ledger_client import LedgerClient
 from super_node.notify.events import Event
 from super_node.notify.messages import of_events
 from super_node.notify.network import Network
-from super_node.operations.payouts.old_books import read_payments, read_payout_state
 from super_node.operations.reconcile import reconcile
 from tests.pay import test_bank_replies as bank
 from tests.support.visitors import Visitor
@@ -38,7 +37,7 @@ def listing(desk: Desk) -> str:
 
 def test_a_set_off_is_explained_and_is_no_failed_account(desk: Desk) -> None:
     desk.do(EMAIL, day(), SEND, pay("sent", "--undo"))
-    cancelled = bank.at("NtryDtls", bank.transfer(read_payments(desk.club)[-1].id))
+    cancelled = bank.at("NtryDtls", bank.transfer(LedgerClient(desk.club).money.all_payments()[-1].id))
     desk.make("--pool", "150", "--sepa", "b.xml")
     reconcile(desk.club, bank.statement(bank.entry("DBIT", cancelled, amount="200")))
     assert "sent has paid 200.00 EUR" in last_mail(desk) and "deducted" in last_mail(desk)
@@ -72,7 +71,7 @@ def test_a_reopened_payment_that_is_debited_needs_no_second_review(desk: Desk, o
     page = otto.get(PAYOUT).text
     assert "Approved by" in page and "Approve the payout" not in page
     assert "earlier_periods" not in codes(desk.pay("rest", "--owed"))
-    assert read_payout_state(desk.club, "second").lacks_approval, "a new file still requires approval"
+    assert LedgerClient(desk.club).money.payout("second").lacks_approval, "a new file still requires approval"
 
 
 def test_the_list_does_not_ask_to_pay_what_is_unapproved_or_returned(desk: Desk) -> None:

@@ -16,9 +16,9 @@ from msgspec.structs import replace
 from super_node.ledger.money.bank_lines import BankLine
 from super_node.ledger.money.journal import ID_LENGTH, Booking, identifier
 from super_node.ledger.money.transfer_count import TransferCount
+from super_node.ledger_client import LedgerClient
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.concerns.bank import overpayments, unsettled
-from super_node.operations.payouts.old_books import read_journal
 from super_node.pay.bank_replies import BankReply, Report
 from tests.cli.payouts.test_books import balances, payments, shown
 from tests.cli.payouts.test_period_payout import Office
@@ -145,12 +145,17 @@ def test_a_debit_of_an_undone_payout_is_withheld_from_the_next(office: Office) -
 
 def test_an_overpayment_comes_back_by_hand_once(office: Office) -> None:
     read(office, on("2020-01-02"), on("2020-01-03"))
-    assert paid_to_bob(office) == "400.00" and len(overpayments(read_journal(office.cluster))) == 1
+    assert (
+        paid_to_bob(office) == "400.00"
+        and len(overpayments(LedgerClient(office.cluster).money.all_transactions())) == 1
+    )
     assert office.cluster.ask("MONEY", "RECONCILE", "RETURN", "an old program", BOB) == 0
     for _ in range(2):
         shown(office, "money", "return", BOB, "--reason", "refunded")
     assert not read(office, on("2020-01-06", RETURN_BOB))["unmatched"]
-    assert paid_to_bob(office) == "200.00" and not overpayments(read_journal(office.cluster))
+    assert paid_to_bob(office) == "200.00" and not overpayments(
+        LedgerClient(office.cluster).money.all_transactions()
+    )
 
 
 def test_an_overpayment_that_was_deducted_by_hand_does_not_count_twice(office: Office) -> None:
@@ -164,9 +169,14 @@ def test_an_overpayment_that_was_deducted_by_hand_does_not_count_twice(office: O
 def test_another_reference_is_listed_until_a_statement_decides(office: Office) -> None:
     read(office, on("2020-01-02", reference="A"), kind="camt.054")
     assert differences(read(office, on("2020-01-02", reference="B"), kind="camt.054")) == ["200.00"]
-    assert [owner for *_, owner in unsettled(office.cluster, read_journal(office.cluster))] == ["bob"]
+    assert [
+        owner
+        for *_, owner in unsettled(office.cluster, LedgerClient(office.cluster).money.all_transactions())
+    ] == ["bob"]
     assert read(office, on("2020-01-02", DEBIT_FILE, "C"))["known"] == 1
-    assert paid_to_bob(office) == "200.00" and not unsettled(office.cluster, read_journal(office.cluster))
+    assert paid_to_bob(office) == "200.00" and not unsettled(
+        office.cluster, LedgerClient(office.cluster).money.all_transactions()
+    )
 
 
 def test_two_messages_may_disagree_about_the_day(office: Office) -> None:
@@ -198,10 +208,10 @@ def test_a_duplicate_and_the_payment_come_back_on_one_day(office: Office) -> Non
 def test_a_return_less_a_fee_is_settled_by_hand(office: Office) -> None:
     statement = on("2020-01-02"), on("2020-01-06", replace(RETURN_BOB, amount="195.00"))
     assert differences(read(office, *statement)) == ["-195.00"]
-    assert unsettled(office.cluster, read_journal(office.cluster))
+    assert unsettled(office.cluster, LedgerClient(office.cluster).money.all_transactions())
     shown(office, "money", "return", BOB, "--reason", "closed")
     assert differences(read(office, *statement)) == ["-195.00", "200.00"]
-    assert not unsettled(office.cluster, read_journal(office.cluster))
+    assert not unsettled(office.cluster, LedgerClient(office.cluster).money.all_transactions())
 
 
 def test_any_commands_keep_the_count_and_the_balance_equal(office: Office) -> None:

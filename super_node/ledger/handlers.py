@@ -21,21 +21,23 @@ cases, therefore has the type `bytes`, and the handler parses it.
 
 A handler returns a plain reply, or a Struct that ledger_client/ decodes. A field of that Struct may have a
 rules version, and is then left out under older rules: see versioned.py.
+
+Every command of the ledger passes here, so the module is compiled.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from enum import Enum
-from functools import cache, cached_property
+from functools import cache
 from inspect import Parameter, signature
-from typing import Annotated, Any, NamedTuple, TypeVar, get_args, get_origin
+from typing import Annotated, Any, Final, NamedTuple, TypeVar, get_args, get_origin
 
 import msgspec
 from msgspec import UNSET
 from msgspec.structs import astuple
 
-from super_node.commands import ANY, Kind, Reply, Words, command, name_in
+from super_node.commands import ANY, Kind, Reply, Simple, Words, command, name_in
 from super_node.ledger import arguments, versioned
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import NEWEST
@@ -93,9 +95,10 @@ class BoundHandler:
         self, function: Callable[..., Any], name_length: int, requires: _Requirement | None, as_json: bool
     ) -> None:
         self.function = function
-        self.as_json = as_json
+        self._as_json = as_json
         self._name_length = name_length
         self._requires = requires
+        self._parsers: _Parsers | None = None
 
     def word_range(self) -> tuple[int, int]:
         """Return the minimum and the maximum length of the command."""
@@ -109,8 +112,7 @@ class BoundHandler:
             maximum += 2 if is_option else 1
         return minimum, maximum
 
-    @cached_property
-    def _parsers(self) -> _Parsers:
+    def _find_parsers(self) -> _Parsers:
         """The annotations are evaluated on first use, because most programs never run a handler."""
         parsers = _Parsers([], None, {}, {}, {})
         for parameter in list(signature(self.function, eval_str=True).parameters.values())[2:]:
@@ -124,6 +126,7 @@ class BoundHandler:
             else:
                 parsers.options[name.removesuffix("_")] = name
                 parsers.by_parameter[name] = _parser_of(parameter.annotation)
+        self._parsers = parsers
         return parsers
 
     def run(self, ledger: Any, context: Context, words: Words) -> Reply:
@@ -131,31 +134,26 @@ class BoundHandler:
         if self._requires is not None:
             self._requires(ledger, context)
 
-        parsers = self._parsers
+        parsers = self._parsers or self._find_parsers()
         position = self._name_length
         values = []
         for parser in parsers.positional[: len(words) - position]:
-            # This is _parse without its call: every FOLLOWER REPORT passes here.
-            if type(parser) is WithLedger:
-                values.append(parser.parse(ledger, context, words[position]))
-            else:
-                values.append(parser(words[position]))
+            values.append(_parse(parser, ledger, context, words[position]))
             position += 1
 
         if position == len(words):
             result = self.function(ledger, context, *values)
         else:
-            result = self._call_with_rest(ledger, context, values, words[position:])
+            result = self._call_with_rest(parsers, ledger, context, values, words[position:])
 
-        if not self.as_json and isinstance(result, str) and not isinstance(result, Enum):
-            return result
         if context.rules < NEWEST:
             result = versioned.without_newer(result, context.rules)
-        return msgspec.json.encode(result) if self.as_json else as_reply(result)
+        return msgspec.json.encode(result) if self._as_json else as_reply(result)
 
-    def _call_with_rest(self, ledger: Any, context: Context, values: list[Any], rest: Words) -> Any:
+    def _call_with_rest(
+        self, parsers: _Parsers, ledger: Any, context: Context, values: list[Any], rest: Words
+    ) -> Any:
         """Call the handler with the words that follow its positional arguments."""
-        parsers = self._parsers
         if parsers.remaining is not None:
             remaining = [_parse(parsers.remaining, ledger, context, raw) for raw in rest]
             return self.function(ledger, context, *values, *remaining)
@@ -185,7 +183,7 @@ def _parse(parser: Any, ledger: Any, context: Context, raw: bytes) -> Any:
     return parser(raw)
 
 
-_PLAIN_TYPES = frozenset({int, str, bytes, type(None)})
+_PLAIN_TYPES: Final = frozenset({int, str, bytes, Simple, type(None)})
 
 
 def as_reply(value: Any) -> Any:

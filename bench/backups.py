@@ -17,7 +17,7 @@ from bench.run import Run
 from bench.scored_turns import INTERVAL_MS, Fleet
 from bench.servers import HOST, Nodes, founded, until
 from super_node.ledger.measurement.daily import DailyTotals
-from super_node.ledger.measurement.intervals import MOST_TURNS
+from super_node.ledger.measurement.intervals import MAX_TURNS
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.storage.disk import ReadOnlyDisk
 from super_node.raft.storage.snapshots import SnapshotFile, SnapshotStore
@@ -28,7 +28,7 @@ def while_probing(run: Run) -> dict[str, Any]:
     """Change an account several times, and wait each time until every node has a backup with that change."""
     count, rounds = run.amounts.services, run.amounts.intervals
     settings: dict[str, Any] = {
-        "rewards": {"interval_ms": INTERVAL_MS, "turn_every": math.ceil(count / MOST_TURNS)},
+        "rewards": {"interval_ms": INTERVAL_MS, "turn_every": math.ceil(count / MAX_TURNS)},
         "checks": {"networks": [HOST]},
         "backup": {"keep": 2, "dir": str(run.directory / "backups")},
     }

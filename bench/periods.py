@@ -18,7 +18,7 @@ from bench.figures import rounded
 from bench.repeats import repeated
 from bench.run import Run
 from bench.servers import HOST, Nodes, cluster, until
-from super_node.ledger.measurement.intervals import MOST_TURNS
+from super_node.ledger.measurement.intervals import MAX_TURNS
 from super_node.remote.link import Link, fields
 from tests.support.zones import ZONE, zone_with_midnight
 
@@ -35,8 +35,8 @@ def close_and_pay(run: Run) -> dict[str, Any]:
 
 
 def _measure(run: Run, count: int) -> dict[str, Any]:
-    directory, turn_every = run.directory / str(count), math.ceil(count / MOST_TURNS)
-    interval_s = max(3.0, run.amounts.checks_interval_s * count / turn_every / MOST_TURNS)
+    directory, turn_every = run.directory / str(count), math.ceil(count / MAX_TURNS)
+    interval_s = max(3.0, run.amounts.checks_interval_s * count / turn_every / MAX_TURNS)
     midnight = round(time.time() + _SETUP_S + interval_s * (turn_every + 2))
     settings = {
         "rewards": {"interval_ms": round(1000 * interval_s), "turn_every": turn_every},

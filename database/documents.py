@@ -31,7 +31,7 @@ from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Outage, Totals, Untimed
 from super_node.ledger.money.journal import Transaction
-from super_node.ledger.money.payments import Huge, Moment, Page, PageRow, Signed, Unsigned
+from super_node.ledger.money.payments import Huge, Moment, PageRow, ResultPage, Signed, Unsigned
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import Cut, FiguresRow, Part
@@ -226,7 +226,7 @@ def _pay_document(row: PayoutRecord | Period | FiguresRow | PageRow) -> tuple[st
     index = {"applied_index": Int64(row.applied_index)}
     if isinstance(row, PageRow):
         key: Document = {"payout": row.payout, "page": row.page}
-        tables = msgspec.structs.asdict(Page.unpack(row.content))
+        tables = msgspec.structs.asdict(ResultPage.unpack(row.content))
         page = {name: [_named(type(each), each) for each in rows] for name, rows in tables.items()}
         for line, document in zip(tables["lines"], page["lines"], strict=True):
             document["large_weight_ms"] = str(line.weight_ms) if line.weight_ms > MAX_LONG else ""

@@ -1,7 +1,7 @@
 """What is wrong with MongoDB, and what to do about it: pymongo's errors, as the log tells them.
 
 MongoDB numbers its errors in src/mongo/base/error_codes.yml. Some pass by themselves: then the client is told
-so by a label, or the number is one of PASSING. The others need a person, who is told the cure.
+so by a label, or the number is one of PASSING. The others need a person, who is told the fix.
 """
 
 from __future__ import annotations
@@ -48,16 +48,16 @@ _CURES = {
 }
 
 
-class Fault(NamedTuple):
+class DatabaseFault(NamedTuple):
     """state: the projector's: away passes by itself or once MongoDB is started, refused needs a person. what:
     follows MongoDB's name in the log."""
 
     state: str
     what: str
-    cure: str
+    fix: str
 
 
-def fault_of(problem: Exception, client: MongoClient[dict[str, Any]] | None = None) -> Fault:
+def fault_of(problem: Exception, client: MongoClient[dict[str, Any]] | None = None) -> DatabaseFault:
     """What an error of pymongo, or a RefusedDocumentError, means. client: whose error it is."""
     if isinstance(problem, ServerSelectionTimeoutError) and client is not None:
         # After a refused login pymongo takes the server for lost, and says no more than that.
@@ -66,19 +66,21 @@ def fault_of(problem: Exception, client: MongoClient[dict[str, Any]] | None = No
         problem = next(refusals, problem)
     reason, code = brief(problem), getattr(problem, "code", None) or 0
     if isinstance(problem, (ConfigurationError, DatabaseConfigError)):
-        return Fault("refused", f"cannot be used: {reason}", "correct database.uri, or its name server")
+        return DatabaseFault(
+            "refused", f"cannot be used: {reason}", "correct database.uri, or its name server"
+        )
     if isinstance(problem, ConnectionFailure):
         if "SSL handshake failed" in reason:
-            cure = "correct the tls options in database.uri, or the files that they name"
-            return Fault("refused", f"failed the TLS handshake: {reason}", cure)
-        return Fault("away", f"is away: {reason}", f"start it or correct database.uri; {WAITING}")
+            fix = "correct the tls options in database.uri, or the files that they name"
+            return DatabaseFault("refused", f"failed the TLS handshake: {reason}", fix)
+        return DatabaseFault("away", f"is away: {reason}", f"start it or correct database.uri; {WAITING}")
     if code == _NO_MAJORITY:
-        return Fault("away", f"has no majority: {reason}", f"start its missing members; {WAITING}")
+        return DatabaseFault("away", f"has no majority: {reason}", f"start its missing members; {WAITING}")
     if code in PASSING or any(getattr(problem, "has_error_label", _no)(label) for label in _LABELS):
-        return Fault(
+        return DatabaseFault(
             "away", f"broke off: {reason}", f"there is nothing to do, because it is retried; {WAITING}"
         )
-    return Fault("refused", f"refuses: {reason}", _CURES.get(code, "see MongoDB's log for details"))
+    return DatabaseFault("refused", f"refuses: {reason}", _CURES.get(code, "see MongoDB's log for details"))
 
 
 def brief(problem: Exception) -> str:

@@ -228,11 +228,11 @@ class Projector:
             return self._found_foreign_data(problem)
         except NewerFormatError as problem:
             told = f"a newer release has written database {self._database_name}: {problem}"
-            cure = (
+            fix = (
                 "writes to MongoDB are paused, and outcomes are queued in the replicated ledger; upgrade "
                 "this node"
             )
-            self._report("newer", f"MongoDB at {self._address}: {told} – {cure}")
+            self._report("newer", f"MongoDB at {self._address}: {told} – {fix}")
             return self._back_off()
         except (PyMongoError, RefusedDocumentError, DatabaseConfigError) as problem:
             return self._failed(problem)
@@ -382,7 +382,7 @@ class Projector:
     def _failed(self, problem: Exception) -> float:
         """MongoDB is away or refuses what is written. Returns how long to pause, in seconds."""
         fault = fault_of(problem, self._client)
-        self._report(fault.state, f"MongoDB at {self._address} {fault.what} – {fault.cure}")
+        self._report(fault.state, f"MongoDB at {self._address} {fault.what} – {fault.fix}")
         return self._back_off()
 
     def _found_foreign_data(self, problem: ForeignDataError) -> float:

@@ -74,7 +74,7 @@ class RefusalError(DatabaseUnreachableError):
     public = f"MongoDB rejects this node: `{PROGRAM} rewards` shows the operator why"
 
 
-class Line(NamedTuple):
+class FollowerReport(NamedTuple):
     """One follower in a period. opening + earned − penalties + adjusted − claimed = closing."""
 
     follower: str
@@ -102,7 +102,7 @@ class Line(NamedTuple):
         """What the period brought, whatever was paid out."""
         return self.earned - self.penalties + self.adjusted
 
-    def checked(self) -> Line:
+    def checked(self) -> FollowerReport:
         """The line, if its sums add up. Raises ReportError."""
         due = self.opening + self.points - self.claimed
         if due != self.closing:
@@ -114,7 +114,7 @@ class Report(NamedTuple):
     """until: when the last interval in MongoDB ended. warnings: what the lines lack."""
 
     until: datetime | None
-    lines: Iterator[Line]
+    lines: Iterator[FollowerReport]
     warnings: list[str]
 
 
@@ -122,19 +122,19 @@ class FollowerRecord(NamedTuple):
     """One follower's history. periods: empty if MongoDB does not know the follower. newest: its documents for
     each kind, with times in ms since the epoch. A claim also has the state of its payment."""
 
-    periods: list[Line]
+    periods: list[FollowerReport]
     newest: dict[str, list[Document]]
 
 
-def lines_as_csv(lines: Iterable[Line], *, all_columns: bool) -> Iterator[str]:
+def lines_as_csv(lines: Iterable[FollowerReport], *, all_columns: bool) -> Iterator[str]:
     """Return the lines of a CSV report. By default it ends with `closing`, as programs expect since 0.1.0."""
-    width = len(Line._fields) if all_columns else Line._fields.index("closing") + 1
-    return to_csv(Line._fields[:width], (line[:width] for line in lines))
+    width = len(FollowerReport._fields) if all_columns else FollowerReport._fields.index("closing") + 1
+    return to_csv(FollowerReport._fields[:width], (line[:width] for line in lines))
 
 
-def total(lines: Iterable[Line]) -> Line:
+def total(lines: Iterable[FollowerReport]) -> FollowerReport:
     """All lines as one. Raises ReportError if its sums do not add up."""
-    sums: Document = {name: 0 for name in Line._fields if name not in _NOT_SUMMED}
+    sums: Document = {name: 0 for name in FollowerReport._fields if name not in _NOT_SUMMED}
     bases = set()
     for line in lines:
         bases.add(line.uptime_basis)
@@ -142,10 +142,10 @@ def total(lines: Iterable[Line]) -> Line:
             sums[name] += getattr(line, name)
     sums |= {name: round(float(sums[name]), 3) for name in Totals().seconds()}
     basis = MIXED if len(bases) > 1 else next(iter(bases), BY_TIME)
-    return Line(follower="all", uptime_percent=None, uptime_basis=basis, **sums).checked()
+    return FollowerReport(follower="all", uptime_percent=None, uptime_basis=basis, **sums).checked()
 
 
-def notes(period: str, together: Line, warnings: Sequence[str] = ()) -> list[tuple[str, str | int]]:
+def notes(period: str, together: FollowerReport, warnings: Sequence[str] = ()) -> list[tuple[str, str | int]]:
     """What a spreadsheet says of its lines: from when they are, and their sums."""
     sums = [(name, value) for name, value in together._asdict().items() if isinstance(value, int)]
     return [
@@ -219,14 +219,14 @@ class Records:
         lines = self._lines(followers, max(begin, _FIRST_DAY), end, members)
         return Report(newest[0]["closed_at"] if newest else None, lines, warnings)
 
-    def lines(self, begin: datetime, end: datetime, *, members: bool = True) -> Iterator[Line]:
+    def lines(self, begin: datetime, end: datetime, *, members: bool = True) -> Iterator[FollowerReport]:
         """Each follower that had time, turns or points from begin to end, both midnights, by name.
         members: with the cluster's own nodes."""
         return self.report(begin, end, members=members).lines
 
     def _lines(
         self, followers: list[Document], begin: datetime, end: datetime, members: bool
-    ) -> Iterator[Line]:
+    ) -> Iterator[FollowerReport]:
         now = min(end, datetime.now(UTC))
         while names := [each["_id"] for each in followers]:
             some = _between(names)
@@ -397,7 +397,7 @@ class Records:
             who = f"MongoDB at {redact_uri(self._settings.uri)}"
             fault = fault_of(problem, self._client())
             if fault.state == "refused":
-                self._problem = RefusalError(f"{who} {fault.what} – {fault.cure}")
+                self._problem = RefusalError(f"{who} {fault.what} – {fault.fix}")
             else:
                 self._problem = DatabaseUnreachableError(f"{who} does not respond: {brief(problem)}")
             self._away_until = time.monotonic() + AWAY_S
@@ -417,8 +417,8 @@ class Records:
             owner = f"of another cluster named {name}: its id is {owners[name]}, this one's {cluster_id}"
         else:
             return
-        cure = "set database.name in config.yaml to a database that only this cluster uses"
-        raise ReportError(f"the database {self._settings.name} holds the ledger {owner}; {cure}")
+        fix = "set database.name in config.yaml to a database that only this cluster uses"
+        raise ReportError(f"the database {self._settings.name} holds the ledger {owner}; {fix}")
 
 
 def _is_paused(pauses: Iterable[Document], at: datetime) -> bool:
@@ -507,7 +507,7 @@ def _corrected(day: Document, corrections: Iterable[Document], until: datetime) 
     return day | {"down_s": day["down_s"] - excused_s, "maintenance_s": day["maintenance_s"] + excused_s}
 
 
-def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Line:
+def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> FollowerReport:
     """The line between two documents of `days`."""
     answered, missed, excused = (new[each] - old[each] for each in _TURNS)
     before, after = totals_of(old) or Totals(), totals_of(new) or Totals()
@@ -525,7 +525,9 @@ def _line(name: str, old: Document, new: Document, banned_s: int = 0) -> Line:
         fields["uptime_basis"] = MIXED if time.up_ms or time.down_ms else BY_TURNS
     fields |= {each: new[each] - old[each] for each in _SUMS}
     fields |= {"opening": int(old["amount"]), "closing": int(new["amount"])}
-    return Line(name, answered + missed + excused, answered, missed, excused, banned_s, **fields).checked()
+    return FollowerReport(
+        name, answered + missed + excused, answered, missed, excused, banned_s, **fields
+    ).checked()
 
 
 def _daily_uptime(

@@ -8,9 +8,7 @@ from pymongo.errors import PyMongoError
 from pymongo.read_preferences import Primary
 
 from super_node.database.client import DatabaseConfigError, new_client
-from super_node.database.documents import (
-    retention_days,
-)
+from super_node.database.documents import retention_days
 from super_node.settings import DatabaseSettings
 
 

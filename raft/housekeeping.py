@@ -10,16 +10,10 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from super_node.fleet.fleet import Fleet
-from super_node.raft.core.messages import (
-    AppendEntries,
-    AppendEntriesResponse,
-)
+from super_node.raft.core.messages import AppendEntries, AppendEntriesResponse
 from super_node.raft.core.state import Role
-from super_node.raft.peers.messages import (
-    PeerMessage,
-    Ping,
-)
-from super_node.raft.worker.parts import Owner, Parts
+from super_node.raft.peers.messages import PeerMessage, Ping
+from super_node.raft.worker.parts import OwningNode, Parts
 
 HOUSEKEEPING_MS = 10.0
 MAX_WAIT_MS = 500.0
@@ -29,7 +23,9 @@ LONE_WAIT_SHARE = 0.01  # of an interval: a pause of the process can go unnotice
 class Housekeeping:
     """Owned by the worker. `now` is an iteration's monotonic time and `at_ms` its log time."""
 
-    def __init__(self, node: Owner, parts: Parts, fleet: Fleet, publish_status: Callable[[], None]) -> None:
+    def __init__(
+        self, node: OwningNode, parts: Parts, fleet: Fleet, publish_status: Callable[[], None]
+    ) -> None:
         self._node = node
         self._parts = parts
         self._state = parts.core.state

@@ -5,12 +5,7 @@ from __future__ import annotations
 import logging
 
 from super_node.fleet.fleet import Fleet
-from super_node.raft.core.messages import (
-    InstallSnapshot,
-    InstallSnapshotResponse,
-    Message,
-    TimeoutNow,
-)
+from super_node.raft.core.messages import InstallSnapshot, InstallSnapshotResponse, Message, TimeoutNow
 from super_node.raft.peers.messages import (
     Configured,
     Delivered,
@@ -26,7 +21,7 @@ from super_node.raft.peers.messages import (
     TrialRequest,
 )
 from super_node.raft.worker.clock import JUMP_MS
-from super_node.raft.worker.parts import Owner, Parts
+from super_node.raft.worker.parts import OwningNode, Parts
 from super_node.status import is_recovering
 
 log = logging.getLogger(__name__)
@@ -37,7 +32,7 @@ DIGEST_EVERY_PINGS = 5  # a digest is repeated because it may have been lost
 class Inbox:
     """Owned by the worker. `now` is the monotonic time of the current iteration, in milliseconds."""
 
-    def __init__(self, node: Owner, parts: Parts, fleet: Fleet) -> None:
+    def __init__(self, node: OwningNode, parts: Parts, fleet: Fleet) -> None:
         self._node = node
         self._parts = parts
         self._core = parts.core

@@ -9,7 +9,7 @@ import pytest
 
 from super_node.commands import RefusedError
 from super_node.ledger.field_types import DAY_MS
-from super_node.operations.payouts.old_books import read_payments
+from super_node.ledger_client import LedgerClient
 from tests.support.local_network import LocalNetwork, local_network
 
 
@@ -31,9 +31,9 @@ def test_the_builders_pay_a_period_in_which_a_service_missed_its_first_turns(loc
     local.cluster.add_fleet()
     local.cluster.set_plan(steps={"100%": 1})
     local.cluster.pay(local.cluster.close_period({"roof": 1}))
-    assert [(payment.owner, payment.amount) for payment in read_payments(local.cluster)] == [
-        ("bob", "300.00")
-    ]
+    assert [
+        (payment.owner, payment.amount) for payment in LedgerClient(local.cluster).money.all_payments()
+    ] == [("bob", "300.00")]
 
 
 def test_the_time_of_day_moves_only_with_the_cluster(local: LocalNetwork) -> None:
@@ -47,7 +47,10 @@ def test_the_policy_and_the_plan_are_those_of_the_settings(tmp_path: Path) -> No
     with local_network(tmp_path, rewards={"reward": 7}, payouts=payouts) as net:
         net.cluster.add_fleet()
         net.cluster.pay(net.cluster.close_period())
-        assert [payment.amount for payment in read_payments(net.cluster)] == ["300.00", "600.00"]
+        assert [payment.amount for payment in LedgerClient(net.cluster).money.all_payments()] == [
+            "300.00",
+            "600.00",
+        ]
         assert net.cluster.machine.ledger.known("roof").earned == 7 * 21
 
 

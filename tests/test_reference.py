@@ -31,21 +31,21 @@ from docs.generate.pages import FOLDER, PAGES, text_of
 from super_node.commands import COMMANDS, Error
 from super_node.database import documents
 from super_node.database.client import new_client
-from super_node.database.report import Line
+from super_node.database.report import FollowerReport
 from super_node.database.writer import LedgerWriter
 from super_node.fleet.calendar import period_at
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.money import journal
 from super_node.ledger.money.bank_lines import BankLine
 from super_node.ledger.money.book_replies import Recipient
-from super_node.ledger.money.payments import BackPay, Page, Share
+from super_node.ledger.money.payments import BackPay, ResultPage, Share
 from super_node.ledger.money.period_commands import PlannedPeriod
 from super_node.ledger.money.plans import PlanFile
 from super_node.ledger.outbox import DayRow
+from super_node.ledger_client import LedgerClient
 from super_node.machine import sessions
-from super_node.operations.payouts.lookups import list_periods
 from super_node.pay import record
-from super_node.pay.compute import Payee, Result, compute
+from super_node.pay.compute import Payee, PayoutResult, compute
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
 from super_node.raft import RaftNode
@@ -89,9 +89,9 @@ def test_only_attributes_of_node_status_are_described() -> None:
 
 
 def test_the_columns_of_the_report_are_described_in_their_order() -> None:
-    assert [*of_entry(DATA["outputs"]["rewards"])] == [*Line._fields, "points"]
+    assert [*of_entry(DATA["outputs"]["rewards"])] == [*FollowerReport._fields, "points"]
     columns = http_api.OPERATIONS["/api/v1/rewards.csv"]["description"].partition(".")[0]
-    assert tuple(re.findall(r"`(\w+)`", columns)) == Line._fields
+    assert tuple(re.findall(r"`(\w+)`", columns)) == FollowerReport._fields
 
 
 def test_the_error_codes_are_those_in_the_source() -> None:
@@ -323,7 +323,7 @@ def recorded_payout(node: RaftNode) -> list[str]:
     share = Share(follower="tls", owner="a", points=1, payable_points=1, **times)
     back_pay = BackPay(period="2026-01", follower="w", owner="a", paid="0", due="1", amount="1")
     result = compute(PLAN, 1, [share], {"a": Payee("a", "Ann", ACCOUNT, 1)}, [back_pay])
-    period = list_periods(WorkerAsker(node.submit))[-1]
+    period = LedgerClient(WorkerAsker(node.submit)).period.all_periods()[-1]
     sha256 = record.sha256_of(record.encode("p", PeriodInfo.of(period), PLAN, result))
     return [
         f"OWNER SET a ACCOUNT {ACCOUNT} TOWN Bonn COUNTRY DE",
@@ -337,8 +337,8 @@ def recorded_payout(node: RaftNode) -> list[str]:
     ]
 
 
-def recording(name: str, sha256: str, result: Result) -> list[str]:
-    page = Page(tuple(result.lines), tuple(result.back_pay), tuple(result.payments))
+def recording(name: str, sha256: str, result: PayoutResult) -> list[str]:
+    page = ResultPage(tuple(result.lines), tuple(result.back_pay), tuple(result.payments))
     return [
         f"PERIOD RECORD {name} {sha256} 0 {as_json(page)}",
         f"PERIOD COMMIT {name} {sha256} 1 {as_json(result.totals)}",

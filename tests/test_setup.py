@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import tomllib
 from importlib.metadata import requires
 
@@ -15,7 +16,8 @@ PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 
 
 def test_what_is_compiled_is_there_and_defines_no_struct() -> None:
-    assert [name for name in COMPILED if "msgspec.Struct" in (PACKAGE / name).read_text()] == []
+    definition = re.compile(r"class \w+\([^)]*\bStruct\b")
+    assert [name for name in COMPILED if definition.search((PACKAGE / name).read_text())] == []
 
 
 def test_the_top_level_has_only_the_documented_code() -> None:

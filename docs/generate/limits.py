@@ -55,6 +55,7 @@ from super_node.machine import logins, scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier
 from super_node.operations import effects
 from super_node.pay import bank_archives, bank_replies, paypal, safe, sepa
+from super_node.pay.bank_replies import MAX_BYTES
 from super_node.raft.worker import admin, forwarding, relay
 from super_node.restore.from_mongodb import reading
 from super_node.security import pem, rights
@@ -64,7 +65,7 @@ from super_node.tables import cells, reader, xlsx
 from super_node.web import app, earnings, fleet_view, forms, gate, history, jobs, lanes, pages, public, server
 from super_node.web.views import api, login
 from super_node.web.views import books as book_pages
-from super_node.web.views.sheet import MOST_LINES
+from super_node.web.views.sheet import MAX_LINES
 
 _INTRODUCTION = """\
 # Limits reference
@@ -128,7 +129,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("Owners", owner_commands.MAX_OWNERS, "A new owner is rejected"),
         (
             "Turns in an interval",
-            intervals.MOST_TURNS,
+            intervals.MAX_TURNS,
             """Further turns move to later intervals, as far as `rewards.turn_every` allows. Then the interval
             grows, and the leader logs the [value to set](../operating/capacity.md#large-fleets)""",
         ),
@@ -149,7 +150,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         ("Length of a window, and time until it begins", _time(times.YEAR_S), _REJECTED),
         ("Length of a weekly window", _time(windows.MAX_WEEKLY_S), _REJECTED),
-        ("Lines in each section of a sheet's preview", MOST_LINES, "A download has all lines"),
+        ("Lines in each section of a sheet's preview", MAX_LINES, "A download has all lines"),
         ("Public announcements", announcements.MAX_ANNOUNCEMENTS, "The oldest is removed"),
         ("Text of an announcement", _size(announcement_commands.MAX_TEXT_BYTES), _REJECTED),
         (
@@ -228,7 +229,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         (
             "Turns of each follower that `restore` recovers from MongoDB",
-            _shared(followers.KEPT_OUTCOMES, reading.MOST_OUTCOMES, 1),
+            _shared(followers.KEPT_OUTCOMES, reading.MAX_OUTCOMES, 1),
             "Earlier turns are not recovered",
         ),
         (
@@ -262,12 +263,12 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
     "The queue for MongoDB": [
         (
             "Outcomes",
-            f"{_size(outbox.DEFAULT_BYTES)}, or {outbox.MOST_RECORDS:,} intervals",
+            f"{_size(outbox.DEFAULT_BYTES)}, or {outbox.MAX_RECORDS:,} intervals",
             "The oldest rows for `intervals` and `summary` are dropped",
         ),
         (
             "Other rows",
-            outbox.MOST_ROWS,
+            outbox.MAX_ROWS,
             "New rows for days, bans, outages, shares, audit entries and rejected claims are dropped",
         ),
     ],
@@ -282,12 +283,12 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         (
             "Rows of each table in the preview of a bank's reply",
-            book_pages.MOST_SHOWN,
+            book_pages.MAX_SHOWN,
             "All changes are still recorded",
         ),
         (
             "Owners in a preview of amounts",
-            effects.MOST_EFFECTS,
+            effects.MAX_EFFECTS,
             "The page shows the largest losses and gains",
         ),
         ("Payments in a Safe file", safe.MAX_ROWS, "`payout` writes further files"),
@@ -314,21 +315,21 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("config.yaml", _size(files.MAX_CONFIG_BYTES), _REJECTED),
         ("A certificate or key file", _size(pem.MAX_FILE_BYTES), _REJECTED),
         ("A payout's record, for `verify`", _size(verify.MOST_BYTES), _REJECTED),
-        ("A bank's reply, for `money reconcile`", _size(bank_replies.MOST_BYTES), _REJECTED),
-        ("A bank's zip archive, unpacked", _size(bank_archives.MOST_BYTES), _REJECTED),
+        ("A bank's reply, for `money reconcile`", _size(bank_replies.MAX_BYTES), _REJECTED),
+        ("A bank's zip archive, unpacked", _size(MAX_BYTES), _REJECTED),
         (
             "A bank's zip archive, unpacked, in the browser",
-            _size(bank_archives.MOST_BYTES_IN_NODE),
+            _size(bank_archives.MAX_BYTES_IN_NODE),
             _REJECTED,
         ),
-        ("Files in a bank's zip archive", f"{bank_archives.MOST_FILES:,}", _REJECTED),
-        ("Transfers in a bank's zip archive", f"{bank_archives.MOST_REPORTS:,}", _REJECTED),
+        ("Files in a bank's zip archive", f"{bank_archives.MAX_FILES:,}", _REJECTED),
+        ("Transfers in a bank's zip archive", f"{bank_archives.MAX_REPORTS:,}", _REJECTED),
     ],
     "Notifications": [
         ("Followers with a `FOLLOWER NOTIFY` address", notice_commands.MAX_ADDRESSES, _REJECTED),
         ("Length of that address", f"{notice_commands.MAX_ADDRESS_LENGTH:,} characters", _REJECTED),
         ("Events or followers in one message", messages.LISTED, "The message counts the others"),
-        ("Messages in flight to chats and webhooks", notifier.MOST_IN_FLIGHT, "Further messages wait"),
+        ("Messages in flight to chats and webhooks", notifier.MAX_IN_FLIGHT, "Further messages wait"),
         ("Connections to one mail server", mail_servers.CONNECTIONS, "Further messages wait"),
         ("Marks of `NOTICE MARK`", notice_commands.MAX_MARKS, _REJECTED),
         ("Size of a mark", _size(notice_commands.MAX_MARK_BYTES), _REJECTED),
@@ -524,7 +525,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         ("Imports, payouts and other long work on one node", lanes.MOST_SLOW, "Further work waits"),
         ("Time for which the result of long work is kept", _time(jobs.KEPT_S), "Open the page again"),
-        ("Rows on a page of the API", api.MOST, "Status 400"),
+        ("Rows on a page of the API", api.MAX_ROWS, "Status 400"),
         ("Followers in a downloaded report", history.MOST_LINES, "Status 400. Use `super-node rewards`"),
         (
             "Services in the dashboard's table",
@@ -533,7 +534,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ),
         ("Owners or groups in the dashboard's menus", fleet_view.MOST_CHOICES, "The menu is left out"),
         ("Search text", f"{fleet_view.MAX_SEARCH} characters", "Status 400"),
-        ("Statements on an owner's page", earnings.MOST_STATEMENTS, "Older ones keep their addresses"),
+        ("Statements on an owner's page", earnings.MAX_STATEMENTS, "Older ones keep their addresses"),
         ("Services on one page of the status page", public.PAGE, "There are further pages"),
         ("Outages of each service on the status page", public.OUTAGES, "Older ones are not listed"),
     ],

@@ -9,7 +9,7 @@ import time
 from collections import Counter
 from collections.abc import Callable
 
-from super_node.raft.peers.dialer import Handover, Incoming, shut_down
+from super_node.raft.peers.dialer import Handover, IncomingConnection, shut_down
 from super_node.raft.peers.handshake import (
     DEADLINE_S,
     HandshakeError,
@@ -149,7 +149,7 @@ class Acceptor:
                     self._broken_off.discard(thread)
             _logger.info("node %d: has dialed in from %s (run %s)", hello.from_id, host, hello.run_id[:40])
             told = hello.identity, hello.cluster_id, hello.newest_rules
-            self._handover.put(hello.from_id, Incoming(hello.from_id, hello.run_id, peer, *told))
+            self._handover.put(hello.from_id, IncomingConnection(hello.from_id, hello.run_id, peer, *told))
             self._on_peer(hello.from_id)
         except HandshakeError as failure:
             sock.close()

@@ -219,7 +219,7 @@ def shut_down(sock: socket.socket) -> None:
         sock.shutdown(socket.SHUT_RDWR)
 
 
-class Incoming(NamedTuple):
+class IncomingConnection(NamedTuple):
     """A connection that peer_id dialed and that passed the handshake; run_id names the peer's process,
     identity its data directory, cluster_id its cluster ("" while it knows none), newest_rules what it can
     apply."""
@@ -250,7 +250,7 @@ class News:
     review: the members have changed, look at every connection that there was before the new ones."""
 
     review: bool = False
-    incoming: dict[int, Incoming] = field(default_factory=dict)
+    incoming: dict[int, IncomingConnection] = field(default_factory=dict)
     outgoing: dict[int, Outgoing] = field(default_factory=dict)
     refused: set[int] = field(default_factory=set)
 
@@ -266,10 +266,12 @@ class Handover:
         self._closed = False
         self.empty = True  # read without the lock: the worker asks in every turn
 
-    def put(self, peer_id: int, connection: Incoming | Outgoing) -> None:
+    def put(self, peer_id: int, connection: IncomingConnection | Outgoing) -> None:
         """A peer has dialed in, or a dialer has reached its peer."""
         with self._adding() as news:
-            waiting: dict[int, Any] = news.incoming if isinstance(connection, Incoming) else news.outgoing
+            waiting: dict[int, Any] = (
+                news.incoming if isinstance(connection, IncomingConnection) else news.outgoing
+            )
             stale = connection if self._closed else waiting.get(peer_id)
             if not self._closed:
                 waiting[peer_id] = connection
@@ -304,6 +306,6 @@ class Handover:
         with self._lock:
             self._closed = True
         news = self.take()
-        stale: list[Incoming | Outgoing] = [*news.incoming.values(), *news.outgoing.values()]
+        stale: list[IncomingConnection | Outgoing] = [*news.incoming.values(), *news.outgoing.values()]
         for each in stale:
             each.sock.close()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from super_node.raft.peers.dialer import Incoming, Outgoing
+from super_node.raft.peers.dialer import IncomingConnection, Outgoing
 from super_node.raft.peers.frames import FrameDecoder, FrameType, MessageCodec, MessageError
 from super_node.raft.peers.messages import PeerMessage
 from super_node.runtime.sockets import Buffer, receive_bytes, send, send_waiting
@@ -28,7 +28,7 @@ class PeerStatistics:
 class IncomingLink:
     """A connection the peer dialed: this node only reads it. Worker only."""
 
-    def __init__(self, connection: Incoming, statistics: PeerStatistics) -> None:
+    def __init__(self, connection: IncomingConnection, statistics: PeerStatistics) -> None:
         self.peer_id = connection.peer_id
         self.run_id = connection.run_id
         self.identity = connection.identity

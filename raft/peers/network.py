@@ -23,7 +23,7 @@ import msgspec
 
 from super_node.raft.peers.acceptor import Acceptor
 from super_node.raft.peers.confirmations import Confirmations
-from super_node.raft.peers.dialer import Handover, Incoming, Outgoing
+from super_node.raft.peers.dialer import Handover, IncomingConnection, Outgoing
 from super_node.raft.peers.frames import MAX_HELLO_BYTES, FrameError, MessageCodec, MessageError
 from super_node.raft.peers.handshake import PROTOCOL_VERSION, Address, Hello, PeerAddress
 from super_node.raft.peers.links import IncomingLink, OutgoingLink
@@ -283,10 +283,10 @@ class PeerNetwork:
             _logger.info("node %d: connection closed: the members have changed", link.peer_id)
             self._close_link(link)
 
-    def _may_stay(self, link: Incoming | IncomingLink | OutgoingLink) -> bool:
+    def _may_stay(self, link: IncomingConnection | IncomingLink | OutgoingLink) -> bool:
         return self.peers.keeps(link.peer_id, link.identity, link.cluster_id)
 
-    def _adopt_incoming(self, new: Incoming) -> None:
+    def _adopt_incoming(self, new: IncomingConnection) -> None:
         """Read new from now on; the peer's older connection, which it has given up, goes."""
         if not self._may_stay(new):
             new.sock.close()

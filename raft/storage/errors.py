@@ -51,7 +51,7 @@ class CompactedError(IndexError):
 
 
 class FormatVersionError(StorageError, OtherReleaseError):
-    """A file was written in another format version; the message names both versions and the cure."""
+    """A file was written in another format version; the message names both versions and the fix."""
 
     def __init__(self, file: Path, found: int, wanted: int) -> None:
         self.file = file

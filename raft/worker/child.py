@@ -42,7 +42,7 @@ LONGEST_REST_S = 0.025
 _MESSAGE_BYTES = 2000  # a child writes one message, its result or its error; a pipe takes so many at once
 
 
-class Result(Enum):
+class ChildResult(Enum):
     """How a child ended. The value is its exit code where it has one."""
 
     DONE = 0
@@ -57,7 +57,7 @@ class Result(Enum):
 class Outcome:
     """message: what went wrong, for the log; empty when nothing did. seconds: how long it took."""
 
-    result: Result
+    result: ChildResult
     message: str
     seconds: float
 
@@ -81,32 +81,32 @@ class ChildSnapshot:
         try:
             pid, status = os.waitpid(self.pid, os.WNOHANG)
         except ChildProcessError:
-            return self._end(Result.FAILED, "somebody else has collected its exit code")
+            return self._end(ChildResult.FAILED, "somebody else has collected its exit code")
         if pid:
             return self._end(*_result_of(status))
         if time.monotonic() >= self._deadline:
-            return self._kill(Result.TIMEOUT, "took too long")
+            return self._kill(ChildResult.TIMEOUT, "took too long")
         return None
 
     def cancel(self) -> Outcome:
         """Kill it if it still runs, and wait for its end (milliseconds). What it wrote is a leftover."""
-        return self.poll() or self._kill(Result.CANCELLED, "cancelled")
+        return self.poll() or self._kill(ChildResult.CANCELLED, "cancelled")
 
-    def _kill(self, result: Result, message: str) -> Outcome:
+    def _kill(self, result: ChildResult, message: str) -> Outcome:
         with contextlib.suppress(ProcessLookupError):
             os.kill(self.pid, signal.SIGKILL)
         with contextlib.suppress(ChildProcessError):
             os.waitpid(self.pid, 0)
         return self._end(result, message)
 
-    def _end(self, result: Result, message: str) -> Outcome:
+    def _end(self, result: ChildResult, message: str) -> Outcome:
         said = b""
         with contextlib.suppress(BlockingIOError):
             said = os.read(self._pipe, _MESSAGE_BYTES)
         os.close(self._pipe)
-        if result is Result.DONE:
+        if result is ChildResult.DONE:
             self.result = said
-        elif said and result in (Result.FAILED, Result.DISK_FULL):
+        elif said and result in (ChildResult.FAILED, ChildResult.DISK_FULL):
             message = said.decode("utf-8", "replace")
         self._outcome = Outcome(result, message, time.monotonic() - self._started)
         return self._outcome
@@ -162,7 +162,7 @@ def take_snapshot(machine: Machine, store: SnapshotStore, configuration: bytes) 
 
 def _be_the_child(compute: Callable[[], bytes], pipe: int, parent: int) -> None:
     """Never returns, and never runs what the parent has registered for its own end."""
-    code = Result.FAILED.value
+    code = ChildResult.FAILED.value
     try:
         gc.disable()
         _detach(pipe, parent)
@@ -170,9 +170,9 @@ def _be_the_child(compute: Callable[[], bytes], pipe: int, parent: int) -> None:
         if len(result) > _MESSAGE_BYTES:
             raise ValueError(f"a result of {len(result)} bytes, at most {_MESSAGE_BYTES}")
         os.write(pipe, result)
-        code = Result.DONE.value
+        code = ChildResult.DONE.value
     except DiskFullError as error:
-        code = Result.DISK_FULL.value
+        code = ChildResult.DISK_FULL.value
         _tell_error(pipe, str(error))
     except BaseException as error:  # noqa: BLE001 - the parent hears of it, and this process ends
         _tell_error(pipe, f"{type(error).__name__}: {error}")
@@ -202,14 +202,14 @@ def _tell_error(pipe: int, text: str) -> None:
 # --- in the parent
 
 
-def _result_of(status: int) -> tuple[Result, str]:
+def _result_of(status: int) -> tuple[ChildResult, str]:
     code = os.waitstatus_to_exitcode(status)
     if code == -signal.SIGBUS:  # how a memory map reports a read error
-        return Result.FAILED, "a temporary file in the data directory cannot be read: check the disk"
+        return ChildResult.FAILED, "a temporary file in the data directory cannot be read: check the disk"
     if code < 0:
-        return Result.KILLED, f"killed by signal {-code}"
+        return ChildResult.KILLED, f"killed by signal {-code}"
     try:
-        result = Result(code)
+        result = ChildResult(code)
     except ValueError:
-        return Result.FAILED, f"exit code {code}"
-    return result, "" if result is Result.DONE else f"exit code {code}"
+        return ChildResult.FAILED, f"exit code {code}"
+    return result, "" if result is ChildResult.DONE else f"exit code {code}"

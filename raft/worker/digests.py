@@ -26,7 +26,7 @@ from super_node.machine.machine import InvariantError, Machine
 from super_node.machine.snapshot import row_count
 from super_node.raft.core.core import RaftCore
 from super_node.raft.peers.messages import DigestReport
-from super_node.raft.worker.child import ChildSnapshot, Result, fork_result
+from super_node.raft.worker.child import ChildResult, ChildSnapshot, fork_result
 from super_node.raft.worker.interfaces import Network
 from super_node.runtime.program import PROGRAM
 
@@ -185,10 +185,10 @@ class DigestComparison:
             return
         self._named.add(self._state.node_id)
         shown = ", ".join(f"nodes {who}: {digest[:12]}…" for digest, who in by_digest.items())
-        cure = f"compare their data, then `{PROGRAM} restore` a snapshot of the node that is right"
+        fix = f"compare their data, then `{PROGRAM} restore` a snapshot of the node that is right"
         log.error(
             "the members' states differ at index %d (%s), and there is no verdict without a majority: %s",
-            index, shown, f"the next comparison needs nodes {silent}" if silent else cure,
+            index, shown, f"the next comparison needs nodes {silent}" if silent else fix,
         )  # fmt: skip
 
 
@@ -257,7 +257,7 @@ class Digesting:
         if outcome is None:
             return None
         self._child = None
-        if outcome.result is not Result.DONE or child.result is None:
+        if outcome.result is not ChildResult.DONE or child.result is None:
             log.warning("no digest of the state at %d: the child %s", self._index, outcome.message)
             return None
         said, cpu_us, text = child.result.split(b" ", 2)

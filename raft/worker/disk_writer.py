@@ -67,8 +67,8 @@ class DiskWriter:
     def _outlast(self, error: DiskFullError, write: Callable[[Any], T], what: object) -> T:
         """write(what) has found the disk full: try again until it succeeds, or the worker is to end."""
         since_ms = self._clock.monotonic_ms()
-        cure = "waiting for space: free some space on this disk; nothing is lost"
-        self._meter.tell(FULL_DISK, f"{error}; {cure}", logging.ERROR, log)
+        fix = "waiting for space: free some space on this disk; nothing is lost"
+        self._meter.tell(FULL_DISK, f"{error}; {fix}", logging.ERROR, log)
         while not self._stopping.is_set():
             self._clock.sleep(RETRY_S)
             now = self._clock.monotonic_ms()

@@ -34,7 +34,7 @@ from super_node.settings import Settings
 from super_node.status.meter import Meter
 
 
-class Owner(Protocol):
+class OwningNode(Protocol):
     """What the parts need from their RaftNode."""
 
     node_id: int
@@ -60,7 +60,7 @@ class Parts:
 
     def __init__(
         self,
-        node: Owner,
+        node: OwningNode,
         storage: Storage,
         network: Network,
         founding: Configuration,
@@ -131,7 +131,7 @@ class Parts:
         )
         self.router.takers[Snapshots] = self.snapshots.take
 
-    def _new_board(self, node: Owner) -> StatusBoard:
+    def _new_board(self, node: OwningNode) -> StatusBoard:
         return StatusBoard(
             node.settings,
             node.run_id,
@@ -156,7 +156,7 @@ class Parts:
         self.snapshot_receiver.close()
 
 
-def _new_core(node: Owner, storage: Storage, applied: Configuration, snapshot_index: int) -> RaftCore:
+def _new_core(node: OwningNode, storage: Storage, applied: Configuration, snapshot_index: int) -> RaftCore:
     return RaftCore(
         node.node_id,
         applied,

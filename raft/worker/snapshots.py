@@ -19,7 +19,7 @@ from super_node.commands import NODE, OK, Error, Reach, Reply, command
 from super_node.machine.machine import Machine
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.child import ChildSnapshot, Outcome, Result, take_snapshot
+from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, take_snapshot
 from super_node.raft.worker.interfaces import Log
 from super_node.raft.worker.snapshot_sender import SnapshotSender
 from super_node.raft.worker.writes import Applier
@@ -39,11 +39,12 @@ RETRY_MS = 60_000.0  # after a failure that the node outlives; a client that ask
 Fork = Callable[[Machine, SnapshotStore, bytes], ChildSnapshot]
 
 _ADVICE = {
-    Result.DISK_FULL: "free some space on this disk: until then the log keeps growing",
-    Result.KILLED: "if the kernel did it because memory ran out (dmesg says so), give this machine more: a "
+    ChildResult.DISK_FULL: "free some space on this disk: until then the log keeps growing",
+    ChildResult.KILLED: "if the kernel did it because memory ran out (dmesg says so), give this "
+    "machine more: a "
     "snapshot may take as much again as keys and values do. Until one succeeds the log keeps growing",
-    Result.TIMEOUT: "is the disk or the CPU overloaded? Until one succeeds the log keeps growing",
-    Result.CANCELLED: "the node is stopping",
+    ChildResult.TIMEOUT: "is the disk or the CPU overloaded? Until one succeeds the log keeps growing",
+    ChildResult.CANCELLED: "the node is stopping",
 }
 
 
@@ -178,7 +179,7 @@ class Snapshots:
         try:
             self._child = self.fork(machine, self._store, self._applier.configuration)
         except OSError as error:
-            self._put_off(index, f"there can be no child process: {error}", _ADVICE[Result.KILLED], now)
+            self._put_off(index, f"there can be no child process: {error}", _ADVICE[ChildResult.KILLED], now)
             return
         self._taking = (index, len(machine.kv.values))
         self._work_taking = (self._applier.spent_ms, self._applier.applied_bytes)
@@ -196,11 +197,11 @@ class Snapshots:
             return
         self._child = None
         index, keys = self._taking
-        if outcome.result is Result.DONE:
+        if outcome.result is ChildResult.DONE:
             self._adopt(index, keys, child.pause_s, outcome, now)
             return
         self._store.discard_unfinished()
-        if outcome.result is Result.FAILED:
+        if outcome.result is ChildResult.FAILED:
             raise StorageError(f"the snapshot of entry {index} failed: {outcome.message}")
         self._put_off(index, outcome.message, _ADVICE[outcome.result], now)
 

@@ -16,7 +16,7 @@ JITTER_S = 0.003  # a tick that is no later than this is on time
 MOST_DELAYS = 20_000  # that are remembered: more than fit into the longest timeout
 
 
-class Clock:
+class LoopClock:
     """Becomes the clock of the running loop. It stops when a tick is more than slack_s late."""
 
     def __init__(self, tick: Callable[[], None]) -> None:

@@ -21,7 +21,7 @@ from super_node.checks.dial import Attempt
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Number, Result
 from super_node.ledger.measurement.check_types import Endpoint
-from super_node.ledger.measurement.findings import Fault, Saw, join_condition
+from super_node.ledger.measurement.findings import Fault, FindingCode, join_condition
 
 MOST_BYTES = 1024 * 1024  # of a body, after decompression
 LEAST_PIECE = 16  # bytes that a piece counts for, so that a body in single bytes costs little
@@ -82,15 +82,17 @@ def judge(
 ) -> Result:
     """Return the result for one response. status: its HTTP status, which is right; 0 for other types."""
     if status and not (check.text or check.paths):
-        return Result(Saw.STATUS, status)
+        return Result(FindingCode.STATUS, status)
     conditions = Conditions(check, asked_at)
     conditions.apply(body, content_type)
     result = conditions.result()
-    if status and result.saw is Saw.PASSED:
-        result.saw, result.number = Saw.STATUS, status
+    if status and result.saw is FindingCode.PASSED:
+        result.saw, result.number = FindingCode.STATUS, status
     elif status and not (check.more_text or check.more_json or check.age):  # nodes of 0.9.0 know these
         is_text = result.number == Fault.NO_TEXT
-        result.saw, result.number = (Saw.NO_TEXT, status) if is_text else (Saw.WRONG_JSON, result.number)
+        result.saw, result.number = (
+            (FindingCode.NO_TEXT, status) if is_text else (FindingCode.WRONG_JSON, result.number)
+        )
     return result
 
 
@@ -130,10 +132,12 @@ class Conditions:
     def result(self) -> Result:
         """Return the first condition that is not met, or else a pass."""
         for use in self._texts:
-            return Result(Saw.UNMET, join_condition(Fault.NO_TEXT, use))
+            return Result(FindingCode.UNMET, join_condition(Fault.NO_TEXT, use))
         for use, fault in self._faults.items():
-            return Result(Saw.UNMET, join_condition(fault, use if self._paths[use][0] == "JSON" else 0))
-        return Result(Saw.PASSED, value=self._value)
+            return Result(
+                FindingCode.UNMET, join_condition(fault, use if self._paths[use][0] == "JSON" else 0)
+            )
+        return Result(FindingCode.PASSED, value=self._value)
 
     def _apply_paths(self, text: str, also_listed: bool) -> None:
         try:

@@ -18,14 +18,14 @@ from urllib.parse import quote, unquote_to_bytes
 import pycurl
 
 from super_node.checks.content import MOST_BYTES
-from super_node.checks.dial import Attempt, Line
+from super_node.checks.dial import Attempt, DialedConnection
 from super_node.checks.guard import MOST_CACHED
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
 from super_node.checks.trust import Trust, fingerprint
 from super_node.checks.tunnels import Tunnels
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
-from super_node.ledger.measurement.findings import CERTIFICATE_NOTICE_DAYS, PASSED, Fault, Saw
+from super_node.ledger.measurement.findings import CERTIFICATE_NOTICE_DAYS, PASSED, Fault, FindingCode
 from super_node.runtime.program import VERSION
 
 # Ends a stream that decodes to nothing. The count includes what waits in the socket's buffer.
@@ -68,7 +68,7 @@ class Client:
             pycurl.SSL_EC_CURVES: _KEY_EXCHANGES,
         }
 
-    async def connect(self, check: Endpoint, target: Target, attempt: Attempt) -> Line:
+    async def connect(self, check: Endpoint, target: Target, attempt: Attempt) -> DialedConnection:
         """Return a connection for a request. Raises ProbeError.
 
         libcurl can verify a public key before it sends secrets, but not a certificate's fingerprint. So the
@@ -97,12 +97,14 @@ def header_lines(check: Endpoint, defaults: dict[str, str], *, with_secrets: boo
     return [f"{name}: {value}".encode() for name, value in headers]
 
 
-class Transfer:
+class CurlTransfer:
     """One exchange over a connection. As a context manager, it closes both. A check type subclasses it."""
 
     protocol = "http"  # libcurl's scheme without TLS
 
-    def __init__(self, client: Client, line: Line, check: Endpoint, target: Target, attempt: Attempt) -> None:
+    def __init__(
+        self, client: Client, line: DialedConnection, check: Endpoint, target: Target, attempt: Attempt
+    ) -> None:
         self.client, self.line, self.check, self.target, self.attempt = client, line, check, target, attempt
         self.curl = pycurl.Curl()
         self.opens = 0  # connections that libcurl has asked for
@@ -126,7 +128,7 @@ class Transfer:
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         if kind is asyncio.CancelledError and self.in_handshake():
-            self.attempt.if_late = Result(Saw.STALLED, Fault.TLS)
+            self.attempt.if_late = Result(FindingCode.STALLED, Fault.TLS)
         self.stop()
         self.curl.close()
         with self.line, suppress(OSError):  # libcurl would keep its duplicate open until the service closes
@@ -200,18 +202,18 @@ class Transfer:
         code = error.args[0] if error else None
         if code == pycurl.E_SSL_CACERT_BADFILE:
             note = "this node has no usable CA certificates; install the system's, or set checks.ca"
-            return ProbeError(Saw.UNUSABLE, note=note)
+            return ProbeError(FindingCode.UNUSABLE, note=note)
         if code == pycurl.E_SSL_PINNEDPUBKEYNOTMATCH:
             return self._wrong_pin()
         if code == pycurl.E_PEER_FAILED_VERIFICATION:
             verified = self.curl.getinfo(pycurl.SSL_VERIFYRESULT)
-            return ProbeError(Saw.BAD_CERTIFICATE, verified if verified > 1 else _OTHER_NAME)
-        return ProbeError(Saw.GARBLED, Fault.TLS) if self.in_handshake() else None
+            return ProbeError(FindingCode.BAD_CERTIFICATE, verified if verified > 1 else _OTHER_NAME)
+        return ProbeError(FindingCode.GARBLED, Fault.TLS) if self.in_handshake() else None
 
     def _wrong_pin(self) -> ProbeError:
         chain = self.curl.getinfo_raw(pycurl.INFO_CERTINFO)
         note = f"the served certificate has the fingerprint {fingerprint(dict(chain[0]))}" if chain else ""
-        return ProbeError(Saw.WRONG_PIN, note=note)
+        return ProbeError(FindingCode.WRONG_PIN, note=note)
 
     def days_left(self) -> int | None:
         """Return the whole days until a certificate expires; None if that does not matter to the check.
@@ -239,11 +241,11 @@ def judge_expiry(result: Result, check: Endpoint, days_left: int | None) -> Resu
     if days_left is not None:
         result.certificate_days = days_left - (check.certificate_days or 0)
         if result.saw in PASSED and check.certificate_days and result.certificate_days < 0:
-            result.saw, result.number = Saw.CERTIFICATE_ENDS, max(days_left, 0)
+            result.saw, result.number = FindingCode.CERTIFICATE_ENDS, max(days_left, 0)
     return result
 
 
-class Handshake(Transfer):
+class Handshake(CurlTransfer):
     """A TLS handshake without a request."""
 
     async def perform(self) -> Result:
@@ -251,9 +253,9 @@ class Handshake(Transfer):
         try:
             await self.start({pycurl.CONNECT_ONLY: 1, pycurl.SSL_ENABLE_ALPN: self.offers_http})
         except pycurl.error as error:
-            raise self.setup_failure(error) or ProbeError(Saw.GARBLED, Fault.TLS) from None
+            raise self.setup_failure(error) or ProbeError(FindingCode.GARBLED, Fault.TLS) from None
         took_s = self.curl.getinfo(pycurl.APPCONNECT_TIME) - self.line.round_trip_s
-        result = Result(Saw.PASSED, service_s=self.line.service_s(took_s, self.read_at))
+        result = Result(FindingCode.PASSED, service_s=self.line.service_s(took_s, self.read_at))
         return judge_expiry(result, self.check, self.days_left())
 
     @property

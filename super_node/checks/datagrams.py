@@ -13,7 +13,7 @@ from typing import NamedTuple
 from super_node.checks.dial import failure, readable
 from super_node.checks.guard import Address
 from super_node.checks.result import ProbeError
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.findings import FindingCode
 
 TRIES = 4  # a fifth of the timeout apart
 MOST_STRAYS = 100  # datagrams that answer no request
@@ -55,11 +55,13 @@ async def exchange(
                 strays += 1
     except OSError as error:
         if error.errno == errno.EPERM:
-            raise ProbeError(Saw.UNUSABLE, note="this node's firewall drops the request; allow it") from None
+            raise ProbeError(
+                FindingCode.UNUSABLE, note="this node's firewall drops the request; allow it"
+            ) from None
         raise failure(error, address, started=bool(sent) and error.errno != errno.ENOBUFS) from None
     finally:
         sock.close()
-    raise ProbeError(Saw.NO_REPLY)
+    raise ProbeError(FindingCode.NO_REPLY)
 
 
 def _receive(sock: socket.socket) -> tuple[bytes, float]:

@@ -24,25 +24,25 @@ from super_node.checks.guard import MOST_CACHED, Address, Guard, address_of
 from super_node.checks.names import NO_SUCH_NAME, Names
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import Target
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.findings import FindingCode
 
 PRIVATE, PUBLIC = 1, 2  # scopes: a node that reaches one also reaches those below it
 MOST_ADDRESSES = 4  # of one name
 NEXT_ADDRESS_S = 0.25  # RFC 8305
 FIRST_WINDOW = 14_600  # bytes that TCP sends before it waits for an acknowledgment (RFC 6928)
-NO_ROUTE_HERE = (Saw.UNDIALABLE, Saw.OFFLINE)
+NO_ROUTE_HERE = (FindingCode.UNDIALABLE, FindingCode.OFFLINE)
 _ONLY_PUBLIC = Guard(["public"])
 _SHORT_OF = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM, errno.EADDRNOTAVAIL, errno.EAGAIN)
 # If all of a name's addresses fail, the probe reports the failure that comes first here.
 _PRECEDENCE = (
-    Saw.REFUSED,
-    Saw.TIMEOUT,
-    Saw.NO_REPLY,
-    Saw.BUSY,
-    Saw.UNUSABLE,
-    Saw.NO_ROUTE,
-    Saw.OFFLINE,
-    Saw.UNDIALABLE,
+    FindingCode.REFUSED,
+    FindingCode.TIMEOUT,
+    FindingCode.NO_REPLY,
+    FindingCode.BUSY,
+    FindingCode.UNUSABLE,
+    FindingCode.NO_ROUTE,
+    FindingCode.OFFLINE,
+    FindingCode.UNDIALABLE,
 )
 # tcpi_last_data_recv (ms ago), tcpi_rtt (µs) and tcpi_bytes_received of linux/tcp.h
 _TCP_INFO = struct.Struct("=52xI12xI56xQ")
@@ -74,7 +74,7 @@ def _wake(waiter: asyncio.Future[None]) -> None:
         waiter.set_result(None)
 
 
-class Line(socket.socket):
+class DialedConnection(socket.socket):
     """A TCP connection. dial_s: how long it took to connect. round_trip_s: as the kernel measured it then."""
 
     dial_s = round_trip_s = 0.0
@@ -148,12 +148,14 @@ class Attempt:
 
     target = dialed = Target("", "", 0, "")
 
-    def __init__(self, guard: Guard, names: Names, line: type[Line], wait_s: float, extra_s: float) -> None:
+    def __init__(
+        self, guard: Guard, names: Names, line: type[DialedConnection], wait_s: float, extra_s: float
+    ) -> None:
         self._guard, self._names, self._line, self._extra_s = guard, names, line, extra_s
         self._next_address_s = min(NEXT_ADDRESS_S, wait_s / 8)
         self.deadline = asyncio.get_running_loop().time() + wait_s
         self.timeout = asyncio.timeout_at(self.deadline)
-        self.if_late = Result(Saw.NO_ADDRESS)
+        self.if_late = Result(FindingCode.NO_ADDRESS)
         self.wait_s, self.asked_at = wait_s, time.time()
         self.queued_s = 0.0
         self.name_is_unknown = False
@@ -167,11 +169,11 @@ class Attempt:
         """PRIVATE if the host has only private addresses, and otherwise PUBLIC."""
         return PRIVATE if self.addresses and not any(map(_ONLY_PUBLIC.allows, self.addresses)) else PUBLIC
 
-    async def connect(self, host: str, port: int) -> Line:
+    async def connect(self, host: str, port: int) -> DialedConnection:
         """Return a connection, which the caller closes. host: from ascii_host. Raises ProbeError."""
-        return await self.reach(host, port, self._dial, Saw.TIMEOUT)
+        return await self.reach(host, port, self._dial, FindingCode.TIMEOUT)
 
-    async def reach(self, host: str, port: int, dial: Dial[_Reached], silence: Saw) -> _Reached:
+    async def reach(self, host: str, port: int, dial: Dial[_Reached], silence: FindingCode) -> _Reached:
         """Return what `dial` gets from the first allowed address that responds. Raises ProbeError."""
         if host == self.target.host:
             host, port = self.dialed.host, self.dialed.port if port == self.target.port else port
@@ -185,7 +187,7 @@ class Attempt:
         if not allowed:
             self.not_dialed += found
             note = f"checks.networks does not allow its address {found[0]}; add the address to probe it"
-            raise ProbeError(Saw.FORBIDDEN, note=note)
+            raise ProbeError(FindingCode.FORBIDDEN, note=note)
         self.if_late = Result(silence)
         if len(allowed) == 1:
             return await self._contact(allowed[0], port, dial)
@@ -206,14 +208,14 @@ class Attempt:
 
     async def _look_up(self, host: str) -> list[Address]:
         """Return the name's addresses, and extend the deadline by the time of the lookup, up to extra_s."""
-        self.if_late, began = Result(Saw.NO_ADDRESS), time.monotonic()
+        self.if_late, began = Result(FindingCode.NO_ADDRESS), time.monotonic()
         try:
             found = await self._names.look_up(host, self._was_queued)
         except OSError as error:
             if not isinstance(error, socket.gaierror) or error.errno == socket.EAI_MEMORY:
-                raise ProbeError(Saw.BUSY, note=f"this node cannot resolve names: {error}") from None
+                raise ProbeError(FindingCode.BUSY, note=f"this node cannot resolve names: {error}") from None
             self.name_is_unknown = error.errno in NO_SUCH_NAME
-            raise ProbeError(Saw.NO_ADDRESS) from None
+            raise ProbeError(FindingCode.NO_ADDRESS) from None
         added_s = min(time.monotonic() - began, self._extra_s)
         self._extra_s -= added_s
         self.deadline += added_s
@@ -241,10 +243,10 @@ class Attempt:
         finally:
             for each in tries:
                 is_spare = each is not won and not each.cancel() and not each.exception()
-                if is_spare and isinstance(line := each.result(), Line):
+                if is_spare and isinstance(line := each.result(), DialedConnection):
                     line.close()
 
-    async def _dial(self, address: Address, port: int) -> Line:
+    async def _dial(self, address: Address, port: int) -> DialedConnection:
         began, started = time.monotonic(), False
         try:
             line = self._line(socket.AF_INET if address.version == 4 else socket.AF_INET6)
@@ -273,14 +275,18 @@ def _literal(host: str) -> Address | None:
 def failure(error: OSError, address: Address, started: bool) -> ProbeError:
     """Classify the error of one address. started: a packet was sent, so the error came from the network."""
     if isinstance(error, ConnectionError):
-        return ProbeError(Saw.REFUSED)
+        return ProbeError(FindingCode.REFUSED)
     if started:
-        return ProbeError(Saw.TIMEOUT if isinstance(error, TimeoutError) else Saw.NO_ROUTE)
+        return ProbeError(FindingCode.TIMEOUT if isinstance(error, TimeoutError) else FindingCode.NO_ROUTE)
     # A machine on which IPv6 is disabled has no source address for it.
     if error.errno in _SHORT_OF and (error.errno, address.version) != (errno.EADDRNOTAVAIL, 6):
-        return ProbeError(Saw.BUSY, note=f"this node cannot open a socket: {error}")
+        return ProbeError(FindingCode.BUSY, note=f"this node cannot open a socket: {error}")
     # A machine without an IPv4 route has most likely lost its network.
-    saw = Saw.OFFLINE if (error.errno, address.version) == (errno.ENETUNREACH, 4) else Saw.UNDIALABLE
+    saw = (
+        FindingCode.OFFLINE
+        if (error.errno, address.version) == (errno.ENETUNREACH, 4)
+        else FindingCode.UNDIALABLE
+    )
     return ProbeError(saw, note=f"this node cannot connect to its IPv{address.version} address: {error}")
 
 

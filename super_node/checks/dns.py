@@ -22,7 +22,7 @@ from super_node.checks.guard import Address
 from super_node.checks.names import ascii_host
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import Endpoint, Target
-from super_node.ledger.measurement.findings import Fault, Saw, join_condition
+from super_node.ledger.measurement.findings import Fault, FindingCode, join_condition
 
 UDP_BYTES = 1232  # the usual limit, with which no packet is fragmented
 _ID = slice(0, 2)
@@ -58,7 +58,7 @@ async def _over_udp(wire: bytes, target: Target, attempt: Attempt) -> Reply:
             raise failure(error, address, started=False) from None
         return await exchange(sock, address, port, requests, _ID, attempt.wait_s)
 
-    return await attempt.reach(target.host, target.port, ask, Saw.NO_REPLY)
+    return await attempt.reach(target.host, target.port, ask, FindingCode.NO_REPLY)
 
 
 @lru_cache(maxsize=1000)
@@ -69,7 +69,9 @@ def _query(path: str, *, with_edns: bool) -> tuple[dns.message.Message, bytes]:
         name = name if name == "." else ascii_host(name)
         query = dns.message.make_query(name, kind.partition("=")[2] or "A", id=0)
     except (ValueError, dns.exception.DNSException):
-        raise ProbeError(Saw.UNUSABLE, note="its check asks for an invalid name; set it again") from None
+        raise ProbeError(
+            FindingCode.UNUSABLE, note="its check asks for an invalid name; set it again"
+        ) from None
     if with_edns:
         query.use_edns(0, payload=UDP_BYTES)
     return query, query.to_wire()
@@ -78,7 +80,7 @@ def _query(path: str, *, with_edns: bool) -> tuple[dns.message.Message, bytes]:
 async def _over_tcp(request: bytes, target: Target, attempt: Attempt) -> bytes:
     """Return the reply as far as it arrives. Each message follows its length in two bytes."""
     with await attempt.connect(target.host, target.port) as line:
-        attempt.if_late, data = Result(Saw.STALLED, Fault.DNS), bytearray()
+        attempt.if_late, data = Result(FindingCode.STALLED, Fault.DNS), bytearray()
         try:
             await line.transmit(len(request).to_bytes(2) + request)
             while len(data) < 2 + int.from_bytes(data[:2]) and (piece := await line.receive()):
@@ -96,18 +98,18 @@ def judge(check: Endpoint, query: dns.message.Message, data: bytes) -> Result:
             records = [record for each in reply.answer for record in each]
             found = [any(_has(record, text) for record in records) for text in check.texts]
     except Exception:  # noqa: BLE001 - whatever the reply causes is the service's miss, and no abstention
-        return Result(Saw.GARBLED, Fault.DNS)
+        return Result(FindingCode.GARBLED, Fault.DNS)
     if not query.is_response(reply):
-        return Result(Saw.GARBLED, Fault.DNS)
+        return Result(FindingCode.GARBLED, Fault.DNS)
     # An alias alone is a full answer from a server that lacks the target's zone. With an SOA record, the
     # server states that the target has no such record (RFC 2308, 2.2).
     has_type = any(each.rdtype == query.question[0].rdtype for each in records)
     is_denied = not has_type and any(each.rdtype == SOA for each in reply.authority)
     if reply.rcode() or not records or is_denied:
-        return Result(Saw.DNS_ERROR, reply.rcode())
+        return Result(FindingCode.DNS_ERROR, reply.rcode())
     if not all(found):
-        return Result(Saw.UNMET, join_condition(Fault.NO_TEXT, found.index(False)))
-    return Result(Saw.PASSED)
+        return Result(FindingCode.UNMET, join_condition(Fault.NO_TEXT, found.index(False)))
+    return Result(FindingCode.PASSED)
 
 
 def _has(record: Rdata, text: str) -> bool:

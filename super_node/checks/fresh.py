@@ -26,7 +26,7 @@ from typing import NamedTuple
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Number, Result
 from super_node.ledger.measurement.check_types import TYPES, Endpoint
-from super_node.ledger.measurement.findings import LARGEST_NUMBER, Saw
+from super_node.ledger.measurement.findings import LARGEST_NUMBER, FindingCode
 
 Peers = tuple[str, str, str]  # see Endpoint.peer_group
 WITNESSES = 3  # all of them must be ahead of a suspect
@@ -65,7 +65,9 @@ class Comparison:
             return
         if (lag := self.median - result.value) > self.allowed:
             is_http = TYPES[endpoint.target.scheme].module == "http"
-            result.saw, largest = (Saw.STALE, 0xFFFF) if is_http else (Saw.BEHIND, LARGEST_NUMBER)
+            result.saw, largest = (
+                (FindingCode.STALE, 0xFFFF) if is_http else (FindingCode.BEHIND, LARGEST_NUMBER)
+            )
             result.number = min(math.ceil(lag), largest)
 
 

@@ -14,11 +14,11 @@ import zlib
 import pycurl
 
 from super_node.checks.content import MOST_BYTES, Body, judge
-from super_node.checks.curl import Client, Transfer, header_lines, judge_expiry
+from super_node.checks.curl import Client, CurlTransfer, header_lines, judge_expiry
 from super_node.checks.dial import Attempt
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import Endpoint, Target
-from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.ledger.measurement.findings import Fault, FindingCode
 
 MOST_PIECES = 65_536  # of a reply, so that a reply in single bytes costs little
 _HEALTH = "/grpc.health.v1.Health/Check"
@@ -31,7 +31,9 @@ _STATUS = re.compile(rb"grpc-status:\s*(\d{1,3})\s*")
 async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
     """See probe.TypeProbe."""
     if not pycurl.version_info()[4] & pycurl.VERSION_HTTP2:
-        raise ProbeError(Saw.UNUSABLE, note="this node's libcurl lacks HTTP/2; install the wheel of pycurl")
+        raise ProbeError(
+            FindingCode.UNUSABLE, note="this node's libcurl lacks HTTP/2; install the wheel of pycurl"
+        )
     name, request = target.path.strip("/"), b""
     if name and "/" not in name:  # TYPES limits it to 127 bytes, so its length takes one byte
         request = _SERVICE_FIELD + bytes([len(name)]) + name.encode()
@@ -54,13 +56,13 @@ def _decompressed(reply: Body) -> Body:
     return plain
 
 
-class _Call(Transfer):
+class _Call(CurlTransfer):
     _code: int | None = None
     _pieces = 0
 
     async def perform(self, request: bytes) -> Result:
         self._reply = Body(keep=True)
-        self.attempt.if_late = Result(Saw.STALLED, Fault.GRPC)
+        self.attempt.if_late = Result(FindingCode.STALLED, Fault.GRPC)
         try:
             await self.start(
                 {
@@ -75,13 +77,15 @@ class _Call(Transfer):
         if self._code is None:
             is_proxy_error = self.status() not in (0, 200)
             return (
-                Result(Saw.WRONG_STATUS, self.status()) if is_proxy_error else Result(Saw.GARBLED, Fault.GRPC)
+                Result(FindingCode.WRONG_STATUS, self.status())
+                if is_proxy_error
+                else Result(FindingCode.GARBLED, Fault.GRPC)
             )
         if self._code:
-            return Result(Saw.GRPC_STATUS, self._code)
+            return Result(FindingCode.GRPC_STATUS, self._code)
         reply = _decompressed(self._reply)
         if self.target.path.endswith(_HEALTH) and not reply.data.startswith(_SERVING, _PREFIX.size):
-            return Result(Saw.NOT_SERVING)
+            return Result(FindingCode.NOT_SERVING)
         result, info = judge(self.check, 0, reply), self.curl.getinfo
         took_s = info(pycurl.TOTAL_TIME) - info(pycurl.PRETRANSFER_TIME)
         result.service_s = self.line.service_s(took_s, self.read_at, info(pycurl.SIZE_DOWNLOAD_T))

@@ -19,12 +19,12 @@ from urllib.parse import quote, unquote, urlsplit
 import pycurl
 
 from super_node.checks.content import MOST_BYTES, Body, judge, take_turn
-from super_node.checks.curl import Client, Options, Transfer, header_lines, judge_expiry
-from super_node.checks.dial import Attempt, Line
+from super_node.checks.curl import Client, CurlTransfer, Options, header_lines, judge_expiry
+from super_node.checks.dial import Attempt, DialedConnection
 from super_node.checks.names import ascii_host
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
-from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.ledger.measurement.findings import Fault, FindingCode
 
 LARGE_DOWNLOAD = 64 * 1024  # bytes; a body with a smaller length must end in time
 STREAM_S = 1.0  # how long a declared stream is still read, to see whether it breaks off
@@ -87,7 +87,7 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
         target = _redirected(location)
         if (status == 303 and method != "HEAD") or (status in (301, 302) and method == "POST"):
             method, body = "GET", None
-    result = Result(Saw.WRONG_STATUS, status)
+    result = Result(FindingCode.WRONG_STATUS, status)
     if check.accepts(status):
         await take_turn(response.body, attempt, client.judging)
         result = _judge(check, response, attempt)
@@ -107,10 +107,14 @@ def _cookie_jar() -> Options:
 def _judge(check: Endpoint, response: _Response, attempt: Attempt) -> Result:
     result = judge(check, response.status, response.body, response.content_type, attempt.asked_at)
     # The rest may still come, so these misses are timeouts.
-    if response.is_open and result.saw is Saw.NO_TEXT:
-        raise ProbeError(Saw.STALLED, Fault.TCP)
-    if response.is_open and result.saw in (Saw.WRONG_JSON, Saw.UNMET) and result.number == Fault.NOT_JSON:
-        raise ProbeError(Saw.STALLED, Fault.INCOMPLETE)
+    if response.is_open and result.saw is FindingCode.NO_TEXT:
+        raise ProbeError(FindingCode.STALLED, Fault.TCP)
+    if (
+        response.is_open
+        and result.saw in (FindingCode.WRONG_JSON, FindingCode.UNMET)
+        and result.number == Fault.NOT_JSON
+    ):
+        raise ProbeError(FindingCode.STALLED, Fault.INCOMPLETE)
     return result
 
 
@@ -163,7 +167,7 @@ def _redirected(location: bytes) -> Target:
             return Target(url.scheme, host, url.port or TYPES[url.scheme].port or 0, path)
     except ValueError:
         pass
-    raise ProbeError(Saw.GARBLED, Fault.REDIRECT)
+    raise ProbeError(FindingCode.GARBLED, Fault.REDIRECT)
 
 
 class _Arrival(NamedTuple):
@@ -174,10 +178,12 @@ class _Arrival(NamedTuple):
     size: int
 
 
-class _Exchange(Transfer):
+class _Exchange(CurlTransfer):
     """One request and its response."""
 
-    def __init__(self, client: Client, line: Line, check: Endpoint, target: Target, attempt: Attempt) -> None:
+    def __init__(
+        self, client: Client, line: DialedConnection, check: Endpoint, target: Target, attempt: Attempt
+    ) -> None:
         super().__init__(client, line, check, target, attempt)
         self._timeout = asyncio.timeout(None)
         self._encodings = 0
@@ -195,7 +201,7 @@ class _Exchange(Transfer):
     async def perform(self, request: Options) -> bool:
         """Run the transfer, and return whether the response is still open. Raises ProbeError."""
         attempt = self.attempt
-        attempt.if_late = Result(Saw.STALLED, Fault.NO_RESPONSE)
+        attempt.if_late = Result(FindingCode.STALLED, Fault.NO_RESPONSE)
         attempt.timeout.reschedule(None)  # its expiry would discard what has arrived
         done = self.start(request)
         try:
@@ -204,7 +210,7 @@ class _Exchange(Transfer):
                 await done
         except TimeoutError:
             if not self._may_stay_open():
-                raise self._unfinished(Saw.STALLED, Fault.NO_RESPONSE) from None
+                raise self._unfinished(FindingCode.STALLED, Fault.NO_RESPONSE) from None
             return True
         except pycurl.error as error:
             if not self.body.full and not self._is_complete(error.args[1]):
@@ -282,15 +288,15 @@ class _Exchange(Transfer):
 
     def _failure(self, error: pycurl.error) -> ProbeError:
         if self.opens > 1:
-            return _ReconnectError(Saw.GARBLED, Fault.NO_RESPONSE)
+            return _ReconnectError(FindingCode.GARBLED, Fault.NO_RESPONSE)
         fault = Fault.ENCODING if self._encodings > 1 else _FAULTS.get(error.args[0], Fault.HTTP)
-        return self.setup_failure(error) or self._unfinished(Saw.GARBLED, fault)
+        return self.setup_failure(error) or self._unfinished(FindingCode.GARBLED, fault)
 
-    def _unfinished(self, saw: Saw, fault: Fault) -> ProbeError:
+    def _unfinished(self, saw: FindingCode, fault: Fault) -> ProbeError:
         """Return the result of a transfer that has failed or timed out, according to how far it got."""
         if (status := self.status()) >= 200:
             if not self.check.accepts(status) and not (self.check.redirects and status in _REDIRECTS):
-                return ProbeError(Saw.WRONG_STATUS, status)
+                return ProbeError(FindingCode.WRONG_STATUS, status)
             return ProbeError(saw, Fault.INCOMPLETE if fault is Fault.NO_RESPONSE else fault)
         return ProbeError(saw, Fault.TLS if self.in_handshake() else fault)
 

@@ -17,7 +17,7 @@ from super_node.checks.dial import Attempt, failure
 from super_node.checks.guard import Address
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import Endpoint, Target
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.findings import FindingCode
 
 _ECHO = struct.Struct(">B5xH16s")  # type, sequence number, data
 _SEQUENCE_AND_DATA = slice(6, _ECHO.size)
@@ -38,11 +38,11 @@ async def probe(_check: Endpoint, target: Target, attempt: Attempt, _client: Cli
         requests = [_ECHO.pack(kind, number, data) for number in range(TRIES)]
         return await exchange(sock, address, 0, requests, _SEQUENCE_AND_DATA, attempt.wait_s)
 
-    reply = await attempt.reach(target.host, 0, ping, Saw.NO_REPLY)
-    return Result(Saw.PASSED, service_s=reply.round_trip_s)
+    reply = await attempt.reach(target.host, 0, ping, FindingCode.NO_REPLY)
+    return Result(FindingCode.PASSED, service_s=reply.round_trip_s)
 
 
 def _not_allowed() -> ProbeError:
     setting = f'net.ipv4.ping_group_range="{os.getegid()} {os.getegid()}"'
     note = f"this node may not send pings; allow its group with `sysctl -w {setting}`, and in /etc/sysctl.d"
-    return ProbeError(Saw.UNUSABLE, note=note)
+    return ProbeError(FindingCode.UNUSABLE, note=note)

@@ -14,7 +14,7 @@ from importlib import import_module
 from typing import Any
 
 from super_node.checks.curl import Client
-from super_node.checks.dial import NO_ROUTE_HERE, Attempt, Line
+from super_node.checks.dial import NO_ROUTE_HERE, Attempt, DialedConnection
 from super_node.checks.guard import Guard
 from super_node.checks.hosts import dialed_target
 from super_node.checks.jsonpath import compile_path
@@ -24,7 +24,7 @@ from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_types import TYPES, Check, Endpoint, Target
-from super_node.ledger.measurement.findings import PASSED, REFERENCE_ANSWERED, RESPONDED, SILENT, Saw
+from super_node.ledger.measurement.findings import PASSED, REFERENCE_ANSWERED, RESPONDED, SILENT, FindingCode
 
 # A control's timeout, as a share of the probe's. It starts by half time, so it ends before the probe does.
 CONTROL_SHARE = 0.4
@@ -63,7 +63,10 @@ class Prober:
     """resolve and line are all that touches the network."""
 
     def __init__(
-        self, setup: Setup, resolve: Callable[[str], list[str]] = resolve, line: type[Line] = Line
+        self,
+        setup: Setup,
+        resolve: Callable[[str], list[str]] = resolve,
+        line: type[DialedConnection] = DialedConnection,
     ) -> None:
         self._guard, self._names, self._line = Guard(setup.settings.networks), Names(resolve), line
         self._client = Client(setup)
@@ -80,7 +83,7 @@ class Prober:
         attempt = Attempt(self._guard, self._names, self._line, wait_s, extra_s)
         answers: dict[_Control, asyncio.Task[bool]] = {}
 
-        def ask(saw: Saw) -> None:
+        def ask(saw: FindingCode) -> None:
             for control in self._controls(saw, attempt):
                 answers[control] = answers.get(control) or control.answer(wait_s)
 
@@ -92,7 +95,7 @@ class Prober:
         if result.saw in PASSED:
             self._last.record(check, attempt.reached)
             result.note = result.note or self._last.problem
-        elif result.saw is Saw.FORBIDDEN or result.saw in NO_ROUTE_HERE:
+        elif result.saw is FindingCode.FORBIDDEN or result.saw in NO_ROUTE_HERE:
             result.has_moved = self._last.has_moved(check, attempt.not_dialed)
         ask(result.saw)
         for control in self._controls(result.saw, attempt):
@@ -104,12 +107,12 @@ class Prober:
                 fault = (
                     "resolver does not reply" if control is self._resolver else "checks.reference is silent"
                 )
-                result = Result(Saw.OFFLINE, note=f"this node's {fault}; check its network")
+                result = Result(FindingCode.OFFLINE, note=f"this node's {fault}; check its network")
                 break
             if control is self._network and result.saw in SILENT:
                 result.number = REFERENCE_ANSWERED
             elif control is self._network:
-                result.saw = Saw.UNDIALABLE
+                result.saw = FindingCode.UNDIALABLE
         if self._scope_reached is not None and result.saw in RESPONDED:
             self._network.answer(wait_s).add_done_callback(lambda _: self._reached(attempt.scope))
         result.queued_s, result.address = attempt.queued_s, attempt.own_address
@@ -120,9 +123,9 @@ class Prober:
         if self._scope_reached is not None:
             self._scope_reached = max(self._scope_reached, scope)
 
-    def _controls(self, saw: Saw, attempt: Attempt) -> list[_Control]:
+    def _controls(self, saw: FindingCode, attempt: Attempt) -> list[_Control]:
         """Return the controls that must pass before this result counts against the service."""
-        controls = [self._resolver] if saw is Saw.NO_ADDRESS and not attempt.name_is_unknown else []
+        controls = [self._resolver] if saw is FindingCode.NO_ADDRESS and not attempt.name_is_unknown else []
         if self._references and (saw in SILENT or saw in NO_ROUTE_HERE):
             controls.append(self._network)
         return controls
@@ -181,7 +184,9 @@ def _usable_targets(check: Endpoint) -> tuple[Target, Target]:
         target = _in_ascii(check.url, None)
         return target, target if check.connect is None else _in_ascii(check.url, check.connect)
     except ValueError as error:
-        raise ProbeError(Saw.UNUSABLE, note=f"its check is unusable ({error}); set it again") from None
+        raise ProbeError(
+            FindingCode.UNUSABLE, note=f"its check is unusable ({error}); set it again"
+        ) from None
 
 
 def _in_ascii(url: str, connect: str | None) -> Target:

@@ -24,8 +24,8 @@ from super_node.checks.rounds import (
     LENGTH,
     MOST_TRIALS,
     Order,
-    Report,
     Round,
+    RoundReport,
     Setup,
     Trial,
     Tried,
@@ -53,7 +53,7 @@ _INHERITED = (
 )
 # By default the resolver asks the second name server after 5 seconds, which is a probe's whole timeout.
 _RESOLVER = "timeout:1 attempts:4"
-_decode = msgspec.msgpack.Decoder(Report | Tried).decode
+_decode = msgspec.msgpack.Decoder(RoundReport | Tried).decode
 
 
 class ChildTester:
@@ -127,7 +127,7 @@ class ChildTester:
         while self._trials and child.flush():
             child.send_trial(self._trials.popleft())
 
-    def _take(self, message: Report | Tried) -> None:
+    def _take(self, message: RoundReport | Tried) -> None:
         if isinstance(message, Tried):
             if (future := self._awaited.pop(message.number, None)) is not None:
                 future.set_result(message)
@@ -192,7 +192,7 @@ class _Child:
         self._unsent += framed(trial)
         self.flush()
 
-    def read(self) -> Iterator[Report | Tried]:
+    def read(self) -> Iterator[RoundReport | Tried]:
         self._listen()
         ended = _read_all(self._socket, self._unread)
         while len(self._unread) >= LENGTH.size:
@@ -201,7 +201,7 @@ class _Child:
                 break
             report = _decode(self._unread[LENGTH.size : end])
             del self._unread[:end]
-            if isinstance(report, Report):
+            if isinstance(report, RoundReport):
                 interval, over = self._newest
                 self._started_by = 0.0
                 self.hangs_at = math.inf if report.last and report.interval == interval else over

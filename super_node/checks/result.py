@@ -16,7 +16,7 @@ from super_node.ledger.measurement.findings import (
     RESPONDED,
     SILENT,
     SKIPPED,
-    Saw,
+    FindingCode,
     join_position,
     join_skipped,
     join_status,
@@ -26,23 +26,23 @@ from super_node.runtime.rules import NEWEST, Rules
 Number = int | Fraction
 
 _NEAREST_IN_VERSION_8 = {
-    Saw.UNDIALABLE: Saw.FORBIDDEN,
-    Saw.OFFLINE: Saw.BUSY,
-    Saw.UNUSABLE: Saw.BUSY,
-    Saw.WRONG_JSON: Saw.NO_TEXT,
-    Saw.STALE: Saw.NO_TEXT,
+    FindingCode.UNDIALABLE: FindingCode.FORBIDDEN,
+    FindingCode.OFFLINE: FindingCode.BUSY,
+    FindingCode.UNUSABLE: FindingCode.BUSY,
+    FindingCode.WRONG_JSON: FindingCode.NO_TEXT,
+    FindingCode.STALE: FindingCode.NO_TEXT,
 }
 
 
 @dataclass(slots=True)
 class Result:
-    """What a probe saw. `Saw` describes the number.
+    """What a probe saw. `FindingCode` describes the number.
 
     note: for the node's log; never contains a secret. service_s: the time that WITHIN limits, if the service
     responded. value: the number at the path of FRESH. queued_s: how long the lookup waited for a thread.
     certificate_days: for how many more whole days the certificates pass the check."""
 
-    saw: Saw
+    saw: FindingCode
     number: int = 0
     note: str = ""
     service_s: float | None = None
@@ -52,15 +52,15 @@ class Result:
     address: str = ""  # the lowest address of the check's own host, if its name was resolved
     has_moved: bool = False  # to an address that is not dialed: see checks/last_addresses.py
 
-    def for_finding(self) -> tuple[Saw, int]:
+    def for_finding(self) -> tuple[FindingCode, int]:
         """Return the code and the number of the finding."""
-        if self.saw in (Saw.STATUS, Saw.PASSED, Saw.PARTLY_PASSED):
+        if self.saw in (FindingCode.STATUS, FindingCode.PASSED, FindingCode.PARTLY_PASSED):
             return self.saw, join_status(self.number, self.certificate_days)
         return self.saw, self.number
 
-    def for_version_8(self) -> tuple[Saw, int]:
+    def for_version_8(self) -> tuple[FindingCode, int]:
         """Return the nearest code and number that nodes know before Rules.CURL_PROBES."""
-        has_number = Saw.STATUS <= self.saw <= Saw.BAD_CERTIFICATE
+        has_number = FindingCode.STATUS <= self.saw <= FindingCode.BAD_CERTIFICATE
         return _NEAREST_IN_VERSION_8.get(self.saw, self.saw), self.number if has_number else 0
 
 
@@ -77,20 +77,22 @@ def combine(results: Sequence[Result], rules: int = NEWEST) -> Result:
     passed = [each for each in results if each.saw in PASSED]
     others = {position: each for position, each in enumerate(results, 1) if each.saw not in PASSED}
     if not others:
-        return _summary(passed, Saw.PASSED, len(results))
+        return _summary(passed, FindingCode.PASSED, len(results))
     position = min(others, key=lambda at: _rank(others[at]) if may_skip else others[at].saw in FAILED)
     first = others[position]
     if may_skip and passed and first.saw in SKIPPED and not first.has_moved:
-        return _summary(passed, Saw.PARTLY_PASSED, join_skipped(first.saw, others), first.note)
+        return _summary(passed, FindingCode.PARTLY_PASSED, join_skipped(first.saw, others), first.note)
     network_works = first.saw in SILENT and any(each.saw in RESPONDED for each in results)
     number = join_position(position, REFERENCE_ANSWERED if network_works else first.number)
-    return replace(first, saw=Saw.BEHIND if first.saw is Saw.STALE else first.saw, number=number)
+    return replace(
+        first, saw=FindingCode.BEHIND if first.saw is FindingCode.STALE else first.saw, number=number
+    )
 
 
 def _with_origin(result: Result) -> Result:
     """Mark the result for a forbidden or undialable address as MOVED (by the owner) or NOT_MOVED."""
     if result.has_moved:
-        saw = Saw.UNDIALABLE if result.saw is Saw.OFFLINE else result.saw
+        saw = FindingCode.UNDIALABLE if result.saw is FindingCode.OFFLINE else result.saw
         note = f"DNS or a redirect has moved it, which can count as downtime: {result.note}"
         return replace(result, saw=saw, number=MOVED, note=note)
     return replace(result, number=NOT_MOVED) if result.saw in NOT_DIALED else result
@@ -98,14 +100,14 @@ def _with_origin(result: Result) -> Result:
 
 def _rank(result: Result) -> int:
     """Rank a result that did not pass. The result with the lowest rank is reported for the service."""
-    if result.saw is Saw.BUSY:
+    if result.saw is FindingCode.BUSY:
         return 0
     if result.saw in FAILED:
         return 1
     return 2 if result.has_moved else 3
 
 
-def _summary(passed: Sequence[Result], saw: Saw, number: int, note: str = "") -> Result:
+def _summary(passed: Sequence[Result], saw: FindingCode, number: int, note: str = "") -> Result:
     days = min((each.certificate_days for each in passed if each.certificate_days is not None), default=None)
     slowest_s = max(each.service_s or 0 for each in passed)
     return Result(saw, number, note, service_s=slowest_s, certificate_days=days)
@@ -114,5 +116,5 @@ def _summary(passed: Sequence[Result], saw: Saw, number: int, note: str = "") ->
 class ProbeError(Exception):
     """Ends a probe with a result."""
 
-    def __init__(self, saw: Saw, number: int = 0, note: str = "") -> None:
+    def __init__(self, saw: FindingCode, number: int = 0, note: str = "") -> None:
         self.result = Result(saw, number, note)

@@ -98,7 +98,7 @@ class Order(msgspec.Struct, frozen=True, tag=True):
     opened: float
 
 
-class Report(msgspec.Struct, tag=True):
+class RoundReport(msgspec.Struct, tag="Report"):
     """notes: lines for the node's log, by their cause. last: the round is over."""
 
     interval: int
@@ -107,7 +107,7 @@ class Report(msgspec.Struct, tag=True):
     last: bool = False
 
 
-def framed(message: Setup | Order | Report | Trial | Tried) -> bytes:
+def framed(message: Setup | Order | RoundReport | Trial | Tried) -> bytes:
     """As it is sent."""
     body = msgspec.msgpack.encode(message)
     return LENGTH.pack(len(body)) + body

@@ -20,7 +20,7 @@ from itertools import count
 
 from msgspec.structs import replace
 
-from super_node.checks.clock import JITTER_S, Clock
+from super_node.checks.clock import JITTER_S, LoopClock
 from super_node.checks.fresh import Comparison, Freshness, peers_of
 from super_node.checks.hosts import STEP_S, Hosts, dialed_target
 from super_node.checks.moments import (
@@ -35,9 +35,9 @@ from super_node.checks.moments import (
 )
 from super_node.checks.probe import Prober, probe_of
 from super_node.checks.result import Result, combine
-from super_node.checks.rounds import Order, Report, Round, Trial, Tried, back_by_s
+from super_node.checks.rounds import Order, Round, RoundReport, Trial, Tried, back_by_s
 from super_node.ledger.measurement.check_types import Check, Endpoint
-from super_node.ledger.measurement.findings import PASSED, Saw, pack
+from super_node.ledger.measurement.findings import PASSED, FindingCode, pack
 
 TICK_S = (0.005, 0.05)  # shortest, longest. Probes start at ticks: several together cost less than each alone
 WATCH_S = 0.2  # between ticks that start nothing and only detect stalls, at most
@@ -49,7 +49,12 @@ LONGEST_STALL_S = 1.0  # during a longer one, a healthy service may give up on t
 NOISE_S = 0.05  # a shorter delay does not prevent the measurement of any WITHIN
 QUEUED_SHARE = 0.1  # of a probe's timeout: how long its lookups may wait for a thread
 MOST_NOTES = 4  # in a report
-_NOTED_BY_SERVICE = (Saw.FORBIDDEN, Saw.UNUSABLE, Saw.PARTLY_PASSED, Saw.WRONG_PIN)
+_NOTED_BY_SERVICE = (
+    FindingCode.FORBIDDEN,
+    FindingCode.UNUSABLE,
+    FindingCode.PARTLY_PASSED,
+    FindingCode.WRONG_PIN,
+)
 _TOO_LATE = (
     "its probe could not start in time: this node has just started, this machine is slow, "
     "checks.at_once is too low, or many probes of its host were due at once"
@@ -96,14 +101,14 @@ class _Probe:
 class Schedule:
     """Create it in the running loop. slots: how many probes may run at once. send: takes the reports."""
 
-    def __init__(self, prober: Prober, slots: int, send: Callable[[Report], object]) -> None:
+    def __init__(self, prober: Prober, slots: int, send: Callable[[RoundReport], object]) -> None:
         self._prober, self._slots, self._send = prober, slots, send
-        self._clock, self._hosts, self._freshness = Clock(self._tick), Hosts(), Freshness()
+        self._clock, self._hosts, self._freshness = LoopClock(self._tick), Hosts(), Freshness()
         self._order = Order(Round(0, 0, 0, {}), 0.0)
         self._length_s = self._reported = 0.0
         self._tick_s, self._ends = TICK_S[1], math.inf
         self._watch_s = self._tick_s
-        self._report, self._serial = Report(0), count()
+        self._report, self._serial = RoundReport(0), count()
         self._unreported: set[_Job] = set()  # of the current round
         self._missing = 0  # its findings, including those of jobs that are not planned yet
         self._upcoming: list[_Job] = []  # jobs in the tail, for the next round
@@ -124,7 +129,7 @@ class Schedule:
         tests, carried = order.tests, self._carried_into(order)
         self._end_round(carried)
         self._order, self._length_s = order, tests.length_ms / 1000
-        self._report, self._reported = Report(tests.interval), time.monotonic()
+        self._report, self._reported = RoundReport(tests.interval), time.monotonic()
         self._ends = order.opened + back_by_s(self._length_s)
         self._freshness.forget_before(tests.interval - tests.turn_every)
         self._set_pace(self._length_s, tests.checks.values())
@@ -343,7 +348,7 @@ class Schedule:
         try:
             result = await self._prober.probe(probe.endpoint, probe.wait_s, extra_s)
         except Exception as error:  # noqa: BLE001 - a bug here is no miss. Its message could contain a secret
-            result = Result(Saw.BUSY, note=f"its probe has failed with {type(error).__name__}")
+            result = Result(FindingCode.BUSY, note=f"its probe has failed with {type(error).__name__}")
         if self._running.pop(probe, None) is None:
             return
         probe.result, probe.ended = result, time.monotonic()
@@ -382,17 +387,19 @@ class Schedule:
         if result.saw in PASSED and endpoint.within_ms and result.service_s > endpoint.within_ms / 1000:
             own_s = result.service_s - sum(self._clock.delays_s(probe.began, probe.ended))
             if own_s > endpoint.within_ms / 1000:
-                result.saw = Saw.SLOW
+                result.saw = FindingCode.SLOW
             elif job.trial:
-                result.saw, result.number, result.note = Saw.BUSY, 0, _DELAYED
+                result.saw, result.number, result.note = FindingCode.BUSY, 0, _DELAYED
             else:
                 result.service_s = endpoint.within_ms / 1000
         if probe.comparison:
             probe.comparison.judge(result, endpoint)
         # A trial is no sample, so its pass stands.
-        stands = result.saw < Saw.STATUS or (job.trial and (result.saw in PASSED or result.saw is Saw.SLOW))
+        stands = result.saw < FindingCode.STATUS or (
+            job.trial and (result.saw in PASSED or result.saw is FindingCode.SLOW)
+        )
         if not stands and self._was_disturbed(probe, result.queued_s, now):
-            probe.result = Result(Saw.BUSY, note=_DELAYED)
+            probe.result = Result(FindingCode.BUSY, note=_DELAYED)
         job.unsettled -= 1
         if not job.unsettled:
             self._finish(job, combine([each.result for each in job.probes if each.result], job.rules))
@@ -419,7 +426,7 @@ class Schedule:
                 self._with_slot.discard(probe)
                 if task := self._running.pop(probe, None):
                     task.cancel()
-            self._finish(job, Result(Saw.BUSY, note=note))
+            self._finish(job, Result(FindingCode.BUSY, note=note))
 
     def _finish(self, job: _Job, result: Result) -> None:
         job.result, job.probes = result, ()  # frees the probes without the garbage collector
@@ -442,7 +449,7 @@ class Schedule:
             self._flush(last=True)
 
     def _flush(self, last: bool = False) -> None:
-        report, self._report = self._report, Report(self._report.interval)
+        report, self._report = self._report, RoundReport(self._report.interval)
         report.last, self._reported = last, time.monotonic()
         self._send(report)
 
@@ -461,9 +468,9 @@ def _open(job: _Job, now: float) -> Sequence[_Probe]:
 
 
 def _log_line(name: str, result: Result) -> str:
-    if result.saw < Saw.STATUS:
+    if result.saw < FindingCode.STATUS:
         return f"{name} is not probed, because {result.note}"
-    if result.saw is Saw.PARTLY_PASSED:
+    if result.saw is FindingCode.PARTLY_PASSED:
         return f"a check of {name} is not probed, because {result.note}"
     return f"{name}: {result.note}" if result.saw in _NOTED_BY_SERVICE else result.note
 

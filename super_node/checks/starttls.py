@@ -11,12 +11,12 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from super_node.checks.curl import Client
-from super_node.checks.dial import Attempt, Line
+from super_node.checks.dial import Attempt, DialedConnection
 from super_node.checks.result import Result
-from super_node.checks.tcp import Stream
+from super_node.checks.tcp import ProbeStream
 from super_node.checks.tls import Tunnel
 from super_node.ledger.measurement.check_types import Endpoint, Target
-from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.ledger.measurement.findings import Fault, FindingCode
 
 MOST_REPLY_BYTES = 8192
 LOGOUT_S = 1.0  # the longest wait for the reply to the last command
@@ -42,8 +42,8 @@ _REPLY_GOES_ON = re.compile(rb"\d{3}-|\* ")
 async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Client) -> Result:
     """See probe.TypeProbe. Only the handshake is the service's time: servers delay greetings on purpose."""
     with await attempt.connect(target.host, target.port) as line:
-        attempt.if_late = Result(Saw.STALLED, Fault.STARTTLS)
-        refused = Result(Saw.GARBLED, Fault.STARTTLS)
+        attempt.if_late = Result(FindingCode.STALLED, Fault.STARTTLS)
+        refused = Result(FindingCode.GARBLED, Fault.STARTTLS)
         try:
             greeting = await _last_line(line, _GREETING_GOES_ON)
             dialogue = next((each for start, each in _DIALOGUES.items() if greeting.startswith(start)), None)
@@ -61,7 +61,7 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
             return result
 
 
-async def _request_tls(line: Line, dialogue: _Dialogue) -> bool:
+async def _request_tls(line: DialedConnection, dialogue: _Dialogue) -> bool:
     own = line.getsockname()[0]
     for command, wanted in dialogue.steps:
         await line.transmit(command.format(f"IPv6:{own}" if ":" in own else own).encode() + b"\r\n")
@@ -70,7 +70,7 @@ async def _request_tls(line: Line, dialogue: _Dialogue) -> bool:
     return True
 
 
-async def _log_out(stream: Stream, dialogue: _Dialogue) -> None:
+async def _log_out(stream: ProbeStream, dialogue: _Dialogue) -> None:
     """Servers ban clients that keep hanging up (RFC 5321, 4.1.1.10). The reply does not affect the result."""
     with suppress(OSError, TimeoutError):
         async with asyncio.timeout(LOGOUT_S):
@@ -78,7 +78,7 @@ async def _log_out(stream: Stream, dialogue: _Dialogue) -> None:
             await _last_line(stream, _REPLY_GOES_ON)
 
 
-async def _last_line(stream: Stream, goes_on: re.Pattern[bytes]) -> bytes:
+async def _last_line(stream: ProbeStream, goes_on: re.Pattern[bytes]) -> bytes:
     """Return the last line of a reply in upper case, or nothing if the reply breaks off or is too long."""
     rest, left = b"", MOST_REPLY_BYTES
     while left and (piece := await stream.receive(left)):

@@ -10,10 +10,10 @@ from super_node.checks.curl import Client
 from super_node.checks.dial import Attempt
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import Endpoint, Target
-from super_node.ledger.measurement.findings import Fault, Saw, join_condition
+from super_node.ledger.measurement.findings import Fault, FindingCode, join_condition
 
 
-class Stream(Protocol):
+class ProbeStream(Protocol):
     """A connection with or without TLS."""
 
     async def transmit(self, data: bytes) -> None:
@@ -30,27 +30,28 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, _client: Clie
         await converse(line, check, attempt)
         ended = time.monotonic()
         return Result(
-            Saw.CONNECTED, service_s=line.service_s(ended - began if check.text else line.dial_s, ended)
+            FindingCode.CONNECTED,
+            service_s=line.service_s(ended - began if check.text else line.dial_s, ended),
         )
 
 
-async def converse(stream: Stream, check: Endpoint, attempt: Attempt) -> None:
+async def converse(stream: ProbeStream, check: Endpoint, attempt: Attempt) -> None:
     """Send SEND, and wait for each TEXT. Raises ProbeError."""
-    attempt.if_late = Result(Saw.STALLED, Fault.TCP)
+    attempt.if_late = Result(FindingCode.STALLED, Fault.TCP)
     try:
         if check.send:
             await stream.transmit(check.send.encode())
-        body, missing = Body(keep=True), Result(Saw.NO_TEXT)
+        body, missing = Body(keep=True), Result(FindingCode.NO_TEXT)
         for use, text in enumerate(check.texts):
             if check.more_text:
-                attempt.if_late = missing = Result(Saw.UNMET, join_condition(Fault.NO_TEXT, use))
+                attempt.if_late = missing = Result(FindingCode.UNMET, join_condition(Fault.NO_TEXT, use))
             if not await _receives(stream, body, text.encode()):
                 raise ProbeError(missing.saw, missing.number)
     except OSError:
-        raise ProbeError(Saw.GARBLED, Fault.TCP) from None
+        raise ProbeError(FindingCode.GARBLED, Fault.TCP) from None
 
 
-async def _receives(stream: Stream, body: Body, text: bytes) -> bool:
+async def _receives(stream: ProbeStream, body: Body, text: bytes) -> bool:
     """Read until the body has the text, the stream ends or the size limit is reached."""
     searched = 0
     while body.data.find(text, searched) < 0:

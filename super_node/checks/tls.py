@@ -12,7 +12,7 @@ from super_node.checks.dial import Attempt, readable
 from super_node.checks.result import Result
 from super_node.checks.tcp import converse
 from super_node.ledger.measurement.check_types import Endpoint, Target
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.findings import FindingCode
 
 _FULL_BUFFER_S = 0.01  # the pause before sending again
 
@@ -25,7 +25,7 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
             return await handshake.perform()
     with Tunnel(client, line, check, target, attempt) as tunnel:
         result = await tunnel.perform()
-        if result.saw is Saw.PASSED:
+        if result.saw is FindingCode.PASSED:
             began = time.monotonic()
             await converse(tunnel, check, attempt)
             if check.text:

@@ -17,11 +17,11 @@ from wsproto.events import CloseConnection, Event, Message, Ping, TextMessage
 from wsproto.utilities import generate_accept_token, generate_nonce
 
 from super_node.checks.content import LARGE_BODY, Body, Conditions, take_turn
-from super_node.checks.curl import Client, Transfer, header_lines, judge_expiry
-from super_node.checks.dial import Attempt, Line
+from super_node.checks.curl import Client, CurlTransfer, header_lines, judge_expiry
+from super_node.checks.dial import Attempt, DialedConnection
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import Endpoint, Target
-from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.ledger.measurement.findings import Fault, FindingCode
 
 MOST_FRAMES = 2000
 FRAMES_IN_A_ROW = 50  # before the loop runs: a stall would cost other probes their results
@@ -40,7 +40,8 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
     """See probe.TypeProbe."""
     if "ws" not in pycurl.version_info()[8] or pycurl.version_info()[2] < _OLDEST_LIBCURL:
         raise ProbeError(
-            Saw.UNUSABLE, note="this node's libcurl is too old for WebSocket; install the wheel of pycurl"
+            FindingCode.UNUSABLE,
+            note="this node's libcurl is too old for WebSocket; install the wheel of pycurl",
         )
     with _Session(client, await client.connect(check, target, attempt), check, target, attempt) as session:
         return await session.perform()
@@ -56,10 +57,12 @@ def _is_rpc_failure(message: Body) -> bool:
     return False
 
 
-class _Session(Transfer):
+class _Session(CurlTransfer):
     protocol = "ws"
 
-    def __init__(self, client: Client, line: Line, check: Endpoint, target: Target, attempt: Attempt) -> None:
+    def __init__(
+        self, client: Client, line: DialedConnection, check: Endpoint, target: Target, attempt: Attempt
+    ) -> None:
         super().__init__(client, line, check, target, attempt)
         self._frames = Connection(ConnectionType.CLIENT)
         self._received = Body(keep=True)
@@ -82,17 +85,17 @@ class _Session(Transfer):
             result = await self._converse()
         else:
             took_s = info(pycurl.STARTTRANSFER_TIME) - info(pycurl.PRETRANSFER_TIME)
-            result = Result(Saw.PASSED, service_s=self.line.service_s(took_s, self._upgraded_at))
+            result = Result(FindingCode.PASSED, service_s=self.line.service_s(took_s, self._upgraded_at))
             self.attempt.if_late = judge_expiry(result, check, days_left)
             if await self._breaks_off():
-                result = Result(Saw.GARBLED, Fault.CLOSED_AT_ONCE)
+                result = Result(FindingCode.GARBLED, Fault.CLOSED_AT_ONCE)
         self.attempt.if_late = judge_expiry(result, check, days_left)
         self._send(CloseConnection(_NORMAL_CLOSURE))
         await asyncio.sleep(0)  # libcurl sends it in the next iteration
         return result
 
     async def _upgrade(self) -> None:
-        self.attempt.if_late = Result(Saw.STALLED, Fault.NO_RESPONSE)
+        self.attempt.if_late = Result(FindingCode.STALLED, Fault.NO_RESPONSE)
         self._ended = self.start(
             {
                 pycurl.WS_OPTIONS: pycurl.WS_RAW_MODE,
@@ -105,13 +108,13 @@ class _Session(Transfer):
         await self._has_news.wait()
         if self._upgraded_at:
             if not self._is_accepted:  # libcurl takes any response with status 101
-                raise ProbeError(Saw.GARBLED, Fault.WEBSOCKET)
+                raise ProbeError(FindingCode.GARBLED, Fault.WEBSOCKET)
             return
         if self.status() >= 200:
-            raise ProbeError(Saw.NO_UPGRADE, self.status())
+            raise ProbeError(FindingCode.NO_UPGRADE, self.status())
         error = self._ended.exception()
         fault = Fault.NO_RESPONSE if error and error.args[0] in _CLOSED else Fault.WEBSOCKET
-        raise self.setup_failure(error) or ProbeError(Saw.GARBLED, fault)
+        raise self.setup_failure(error) or ProbeError(FindingCode.GARBLED, fault)
 
     async def _breaks_off(self) -> bool:
         """Whether the service at once reports an error of its own, or hangs up without a word.
@@ -127,9 +130,9 @@ class _Session(Transfer):
     async def _converse(self) -> Result:
         conditions, result = (
             Conditions(self.check, self.attempt.asked_at),
-            Result(Saw.GARBLED, Fault.NO_MESSAGE),
+            Result(FindingCode.GARBLED, Fault.NO_MESSAGE),
         )
-        self.attempt.if_late = Result(Saw.STALLED, Fault.NO_MESSAGE)
+        self.attempt.if_late = Result(FindingCode.STALLED, Fault.NO_MESSAGE)
         self._send(*map(TextMessage, self.check.messages))
         sent_at = time.monotonic()
         while (message := await self._next_message()) is not None:
@@ -138,8 +141,8 @@ class _Session(Transfer):
             conditions.apply(message, also_listed=True)
             self.attempt.if_late = result = conditions.result()
             if not (self.check.text or self.check.paths) and _is_rpc_failure(message):
-                self.attempt.if_late = result = Result(Saw.GARBLED, Fault.RPC_ERROR)
-            if result.saw is Saw.PASSED:
+                self.attempt.if_late = result = Result(FindingCode.GARBLED, Fault.RPC_ERROR)
+            if result.saw is FindingCode.PASSED:
                 result.service_s = service_s
                 break
         return result
@@ -150,7 +153,7 @@ class _Session(Transfer):
         while (event := await self._next_event()) is not None:
             if isinstance(event, CloseConnection):
                 if self._frames.state is ConnectionState.OPEN:  # wsproto reports an invalid frame this way
-                    raise ProbeError(Saw.GARBLED, Fault.WEBSOCKET)
+                    raise ProbeError(FindingCode.GARBLED, Fault.WEBSOCKET)
                 self._close_code = event.code
                 break
             if isinstance(event, Ping):
@@ -178,7 +181,7 @@ class _Session(Transfer):
             else:
                 self._has_news.clear()
                 await self._has_news.wait()
-        raise ProbeError(Saw.UNMET, Fault.TOO_LARGE)
+        raise ProbeError(FindingCode.UNMET, Fault.TOO_LARGE)
 
     def _send(self, *events: Event) -> None:
         if events and not self._ended.done():

@@ -8,7 +8,7 @@ from pathlib import Path
 from super_node.cli.options import add_config
 from super_node.cli.process import StopSignal, configure_logging, end_with_any_thread
 from super_node.follower import access_file
-from super_node.follower.pool import Follower, FollowerPool
+from super_node.follower.pool import FollowerPool, ReportingFollower
 from super_node.remote.link import addresses, client_settings
 from super_node.settings import ConfigError
 
@@ -77,7 +77,9 @@ def run(options: argparse.Namespace) -> int:
     configure_logging("INFO", options.log_format, name)
     signals = StopSignal()
     end_with_any_thread()
-    follower = Follower(name, version if options.version is None else options.version, options.address)
+    follower = ReportingFollower(
+        name, version if options.version is None else options.version, options.address
+    )
     pool = FollowerPool([follower], nodes, security, leave=options.leave, shut_out=shut_out, listens=listens)
     pool.start()
     while not pool.refused and not signals.wait(0.2):

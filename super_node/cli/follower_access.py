@@ -51,7 +51,7 @@ class AccessError(Exception):
     """The command cannot go on; the text says why."""
 
 
-class Login(NamedTuple):
+class RequestedLogin(NamedTuple):
     """A user to create. name: whose it is, for messages. access: without its secret. rules: begin with `on`
     and the key pattern."""
 
@@ -164,7 +164,7 @@ def _for_all(command: str, cluster: ClusterClient, settings: Settings) -> Access
     return Access(settings.cluster.name, "", "", "", connect, version, f"{url}/f/", fingerprint, ca)
 
 
-def _logins(names: list[str], cluster: ClusterClient, shared: Access) -> Iterator[Login]:
+def _logins(names: list[str], cluster: ClusterClient, shared: Access) -> Iterator[RequestedLogin]:
     """Raises UnavailableError."""
     for first in range(0, len(names), AT_ONCE):
         batch = names[first : first + AT_ONCE]
@@ -174,11 +174,11 @@ def _logins(names: list[str], cluster: ClusterClient, shared: Access) -> Iterato
             access = replace(
                 shared, follower=name, user=user_of(name), page=shared.page + name, checked=checked
             )
-            yield Login(name, access, follower_user(name).split()[2:])
+            yield RequestedLogin(name, access, follower_user(name).split()[2:])
 
 
 def _give(
-    cluster: ClusterClient, logins: list[Login], options: argparse.Namespace, skip_existing: bool
+    cluster: ClusterClient, logins: list[RequestedLogin], options: argparse.Namespace, skip_existing: bool
 ) -> Iterator[Access | str]:
     """Create the users. Yield each access, or why there is none. Raises AccessError, UnavailableError."""
     wanted: list[tuple[str, Access, list[str]]] = []
@@ -204,7 +204,7 @@ def _give(
         yield f"{name}: {problem}" if (problem := error_text(answer)) else access
 
 
-def _is_own_user(login: Login, described: Any) -> bool:
+def _is_own_user(login: RequestedLogin, described: Any) -> bool:
     """Whether the user that ACL GETUSER has described exists, and is this login's."""
     return (
         described is not None
@@ -213,14 +213,14 @@ def _is_own_user(login: Login, described: Any) -> bool:
     )
 
 
-def _is_only_invited(login: Login, described: Any) -> bool:
+def _is_only_invited(login: RequestedLogin, described: Any) -> bool:
     """Whether this is an owner's user that logs in only by link, and so can get a first password."""
     if not login.access.owner or not _is_own_user(login, described):
         return False
     return fields(described)["flags"] == ["on"] and not fields(described)["passwords"]
 
 
-def _why_not(login: Login, described: Any, options: argparse.Namespace) -> str | None:
+def _why_not(login: RequestedLogin, described: Any, options: argparse.Namespace) -> str | None:
     """Why the login gets no secret. described: what ACL GETUSER says of its user."""
     user = login.access.user
     if described is not None and not _is_own_user(login, described):
@@ -256,7 +256,7 @@ def run(options: argparse.Namespace) -> int:
 
 def give_access(
     command: str,
-    logins_of: Callable[[ClusterClient, Access], Iterable[Login]],
+    logins_of: Callable[[ClusterClient, Access], Iterable[RequestedLogin]],
     options: argparse.Namespace,
     *,
     skip_existing: bool = False,

@@ -49,7 +49,7 @@ STOP_LIMIT_S = 20.0  # a node that has not stopped by then is ended: never a zom
 log = logging.getLogger("super_node")
 
 
-class Node(Protocol):
+class RunnableNode(Protocol):
     """What running a node needs of RaftNode."""
 
     @property
@@ -155,7 +155,7 @@ def wait_for_own_name(host: str, signals: StopSignal) -> bool:
             return False
 
 
-def _new_node(node_id: int, settings: Settings, source: str) -> Node:
+def _new_node(node_id: int, settings: Settings, source: str) -> RunnableNode:
     """Raises ConfigError."""
     from super_node.raft.node import RaftNode
 
@@ -167,7 +167,7 @@ def _new_node(node_id: int, settings: Settings, source: str) -> Node:
         raise ConfigError.of_all(errors) from None
 
 
-def supervise(node: Node, signals: NodeSignals, replace: str) -> int:
+def supervise(node: RunnableNode, signals: NodeSignals, replace: str) -> int:
     """Starts the node, waits for its end or a signal, stops it; the exit code. SIGHUP has it reload.
 
     replace: what to type if its data is damaged."""
@@ -204,7 +204,7 @@ def supervise(node: Node, signals: NodeSignals, replace: str) -> int:
     return node.exit_code
 
 
-def _stop(node: Node) -> bool:
+def _stop(node: RunnableNode) -> bool:
     """Stops the node within STOP_LIMIT_S; False when stop() itself failed."""
     try:
         with ended_after(STOP_LIMIT_S):

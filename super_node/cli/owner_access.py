@@ -8,7 +8,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from super_node.cli.follower_access import Login, add_output_options, give_access
+from super_node.cli.follower_access import RequestedLogin, add_output_options, give_access
 from super_node.cli.options import add_config
 from super_node.follower.access_file import Access
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
@@ -39,11 +39,11 @@ def run(options: argparse.Namespace) -> int:
     return give_access(_COMMAND, partial(_logins, options), options, skip_existing=options.all)
 
 
-def _logins(options: argparse.Namespace, cluster: ClusterClient, shared: Access) -> Iterator[Login]:
+def _logins(options: argparse.Namespace, cluster: ClusterClient, shared: Access) -> Iterator[RequestedLogin]:
     """Raises ClusterError."""
     roster = read_roster(cluster)
     owners = roster.owners if options.all else {each.id: each for each in map(roster.owner, options.names)}
     for owner in owners.values():
         page = f"{shared.page.removesuffix('f/')}o/{owner.id}"
         access = replace(shared, user=OWNER_PREFIX + owner.id, owner=owner.name, page=page)
-        yield Login(owner.name, access, owner_rules(owner.id))
+        yield RequestedLogin(owner.name, access, owner_rules(owner.id))

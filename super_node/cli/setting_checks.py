@@ -10,7 +10,7 @@ from super_node.cli.setup.errors import SetupError
 from super_node.ledger.enrollment.account_syntax import MAIL
 from super_node.ledger.enrollment.login_replies import LoginState
 from super_node.ledger.enrollment.logins import LoginRole
-from super_node.notify.server_check import Findings, check_new_server
+from super_node.notify.server_check import SettingCheckResult, check_new_server
 from super_node.operations.people import read_people
 from super_node.operations.settings import in_force
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
@@ -21,7 +21,7 @@ from super_node.settings import Settings
 PATIENCE_S = 10.0  # for a whole check, so that a dead server does not hold up a script
 
 
-def check_value(cluster: Asker, own: Settings, key: str, url: str) -> Findings:
+def check_value(cluster: Asker, own: Settings, key: str, url: str) -> SettingCheckResult:
     """Check a value of web.url or notify.mail_server from this machine. Raises ClusterError."""
     if key == "web.url":
         server = "the DNS resolver"
@@ -32,7 +32,9 @@ def check_value(cluster: Asker, own: Settings, key: str, url: str) -> Findings:
         check = DaemonThreads().submit(check_new_server, url, settings.web.url, _operators(cluster, settings))
 
     if not wait([check], PATIENCE_S).done:
-        return Findings(f"{server} did not respond within {PATIENCE_S:g} s. Check that it is reachable")
+        return SettingCheckResult(
+            f"{server} did not respond within {PATIENCE_S:g} s. Check that it is reachable"
+        )
     return check.result()
 
 
@@ -46,14 +48,16 @@ def _operators(cluster: Asker, settings: Settings) -> list[str]:
     return [address for address in dict.fromkeys(addresses) if MAIL.fullmatch(address)]
 
 
-def _check_domain(url: str, own: Settings) -> Findings:
+def _check_domain(url: str, own: Settings) -> SettingCheckResult:
     if served_name(url) is None and caddy.INSTALLED_SITE.exists():
-        return Findings(f"Caddy cannot serve {url}. Give a URL with https:// and a domain, without a port")
+        return SettingCheckResult(
+            f"Caddy cannot serve {url}. Give a URL with https:// and a domain, without a port"
+        )
     try:
         if own.cluster.managed:
             warnings = domain.check_name_of_cluster(url, [member.host for member in own.cluster.nodes])
         else:
             warnings = domain.check_name(url, is_served_here=False)
     except SetupError as error:
-        return Findings(str(error))
-    return Findings(warnings=tuple(warnings))
+        return SettingCheckResult(str(error))
+    return SettingCheckResult(warnings=tuple(warnings))

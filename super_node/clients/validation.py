@@ -18,7 +18,7 @@ from super_node.ledger.enrollment import roster
 from super_node.ledger.enrollment.account_syntax import OTHER, parse_account
 from super_node.ledger.enrollment.owner_fields import PAYEE_FIELDS, OwnerField, parse_details
 from super_node.ledger.measurement import windows
-from super_node.ledger.measurement.check_parser import MOST_WORDS_8, SCHEMES_9, parse_check, parse_check_8
+from super_node.ledger.measurement.check_parser import MAX_WORDS_8, SCHEMES_9, parse_check, parse_check_8
 from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.settings import PAYER_IBAN, PLAN_KEYS
@@ -50,7 +50,7 @@ def why_not_logged(connection: Connection, found: Command, words: Words) -> Erro
         return None if verify is None else verify(connection, words)
     except RefusedError as refused:
         # The ledger replies, by the rules in force. But a leader of 0.8.0 does not take a longer check.
-        return None if found.name == b"FOLLOWER CHECK" and len(words) <= MOST_WORDS_8 else refused.error
+        return None if found.name == b"FOLLOWER CHECK" and len(words) <= MAX_WORDS_8 else refused.error
 
 
 def _follower_check(connection: Connection, words: Words) -> Error | None:
@@ -78,7 +78,7 @@ def _fits_version_8(words: Words) -> bool:
         parse_check_8(words[3], words[4:])
     except RefusedError:
         return False
-    return len(words) <= MOST_WORDS_8
+    return len(words) <= MAX_WORDS_8
 
 
 def _follower_set(connection: Connection, words: Words) -> Error | None:

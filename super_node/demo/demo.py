@@ -29,7 +29,6 @@ from rich.text import Text
 from super_node.cli.options import Between, add_config
 from super_node.cli.output import failed
 from super_node.cli.process import StopSignal, TextFormatter
-from super_node.demo.fleet import DISPUTED, PROBED, fleet_file, followers_of, relays
 from super_node.demo.logins import login_lines
 from super_node.demo.mongodb import DemoDatabase
 from super_node.demo.past import seed_nodes, simulate
@@ -43,9 +42,10 @@ from super_node.demo.plan import (
     services_address,
 )
 from super_node.demo.protection import ADMIN, MONITOR, Protection, protect
+from super_node.demo.sample_fleet import DISPUTED, PROBED, fleet_file, followers_of, relays
 from super_node.demo.services import Services
 from super_node.fleet.intervals import policy
-from super_node.follower.pool import Follower, FollowerPool
+from super_node.follower.pool import FollowerPool, ReportingFollower
 from super_node.operations.people import site_url
 from super_node.remote.cluster import connect
 from super_node.remote.link import OPEN, Link, LinkLost, client_address
@@ -58,7 +58,7 @@ FIRST_LEADER_S = 30.0
 MAX_IN_VIEW = 5  # nodes whose addresses stay at the foot of the terminal
 FIRST_OUTCOMES_S = 5.0  # the login links wait for them, so that the links come last
 LINK_RETRY_S = 5.0
-MOST_SECURE = 200  # followers with a login, and so a thread, of their own
+MAX_SECURE = 200  # followers with a login, and so a thread, of their own
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -125,7 +125,7 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-class Node:
+class DemoNode:
     """The process of one node, its output in a file.
 
     It has a session of its own, so that Ctrl-C reaches the demo only, which then stops all in its order.
@@ -174,7 +174,7 @@ class Demo:
         self._signals = signals
         self._members = plan_members(options.nodes, options.ports)
         self._database = DemoDatabase(base.database, self._data_dir, self._keep)
-        self._nodes: list[Node] = []
+        self._nodes: list[DemoNode] = []
         self._followers: list[FollowerPool] = []
         self._leader: int | None = None
         self._news: Link | None = None
@@ -191,9 +191,9 @@ class Demo:
                 f"ports in use: {', '.join(busy)}. Stop the other demo, or choose other ports with --ports "
                 "BASE"
             )
-        if self._secure and len(self._relays) > MOST_SECURE:
+        if self._secure and len(self._relays) > MAX_SECURE:
             raise DemoError(
-                f"--secure runs at most {MOST_SECURE} followers, because each has its own login and thread"
+                f"--secure runs at most {MAX_SECURE} followers, because each has its own login and thread"
             )
         prepare_directory(self._data_dir, self._keep)
         is_kept = any((self._data_dir / "nodes").glob("node-*"))
@@ -219,7 +219,7 @@ class Demo:
             self._show_where_to_look(settings)
             self._show_logins(settings)
 
-    def _write_settings(self) -> tuple[Settings, list[Follower]]:
+    def _write_settings(self) -> tuple[Settings, list[ReportingFollower]]:
         """Writes the nodes' config.yaml, and what --secure needs. Returns the settings, and followers that
         suit their rules."""
         tree = plan_settings(self._base, self._members, self._data_dir, os.environ)
@@ -274,9 +274,9 @@ class Demo:
     def _log_file(self, name: str) -> Path:
         return self._data_dir / "logs" / f"{name}.log"
 
-    def _start_node(self, member: Member) -> Node:
+    def _start_node(self, member: Member) -> DemoNode:
         environ = child_environment(os.environ, self._database.uri)
-        return Node(member, self._config, self._log_file(f"node-{member.id}"), environ)
+        return DemoNode(member, self._config, self._log_file(f"node-{member.id}"), environ)
 
     def _restart_nodes(self) -> None:
         if not self._restart_wanted:
@@ -287,7 +287,7 @@ class Demo:
                 self._nodes[place] = self._start_node(node.member)
                 self.say(f"{node.name} is restarting as process {self._nodes[place].process.pid}")
 
-    def _start_followers(self, followers: Sequence[Follower]) -> None:
+    def _start_followers(self, followers: Sequence[ReportingFollower]) -> None:
         """All on one connection; with users each on its own, as it may speak for itself alone."""
         handler = logging.FileHandler(self._log_file("followers"), encoding="utf-8")
         handler.setFormatter(TextFormatter("followers"))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.demo.fleet import DISPUTED
+from super_node.demo.sample_fleet import DISPUTED
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.machine.logins import MAX_LINK_S
 from super_node.operations import people

@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.commands import READ, Error, Words, lookup
-from super_node.demo.fleet import AWAY, DISPUTED, DOWN, PROBED, Service, fleet_file, is_unreachable
 from super_node.demo.plan import DemoError, services_address
+from super_node.demo.sample_fleet import AWAY, DISPUTED, DOWN, PROBED, DemoService, fleet_file, is_unreachable
 from super_node.fleet.calendar import due_plan, period_at
 from super_node.fleet.intervals import policy
 from super_node.fleet.shared_settings import due_update, settings_file
@@ -26,7 +26,7 @@ from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.logins import OWNER_PREFIX, LoginRole
 from super_node.ledger.enrollment.terms import AwayRules
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.measurement.findings import Fault, Findings, Saw, pack
+from super_node.ledger.measurement.findings import Fault, FindingCode, Findings, pack
 from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.state import ADMIN, OWNER
 from super_node.ledger.turns.interval_commands import FOUND, next_system_command
@@ -90,13 +90,13 @@ class LocalCluster:
         return cluster_error(reply) if isinstance(reply, Error) else reply
 
 
-class _Outage(NamedTuple):
-    service: Service
+class _DemoOutage(NamedTuple):
+    service: DemoService
     begins_at: int
     until: int
 
 
-def simulate(settings: Settings, relays: Sequence[Service], now_ms: int) -> LocalCluster:
+def simulate(settings: Settings, relays: Sequence[DemoService], now_ms: int) -> LocalCluster:
     """Return a cluster that has run from the beginning of the previous period until now."""
     unit, zone = settings.payouts.period, zone_named(settings.payouts.timezone)
     running = period_at(now_ms, unit, zone)
@@ -107,11 +107,11 @@ def simulate(settings: Settings, relays: Sequence[Service], now_ms: int) -> Loca
     def moment(share: float) -> int:
         return begin + int(share * closed.length_ms) // MINUTE_MS * MINUTE_MS
 
-    disputed = _Outage(DISPUTED, moment(0.8113), moment(0.8246))
-    outages = [disputed, _Outage(DOWN, now_ms - 23 * MINUTE_MS, now_ms)]
+    disputed = _DemoOutage(DISPUTED, moment(0.8113), moment(0.8246))
+    outages = [disputed, _DemoOutage(DOWN, now_ms - 23 * MINUTE_MS, now_ms)]
     for n, service in enumerate(services[2:14] * 2):  # short ones, spread over both periods
         share = (0.11 + 0.437 * n) % 2
-        outages.append(_Outage(service, moment(share), moment(share + 0.0008 * (1 + n % 5))))
+        outages.append(_DemoOutage(service, moment(share), moment(share + 0.0008 * (1 + n % 5))))
     boundaries = {
         *range(begin, now_ms, DAY_MS // 2),
         *range(now_ms, now_ms - DAY_MS, -30 * MINUTE_MS),
@@ -161,21 +161,21 @@ class _Leader:
         update = due_update(self._ledger, files, dict.fromkeys(files, ""), at_ms)
         cluster.ask("~SETTINGS", msgspec.json.encode(update))
 
-    def enroll(self, services: Sequence[Service]) -> None:
+    def enroll(self, services: Sequence[DemoService]) -> None:
         file = fleet_file(services, services_address(self._settings.cluster.nodes))
         apply_sheet(self.cluster, self._settings, read_sheet(file, "fleet.csv", {}))
         for service in services:
             if not service.response_ms:
                 LedgerClient(self.cluster).follower.join(service.id, self._policy.versions[0])
 
-    def run_interval(self, until: int, services: Sequence[Service], down: set[Service]) -> None:
+    def run_interval(self, until: int, services: Sequence[DemoService], down: set[DemoService]) -> None:
         cluster = self.cluster
         self._policy = msgspec.structs.replace(self._policy, interval_ms=until - cluster.at_ms)
         self._open_or_close()
         for service in services:
             if not service.response_ms and service not in down:
                 cluster.ask(*report_command(service.id, self._ledger.intervals.last, "ok"))
-        pongs = dict.fromkeys(self._members, pack(Saw.PONG, 0, 0, 1))
+        pongs = dict.fromkeys(self._members, pack(FindingCode.PONG, 0, 0, 1))
         found = {
             node.id: pongs | {each.id: self._probe(each, node.id, each in down) for each in PROBED}
             for node in self._settings.cluster.nodes
@@ -192,13 +192,17 @@ class _Leader:
         while ledger.intervals.unfinished:
             cluster.ask("~PIECE", str(ledger.intervals.last))
 
-    def _probe(self, service: Service, node: int, is_down: bool) -> bytes:
+    def _probe(self, service: DemoService, node: int, is_down: bool) -> bytes:
         took_ms = service.response_ms + self._random.uniform(1, 6)
         if is_unreachable(service, node, len(self._members)):
-            return pack(Saw.GARBLED, Fault.NO_RESPONSE, 0, 2)
+            return pack(FindingCode.GARBLED, Fault.NO_RESPONSE, 0, 2)
         if is_down and service == DISPUTED:
-            return pack(Saw.NO_ROUTE, 0, 0, took_ms)
-        return pack(Saw.WRONG_STATUS, 503, 0, took_ms) if is_down else pack(Saw.STATUS, 200, 0, took_ms)
+            return pack(FindingCode.NO_ROUTE, 0, 0, took_ms)
+        return (
+            pack(FindingCode.WRONG_STATUS, 503, 0, took_ms)
+            if is_down
+            else pack(FindingCode.STATUS, 200, 0, took_ms)
+        )
 
 
 def seed_nodes(settings: Settings, machine: Machine) -> None:

@@ -15,10 +15,10 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import ThreadingTCPServer
 from typing import Any, NamedTuple
 
-from super_node.demo.fleet import AWAY, BAD_LINK, DOWN, PROBED, Service, is_unreachable
 from super_node.demo.plan import services_address
+from super_node.demo.sample_fleet import AWAY, BAD_LINK, DOWN, PROBED, DemoService, is_unreachable
 from super_node.ledger.measurement.explainer import NO_MAJORITY
-from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
+from super_node.ledger.measurement.findings import FAILED, PASSED, FindingCode
 from super_node.ledger.views.follower_replies import FollowerInfo
 from super_node.ledger_client.follower import decode_info, info_command
 from super_node.remote.link import Link, LinkLost, client_address, error_text
@@ -26,24 +26,24 @@ from super_node.settings import Settings
 
 _SHOWN = (BAD_LINK, DOWN, AWAY)
 _BY_PATH = {f"/{each.id}": each for each in PROBED}
-_TESTED = {Saw(each).name.lower() for each in PASSED | FAILED}
+_TESTED = {FindingCode(each).name.lower() for each in PASSED | FAILED}
 
 
-class Server(ThreadingTCPServer):
+class DemoServer(ThreadingTCPServer):
     """nodes: how many the cluster has. Raises OSError."""
 
     allow_reuse_address = daemon_threads = True
     request_queue_size = 512
 
     def __init__(self, address: tuple[str, int], nodes: int) -> None:
-        super().__init__(address, Visit)
+        super().__init__(address, ProbeHandler)
         self.nodes = nodes
 
 
-class Visit(BaseHTTPRequestHandler):
+class ProbeHandler(BaseHTTPRequestHandler):
     """One request."""
 
-    server: Server
+    server: DemoServer
 
     def handle(self) -> None:
         """A node hangs up when it has seen enough."""
@@ -63,7 +63,7 @@ class Visit(BaseHTTPRequestHandler):
         """The terminal is for the demo's lines."""
 
 
-class Turn(NamedTuple):
+class DemoTurn(NamedTuple):
     """A service's last. own: it tells of the service, not of an interval that was excused for all, or of
     nodes that could not test."""
 
@@ -78,8 +78,8 @@ class Services:
     def __init__(self, settings: Settings, say: Callable[[str], None]) -> None:
         self._settings, self._say = settings, say
         self._began_ms = time.time() * 1000
-        self._outcomes: dict[Service, str] = {}
-        self._server = Server(services_address(settings.cluster.nodes), len(settings.cluster.nodes))
+        self._outcomes: dict[DemoService, str] = {}
+        self._server = DemoServer(services_address(settings.cluster.nodes), len(settings.cluster.nodes))
         threading.Thread(target=self._server.serve_forever, args=[0.1], name="services", daemon=True).start()
 
     def stop(self) -> None:
@@ -108,7 +108,7 @@ class Services:
                     self._say(f"{service.name}: {turn.description}")
 
 
-def last_turn(info: FollowerInfo, closed_after: float) -> Turn | None:
+def last_turn(info: FollowerInfo, closed_after: float) -> DemoTurn | None:
     """Return a service's latest turn, if it has closed after a moment."""
     if not info.why:
         return None
@@ -124,4 +124,4 @@ def last_turn(info: FollowerInfo, closed_after: float) -> Turn | None:
     if latest.delta:
         description += f", {latest.delta:+} points"
     description += f" ({info.why.removeprefix('excused: ')})"
-    return Turn(latest.outcome, description, own=latest.outcome != "excused" or is_split or not codes)
+    return DemoTurn(latest.outcome, description, own=latest.outcome != "excused" or is_split or not codes)

@@ -7,7 +7,7 @@ import time
 from super_node.clients.request import Request
 from super_node.commands import NODE, OK, command
 from super_node.ledger.money.plans import read_plan
-from super_node.ledger.views.board import Board, Row, Summary, rows_of
+from super_node.ledger.views.board import Board, BoardRow, Summary, rows_of
 from super_node.machine.machine import Machine
 
 SCANNED = 1000  # followers per iteration
@@ -25,7 +25,7 @@ class BoardScan:
 
     def _begin(self) -> None:
         self._next = 0  # the first follower, in join order, that has not been scanned
-        self._rows: list[Row] = []
+        self._rows: list[BoardRow] = []
         self._summary = Summary()
         self._names: dict[str, str] = {}
         self._cpu_s = 0.0

@@ -17,7 +17,7 @@ from super_node.ledger.enrollment.followers import EXCUSED
 from super_node.ledger.enrollment.services import to_test, upcoming
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import FINDING, Findings, Saw, pack
+from super_node.ledger.measurement.findings import FINDING, FindingCode, Findings, pack
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.peers.messages import Found
@@ -143,9 +143,11 @@ class HealthChecks:
         own = self._own
         for peer in list(own.silent):
             finding = self._pong(peer, own.pinged_ms)
-            if finding[0] == Saw.PONG:
+            if finding[0] == FindingCode.PONG:
                 own.silent.remove(peer)
-            if finding[0] == Saw.PONG or (now >= own.ping_deadline_ms and peer != self._state.leader_id):
+            if finding[0] == FindingCode.PONG or (
+                now >= own.ping_deadline_ms and peer != self._state.leader_id
+            ):
                 self._note({member_name(peer): finding})
         if now >= own.ping_deadline_ms or not own.silent:
             own.ping_deadline_ms = NEVER
@@ -154,8 +156,8 @@ class HealthChecks:
         """Return the finding for the pings that were sent to a member since `since_ms`."""
         sent_ms, round_trip_ms = self._pings.last_answered(peer)
         if sent_ms < since_ms:
-            return pack(Saw.NO_PONG, 0, since_ms - self._own.opened_ms, 0)
-        return pack(Saw.PONG, 0, sent_ms - self._own.opened_ms, round_trip_ms)
+            return pack(FindingCode.NO_PONG, 0, since_ms - self._own.opened_ms, 0)
+        return pack(FindingCode.PONG, 0, sent_ms - self._own.opened_ms, round_trip_ms)
 
     def _note(self, found: dict[str, bytes]) -> None:
         self._own.found |= found
@@ -179,7 +181,9 @@ class HealthChecks:
             raise ProtocolViolation("its findings are too many, or are none")
         # A node that has restarted abstains from what it has already probed. Its first result stays.
         found |= {
-            name: it for name, it in message.findings.items() if it[0] >= Saw.STATUS or name not in found
+            name: it
+            for name, it in message.findings.items()
+            if it[0] >= FindingCode.STATUS or name not in found
         }
         self._received[sender] = message.interval, found
 
@@ -226,5 +230,5 @@ class HealthChecks:
 
 def _may_be_decided(findings: list[bytes | None]) -> bool:
     """Whether a voter's finding is missing (None), and fewer than half of the voters have abstained."""
-    abstained = sum(each is not None and each[0] < Saw.STATUS for each in findings)
+    abstained = sum(each is not None and each[0] < FindingCode.STATUS for each in findings)
     return None in findings and 2 * abstained < len(findings)

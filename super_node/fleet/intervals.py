@@ -25,7 +25,7 @@ from super_node.fleet.weekly import due_repeats
 from super_node.ledger.arguments import member_name
 from super_node.ledger.enrollment.followers import ACTIVE
 from super_node.ledger.enrollment.terms import AwayRules
-from super_node.ledger.measurement.intervals import MOST_TURNS, OpenInterval
+from super_node.ledger.measurement.intervals import MAX_TURNS, OpenInterval
 from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.points.policy import Policy
 from super_node.ledger.turns.interval_commands import FOUND, next_system_command
@@ -213,11 +213,11 @@ class IntervalKeeper:
             closed = intervals.closed.get(intervals.last)
             if closed is not None and closed.excuse is not None:
                 log.warning("interval %d: %d turns excused: %s", closed.number, closed.excused, closed.excuse)
-        elif len(interval.turns) > MOST_TURNS:
+        elif len(interval.turns) > MAX_TURNS:
             active = self._machine.ledger.followers.counts[ACTIVE]
             log.warning(
                 "interval %d has %d turns, more than %d: set rewards.turn_every to %d or more",
-                *(interval.number, len(interval.turns), MOST_TURNS, -(-active // MOST_TURNS)),
+                *(interval.number, len(interval.turns), MAX_TURNS, -(-active // MAX_TURNS)),
             )
 
     def next_due_ms(self, now: float, at_ms: int) -> float:

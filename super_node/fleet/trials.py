@@ -24,7 +24,7 @@ from super_node.ledger.measurement.check_options import SYNTAX
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import words_as_meant
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import Saw, pack
+from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.ledger.measurement.why import Why
 from super_node.operations.fleet.trial import ERROR, UNREACHABLE
 from super_node.raft.core.invariants import ProtocolViolation
@@ -38,7 +38,7 @@ _TRANSIT_MS = 2000  # for a request to another node and its reply
 _FULL = Error(f"BUSY this node is running {MOST_TRIALS} FLEET TEST commands: try again when one has ended")
 _SILENT = TrialReply(0, UNREACHABLE, "this node did not reply")
 _NO_RESULT = Tried(
-    0, pack(Saw.BUSY, 0, 0, 0), "the probing process did not reply in time; see the node's log"
+    0, pack(FindingCode.BUSY, 0, 0, 0), "the probing process did not reply in time; see the node's log"
 )
 
 

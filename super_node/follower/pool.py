@@ -44,7 +44,7 @@ class NodeUnfitError(Exception):
     """The node cannot serve followers at the moment. The message says why."""
 
 
-class Follower:
+class ReportingFollower:
     """The state of one follower: its next turn and its next command. Only its pool's thread uses it."""
 
     def __init__(self, name: str, version: str = "1.0", address: str = "") -> None:
@@ -118,7 +118,7 @@ class FollowerPool:
 
     def __init__(
         self,
-        followers: Sequence[Follower],
+        followers: Sequence[ReportingFollower],
         nodes: Sequence[Address],
         security: SecuritySettings = OPEN,
         *,
@@ -220,7 +220,7 @@ class FollowerPool:
         self._ahead_s = ahead_s if slept else min(ahead_s, self._ahead_s)
         return slept
 
-    def _send(self, link: Link, commands: Sequence[tuple[Follower, CommandWords]]) -> None:
+    def _send(self, link: Link, commands: Sequence[tuple[ReportingFollower, CommandWords]]) -> None:
         """Sends the followers' commands, all at once, and gives them the answers. Raises NodeUnfitError when
         some have to be sent again."""
         answers = link.ask_all([command for _, command in commands]) if commands else []

@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.ledger.enrollment.followers import (
-    ACTIVE,
-    BANNED,
-    LEFT,
-)
+from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT
 from super_node.ledger.state import InvariantError, Ledger
 
 

@@ -44,8 +44,8 @@ from super_node.ledger.points.claims import Adjustment, Claim, OwnClaim, PaidCla
 from super_node.runtime.rules import Rules
 
 DEFAULT_BYTES = 256 * 2**20
-MOST_ROWS = 2_000_000  # waiting ones; a payout alone can make a million
-MOST_RECORDS = (
+MAX_ROWS = 2_000_000  # waiting ones; a payout alone can make a million
+MAX_RECORDS = (
     100_000  # likewise, of intervals, which may have no outcomes that MongoDB gets; pieces count once
 )
 ENTRIES_A_DICT = 16  # in Outbox.touched
@@ -283,7 +283,7 @@ class Outbox:
         if self._skip(row.applied_index):
             return False
         accepted = isinstance(row, _AlwaysKept) or (isinstance(row, Claim) and row.accepted)
-        if accepted or len(self.rows) < MOST_ROWS:
+        if accepted or len(self.rows) < MAX_ROWS:
             self.rows.append(row)
             return False
         return self._dropped(1)
@@ -315,9 +315,9 @@ class Outbox:
 
     def _has_too_many_intervals(self) -> bool:
         records = self.records
-        if len(records) <= MOST_RECORDS:
+        if len(records) <= MAX_RECORDS:
             return False
-        return records[-1].interval.number - records[0].interval.number >= MOST_RECORDS
+        return records[-1].interval.number - records[0].interval.number >= MAX_RECORDS
 
     def _dropped(self, rows: int) -> bool:
         self.dropped_rows += rows

@@ -12,10 +12,7 @@ from super_node.commands import OK, WRITE, Reply
 from super_node.ledger.arguments import integer
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.handlers import WithLedger, handler
-from super_node.ledger.outbox import (
-    ProjectionBatch,
-    Row,
-)
+from super_node.ledger.outbox import ProjectionBatch, Row
 from super_node.ledger.state import Context, Ledger
 
 _ROWS_A_TRANSACTION = 10  # what a transaction of the books counts for when MongoDB is rewritten

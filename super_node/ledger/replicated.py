@@ -6,28 +6,19 @@ from typing import Annotated, Any
 
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.edit_record import Edit
-from super_node.ledger.enrollment.followers import (
-    Follower,
-)
+from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.logins import Login, Proposal
 from super_node.ledger.enrollment.owners import Owner
-from super_node.ledger.enrollment.requests import Request
+from super_node.ledger.enrollment.requests import OwnerRequest
 from super_node.ledger.enrollment.terms import AwayRules, Terms, Window
 from super_node.ledger.invariants import check_ledger
 from super_node.ledger.lineage import Lineage
 from super_node.ledger.measurement.excuses import Excuse
-from super_node.ledger.measurement.intervals import (
-    ClosedInterval,
-    Decided,
-    OpenInterval,
-    Verdict,
-)
+from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval, Verdict
 from super_node.ledger.measurement.push_urls import FormerUrl
 from super_node.ledger.measurement.pushes import Ingress, Job
 from super_node.ledger.measurement.unmeasured import Unmeasured
-from super_node.ledger.measurement.uptime import (
-    Timeline,
-)
+from super_node.ledger.measurement.uptime import Timeline
 from super_node.ledger.measurement.why import Trail
 from super_node.ledger.money.books import CheckedPage
 from super_node.ledger.money.corrections import Correction
@@ -40,25 +31,18 @@ from super_node.ledger.notification.announcements import Announcement
 from super_node.ledger.notification.leases import Lease
 from super_node.ledger.notification.notices import Notice
 from super_node.ledger.notification.watch import Watch
-from super_node.ledger.outbox import (
-    IntervalRecord,
-    Pause,
-    Row,
-)
+from super_node.ledger.outbox import IntervalRecord, Pause, Row
 from super_node.ledger.points.claims import (
     Adjustment,
     Claim,
     OwnClaim,
     PaidClaim,
-    Payout,
     PayoutClaim,
+    PayoutProgress,
     PayoutRecord,
 )
 from super_node.ledger.points.policy import Policy
-from super_node.ledger.settings import (
-    Setting,
-    SettingsFile,
-)
+from super_node.ledger.settings import Setting, SettingsFile
 from super_node.ledger.state import InvariantError, Ledger
 from super_node.runtime.rules import Rules
 
@@ -78,7 +62,7 @@ REPLICATED: dict[str, Any] = {
     "own_claims.paid": dict[str, PaidClaim],
     "refused_claims": dict[str, Claim],
     "adjustments": dict[str, Adjustment],
-    "payouts": dict[str, Payout],
+    "payouts": dict[str, PayoutProgress],
     "payout_records": dict[str, PayoutRecord],
     "notices.kept": list[Notice],
     "notices.ban_ends": list[tuple[int, str]],
@@ -121,7 +105,7 @@ REPLICATED: dict[str, Any] = {
     "periods.in_order": list[Period],
     "periods.swept": Annotated[int, Rules.PERIODS],
     "pay_pages": dict[str, PageRow],
-    "requests.by_id": dict[str, Request],
+    "requests.by_id": dict[str, OwnerRequest],
     "edits.by_subject": dict[str, tuple[Edit, ...]],
     "announcements.by_id": dict[str, Announcement],
     "logins.by_user": dict[str, Login],

@@ -7,13 +7,7 @@ import msgspec
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.notification.addressed import notify_staff
 from super_node.ledger.notification.notice_kinds import StaffNews
-from super_node.ledger.settings import (
-    APPROVAL,
-    REPORTED_KEYS,
-    Setting,
-    Values,
-    without_secret,
-)
+from super_node.ledger.settings import APPROVAL, REPORTED_KEYS, Setting, Values, without_secret
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

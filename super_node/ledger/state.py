@@ -11,28 +11,17 @@ from super_node.ledger.arguments import integer, whole
 from super_node.ledger.enrollment.audit import AuditEntry, AuditTrail
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edits import Edits
-from super_node.ledger.enrollment.followers import (
-    LEFT,
-    MEMBER,
-    Follower,
-    Followers,
-)
+from super_node.ledger.enrollment.followers import LEFT, MEMBER, Follower, Followers
 from super_node.ledger.enrollment.logins import Logins
 from super_node.ledger.enrollment.owners import Owner
-from super_node.ledger.enrollment.requests import Requests
+from super_node.ledger.enrollment.requests import OwnerRequests
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.events import Events
 from super_node.ledger.lineage import Lineage
 from super_node.ledger.measurement.excuses import Excuse
-from super_node.ledger.measurement.intervals import (
-    Intervals,
-)
+from super_node.ledger.measurement.intervals import Intervals
 from super_node.ledger.measurement.pushes import Pushes
-from super_node.ledger.measurement.uptime import (
-    Timeline,
-    Timesheet,
-    Untimed,
-)
+from super_node.ledger.measurement.uptime import Timeline, Timesheet, Untimed
 from super_node.ledger.measurement.why import Trail
 from super_node.ledger.money.books import Books
 from super_node.ledger.money.corrections import Corrections
@@ -43,25 +32,11 @@ from super_node.ledger.node_invitations import NodeInvitation
 from super_node.ledger.notification.announcements import Announcements
 from super_node.ledger.notification.leases import Lease
 from super_node.ledger.notification.notices import Notices
-from super_node.ledger.outbox import (
-    DEFAULT_BYTES,
-    Outbox,
-    Row,
-)
+from super_node.ledger.outbox import DEFAULT_BYTES, Outbox, Row
 from super_node.ledger.paged_list import PagedDict
-from super_node.ledger.points.claims import (
-    Adjustment,
-    Claim,
-    Claims,
-    OwnClaims,
-    Payout,
-    PayoutRecord,
-)
+from super_node.ledger.points.claims import Adjustment, Claim, Claims, OwnClaims, PayoutProgress, PayoutRecord
 from super_node.ledger.points.policy import Policy
-from super_node.ledger.settings import (
-    APPROVAL,
-    SharedSettings,
-)
+from super_node.ledger.settings import APPROVAL, SharedSettings
 from super_node.runtime.rules import Rules
 
 OUTBOX_FULL = "outbox full: MongoDB was away too long, and will lack some outcomes, days or bans"
@@ -135,7 +110,7 @@ class Ledger:
         self.terms = AllTerms()
         self.owners: dict[str, Owner] = {}  # by id, for ever
         self.erased_index = 0  # derived: the highest of the owners
-        self.requests = Requests()
+        self.requests = OwnerRequests()
         self.logins = Logins()
         self.audit_trail = AuditTrail()
         self.edits = Edits()
@@ -154,7 +129,7 @@ class Ledger:
         self.own_claims = OwnClaims()
         self.refused_claims: dict[str, Claim] = {}  # each follower's last
         self.adjustments: dict[str, Adjustment] = {}  # by claims.key, for ever
-        self.payouts: dict[str, Payout] = {}  # by name, for ever
+        self.payouts: dict[str, PayoutProgress] = {}  # by name, for ever
         self.payout_records: dict[str, PayoutRecord] = {}  # likewise, since Rules.PAYOUT_RECORDS
 
         # Money

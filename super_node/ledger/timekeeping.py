@@ -11,20 +11,14 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from super_node.ledger.enrollment.followers import (
-    Follower,
-)
+from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.field_types import DAY_MS, day_of
 from super_node.ledger.measurement import counting
 from super_node.ledger.measurement.daily import DailyTotals
-from super_node.ledger.measurement.uptime import (
-    Measured,
-)
+from super_node.ledger.measurement.uptime import Measured
 from super_node.ledger.money import cuts
 from super_node.ledger.money.tally import counted_until
-from super_node.ledger.outbox import (
-    DayRow,
-)
+from super_node.ledger.outbox import DayRow
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

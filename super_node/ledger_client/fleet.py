@@ -15,9 +15,9 @@ from super_node.ledger.money.correction_replies import (
     FollowerCorrection,
     PreviewedShares,
 )
-from super_node.ledger.money.corrections import Values
+from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger.notification.announcements import Posts
-from super_node.ledger_client.section import CommandWords, Section, all_pages
+from super_node.ledger_client.section import ClientSection, CommandWords, all_pages
 
 
 def lease_command(run: str, length_ms: int) -> CommandWords:
@@ -53,7 +53,7 @@ def correct_command(
     follower: str,
     period: str,
     reason: str,
-    values: Values,
+    values: CorrectedValues,
     *,
     begins_at: int = 0,
     onward: bool = False,
@@ -80,7 +80,7 @@ def withdraw_command(correction_id: str, follower: str, reason: str) -> CommandW
     return ("FLEET", "WITHDRAW", correction_id, follower, reason)
 
 
-class FleetCommands(Section):
+class FleetCommands(ClientSection):
     """The commands about the fleet as a whole."""
 
     def list(self, cursor: int = 0) -> FleetListPage:
@@ -169,7 +169,7 @@ class FleetCommands(Section):
         follower: str,
         period: str,
         reason: str,
-        values: Values,
+        values: CorrectedValues,
         *,
         begins_at: int = 0,
         onward: bool = False,

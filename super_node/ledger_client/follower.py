@@ -9,7 +9,7 @@ import builtins
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from super_node.ledger_client.section import CommandWords, Section, all_pages, decode_reply
+from super_node.ledger_client.section import ClientSection, CommandWords, all_pages, decode_reply
 from super_node.runtime.asking import ClusterError
 
 if TYPE_CHECKING:
@@ -108,7 +108,7 @@ def _options(**values: str | int | None) -> list[str]:
     return options
 
 
-class FollowerCommands(Section):
+class FollowerCommands(ClientSection):
     """The commands about one follower."""
 
     def join(self, follower: str, version: str, address: str | None = None) -> NextTurn:

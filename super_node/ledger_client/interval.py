@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from super_node.ledger.views.interval_replies import IntervalInfo
-from super_node.ledger_client.section import Section, decode_reply
+from super_node.ledger_client.section import ClientSection, decode_reply
 
 
-class IntervalCommands(Section):
+class IntervalCommands(ClientSection):
     """The commands about intervals."""
 
     def current(self) -> IntervalInfo | None:

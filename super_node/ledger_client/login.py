@@ -6,10 +6,10 @@ from collections.abc import Iterator, Sequence
 
 from super_node.ledger.enrollment.login_replies import PROPOSED, LoginPage, OpenProposals
 from super_node.ledger.enrollment.logins import TicketKind
-from super_node.ledger_client.section import CommandWords, Section, all_pages
+from super_node.ledger_client.section import ClientSection, CommandWords, all_pages
 
 
-class LoginCommands(Section):
+class LoginCommands(ClientSection):
     """The commands about logins."""
 
     def add(self, user: str, role: str, email: str, rules: Sequence[str] = ()) -> bool:

@@ -23,18 +23,18 @@ from super_node.ledger.money.book_replies import (
     Recipient,
     doubts_by_kind,
 )
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry, PaymentFile
-from super_node.ledger.money.payments import Page
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, JournalEntry, PaymentFile
+from super_node.ledger.money.payments import ResultPage
 from super_node.ledger.money.plans import Plan
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client.period import PeriodCommands
-from super_node.ledger_client.section import Section, all_pages
+from super_node.ledger_client.section import ClientSection, all_pages
 from super_node.runtime.asking import NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.rules import Rules
 
 
-class MoneyCommands(Section):
+class MoneyCommands(ClientSection):
     """The commands about the books."""
 
     # --- Balances
@@ -158,12 +158,12 @@ class MoneyCommands(Section):
         except OldRulesError:
             return None
 
-    def page(self, name: str, number: int, *, corrections: bool = False) -> Page:
+    def page(self, name: str, number: int, *, corrections: bool = False) -> ResultPage:
         """Return a page of a payout's result. The payments are on the last pages."""
         options = ["CORRECTIONS"] if corrections else []
-        return self._json(Page, "MONEY", "PAGE", name, number, *options)
+        return self._json(ResultPage, "MONEY", "PAGE", name, number, *options)
 
-    def recorded_page(self, payout: PayoutDescription, number: int) -> Page:
+    def recorded_page(self, payout: PayoutDescription, number: int) -> ResultPage:
         """Return a page of a payout's result with all that was recorded, from a node of any release."""
         try:
             return self.page(payout.name, number, corrections=payout.rules >= Rules.DRAFT_PERIODS)
@@ -204,9 +204,9 @@ class MoneyCommands(Section):
             yield from page.transactions
             progress("reading the books", page.cursor or 0, 0)
 
-    def exported_entries(self, export: ListedTransaction) -> list[Entry]:
+    def exported_entries(self, export: ListedTransaction) -> list[JournalEntry]:
         """Return the payments of an export, with their recipients."""
-        entries: list[Entry] = []
+        entries: list[JournalEntry] = []
         for serial in export.pages:
             for transaction in self.all_transactions(after=serial - 1, last=serial):
                 entries += transaction.entries
@@ -216,7 +216,7 @@ class MoneyCommands(Section):
         """Return a page of an owner's entries, one to a transaction."""
         return self._json(JournalPage, "MONEY", "ENTRIES", cursor, owner)
 
-    def all_entries(self, owner: str) -> Iterator[tuple[ListedTransaction, Entry]]:
+    def all_entries(self, owner: str) -> Iterator[tuple[ListedTransaction, JournalEntry]]:
         """Yield an owner's entries with their transactions, oldest first."""
         for page in all_pages("MONEY ENTRIES", partial(self.entries, owner=owner)):
             for transaction in page.transactions:
@@ -230,7 +230,7 @@ class MoneyCommands(Section):
 
     def all_doubts(self, payout: str | None = None) -> list[OwnersInDoubt]:
         """Return what a restore could not establish, as of this complete payout or else the next payout."""
-        entries: list[Entry] = []
+        entries: list[JournalEntry] = []
         try:
             for page in all_pages("MONEY DOUBTS", partial(self.doubts, payout=payout)):
                 for transaction in page.transactions:

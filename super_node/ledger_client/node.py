@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from super_node.ledger.node_invitations import NodeInvitation
 from super_node.ledger.site_replies import SiteNames
-from super_node.ledger_client.section import CommandWords, Section
+from super_node.ledger_client.section import ClientSection, CommandWords
 
 
-class NodeCommands(Section):
+class NodeCommands(ClientSection):
     """The commands about nodes."""
 
     def site(self, node_id: int, name: str) -> None:

@@ -20,14 +20,14 @@ from super_node.ledger.notification.notice_replies import (
 )
 from super_node.ledger.notification.pay_warning_replies import DowntimePage, PayWarning
 from super_node.ledger.notification.work_replies import WorkFacts
-from super_node.ledger_client.section import Section
+from super_node.ledger_client.section import ClientSection
 from super_node.runtime.asking import ClusterError
 
 _Reply = TypeVar("_Reply")
 _Page = TypeVar("_Page", NotifiedFollowerPage, FailingPage, NotifiedPaymentPage, MarkPage, DowntimePage)
 
 
-class NoticeCommands(Section):
+class NoticeCommands(ClientSection):
     """The commands about notices."""
 
     def list(self, after: int) -> NoticePage:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner, OwnerListPage, Unsettled
-from super_node.ledger_client.section import CommandWords, Section, all_pages
+from super_node.ledger_client.section import ClientSection, CommandWords, all_pages
 
 
 def set_command(owner: str, details: Mapping[OwnerField, str]) -> CommandWords:
@@ -18,7 +18,7 @@ def set_command(owner: str, details: Mapping[OwnerField, str]) -> CommandWords:
     return tuple(command)
 
 
-class OwnerCommands(Section):
+class OwnerCommands(ClientSection):
     """The commands about owners."""
 
     def set(self, owner: str, details: Mapping[OwnerField, str]) -> None:

@@ -4,15 +4,10 @@ from __future__ import annotations
 
 from super_node.ledger.enrollment.followers import FollowerState
 from super_node.ledger.enrollment.tenure_spans import Tenure
-from super_node.ledger.views.follower_replies import (
-    FollowerDetails,
-)
+from super_node.ledger.views.follower_replies import FollowerDetails
 from super_node.ledger.views.interval_replies import IntervalsPage
-from super_node.ledger.views.page_replies import (
-    ClaimSummaries,
-    FollowerSummaries,
-)
-from super_node.ledger_client.section import CommandWords, Section
+from super_node.ledger.views.page_replies import ClaimSummaries, FollowerSummaries
+from super_node.ledger_client.section import ClientSection, CommandWords
 
 
 def _optional(argument: str | int | None) -> CommandWords:
@@ -43,7 +38,7 @@ def claims_command(before: int, count: int) -> CommandWords:
     return "~CLAIMS", str(before), str(count)
 
 
-class PageCommands(Section):
+class PageCommands(ClientSection):
     """The reads behind the HTTP API, and the commands for push reports."""
 
     def follower(self, follower: str) -> FollowerDetails:

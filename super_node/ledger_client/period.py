@@ -8,17 +8,17 @@ from contextlib import suppress
 
 import msgspec
 
-from super_node.ledger.money.payments import Page, Share, Sums
+from super_node.ledger.money.payments import ResultPage, Share, Sums
 from super_node.ledger.money.period_replies import ListedPeriod, PeriodsPage, SharesPage
 from super_node.ledger.money.periods import MAX_LISTED
 from super_node.ledger.money.plans import Plan
 from super_node.ledger.points.payout_replies import PayoutDescription
-from super_node.ledger_client.section import Section, all_pages
+from super_node.ledger_client.section import ClientSection, all_pages
 from super_node.runtime.asking import OldRulesError
 from super_node.runtime.progress import Progress, quiet
 
 
-class PeriodCommands(Section):
+class PeriodCommands(ClientSection):
     """The commands about pay periods."""
 
     def list(self) -> builtins.list[ListedPeriod]:
@@ -75,7 +75,7 @@ class PeriodCommands(Section):
         """Begin a payout as `start` does, but under this plan instead of the period's."""
         return self._ask(PayoutDescription, "PERIOD", "OVERRIDE", name, period, _as_json(plan), run)
 
-    def record(self, name: str, sha256: str, number: int, page: Page) -> None:
+    def record(self, name: str, sha256: str, number: int, page: ResultPage) -> None:
         """Store a page of a payout's result. sha256: of the whole result."""
         self._send("PERIOD", "RECORD", name, sha256, number, _as_json(page))
 
@@ -83,9 +83,9 @@ class PeriodCommands(Section):
         """Complete a payout whose pages are all recorded."""
         return self._ask(PayoutDescription, "PERIOD", "COMMIT", name, sha256, pages, _as_json(totals))
 
-    def page(self, name: str, number: int) -> Page:
+    def page(self, name: str, number: int) -> ResultPage:
         """Return a page of a payout's result with the fields of 0.9.0. See MoneyCommands.recorded_page."""
-        return self._json(Page, "PERIOD", "PAGE", name, number)
+        return self._json(ResultPage, "PERIOD", "PAGE", name, number)
 
 
 def _as_json(value: msgspec.Struct) -> str:

@@ -6,11 +6,11 @@ import msgspec
 
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import PlanFile
-from super_node.ledger_client.section import Section
+from super_node.ledger_client.section import ClientSection
 from super_node.runtime.asking import OldRulesError
 
 
-class PlanCommands(Section):
+class PlanCommands(ClientSection):
     """The commands about pay plans."""
 
     def set(self, period: str, file: PlanFile, changes: int | None = None) -> None:

@@ -5,10 +5,10 @@ from __future__ import annotations
 import builtins
 
 from super_node.ledger.enrollment.request_replies import ListedRequest, RequestListPage
-from super_node.ledger_client.section import Section
+from super_node.ledger_client.section import ClientSection
 
 
-class RequestCommands(Section):
+class RequestCommands(ClientSection):
     """The commands about owners' requests."""
 
     def dispute(self, request_id: str, follower: str, begins_at: int, until: int, note: str) -> None:

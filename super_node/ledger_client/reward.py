@@ -10,7 +10,7 @@ import msgspec
 
 from super_node.ledger.money.periods import MAX_LISTED
 from super_node.ledger.points.payout_replies import ClaimBatch, PayoutDescription, WaitingClaim
-from super_node.ledger_client.section import CommandWords, Section
+from super_node.ledger_client.section import ClientSection, CommandWords
 from super_node.runtime.asking import ClusterError, OldRulesError, fields
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 _Reply = TypeVar("_Reply")
 
 
-class RewardCommands(Section):
+class RewardCommands(ClientSection):
     """The commands about points and their payouts."""
 
     def balance(self, follower: str) -> int:

@@ -23,7 +23,7 @@ _Reply = TypeVar("_Reply")
 _Page = TypeVar("_Page", bound=_HasCursor)
 
 
-class Section:
+class ClientSection:
     """The commands that begin with the same word."""
 
     def __init__(self, cluster: Asker) -> None:

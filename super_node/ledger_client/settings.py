@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from super_node.ledger.settings_replies import SettingsReply
-from super_node.ledger_client.section import CommandWords, Section
+from super_node.ledger_client.section import ClientSection, CommandWords
 
 
-class SettingsCommands(Section):
+class SettingsCommands(ClientSection):
     """The commands about the shared settings."""
 
     def show(self) -> SettingsReply:

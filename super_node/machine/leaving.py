@@ -10,7 +10,7 @@ from super_node.ledger.arguments import OwnerId
 from super_node.ledger.enrollment import erasure
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.logins import OWNER_PREFIX
-from super_node.ledger.enrollment.owner_replies import Unsettled as Unsettled
+from super_node.ledger.enrollment.owner_replies import Unsettled
 from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import booking

@@ -17,8 +17,7 @@ from super_node.ledger import arguments
 from super_node.ledger.arguments import LookupKey, SecretHash
 from super_node.ledger.enrollment.account_syntax import parse_email
 from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.ledger.enrollment.login_replies import PROPOSED as PROPOSED
-from super_node.ledger.enrollment.login_replies import LoginPage, LoginRow, LoginState
+from super_node.ledger.enrollment.login_replies import PROPOSED, LoginPage, LoginRow, LoginState
 from super_node.ledger.enrollment.logins import (
     OWNER_PREFIX,
     PROPOSAL_MS,

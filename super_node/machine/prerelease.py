@@ -35,7 +35,7 @@ from super_node.ledger.enrollment.followers import (
     Follower,
     FollowerState,
 )
-from super_node.ledger.measurement.intervals import MOST_TURNS, OpenInterval
+from super_node.ledger.measurement.intervals import MAX_TURNS, OpenInterval
 from super_node.ledger.points.claims import Claim, key
 from super_node.ledger.points.policy import Policy
 from super_node.ledger.replicated import rebuild_derived
@@ -288,7 +288,7 @@ def _take_follower(ledger: Ledger, old: _Follower) -> None:
     if old.earned and not follower.answered:
         follower.answered = 1  # or its place could be given to another one
     if old.state == ACTIVE:  # all in the next interval, as far as it has room for them
-        follower.next_turn = ledger.intervals.last + 1 + followers.counts[ACTIVE] // MOST_TURNS
+        follower.next_turn = ledger.intervals.last + 1 + followers.counts[ACTIVE] // MAX_TURNS
     elif old.state == BANNED and policy is not None:
         follower.ban_reason = "spam" if old.spam >= policy.max_spam else "misses"
         follower.banned_at = max(old.joined_at, (old.banned_until or 0) - policy.ban_cooldown_s * 1000)

@@ -374,14 +374,14 @@ def _check(commands: list[list[bytes]]) -> None:
 # --- The data of ~EXEC: a transaction. Any thread ---
 
 
-class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, forbid_unknown_fields=True):
+class MultiTransaction(msgspec.Struct, frozen=True, array_like=True, gc=False, forbid_unknown_fields=True):
     """watched: keys with the applied index at which they were watched. commands: in their order."""
 
     watched: list[tuple[bytes, int]]
     commands: list[list[bytes]]
 
 
-_transaction_decoder = msgspec.msgpack.Decoder(Transaction)
+_transaction_decoder = msgspec.msgpack.Decoder(MultiTransaction)
 
 
 def encode_transaction(watched: Iterable[tuple[bytes, int]], commands: list[list[bytes]]) -> bytes:
@@ -389,7 +389,7 @@ def encode_transaction(watched: Iterable[tuple[bytes, int]], commands: list[list
     return _encode(([*watched], commands))
 
 
-def decode_transaction(data: bytes) -> Transaction:
+def decode_transaction(data: bytes) -> MultiTransaction:
     """The transaction in these bytes. Raises BatchFormatError for what encode_transaction never makes."""
     try:
         transaction = _transaction_decoder.decode(data)

@@ -32,12 +32,7 @@ from super_node.commands import (
     integer,
     wrong_arity,
 )
-from super_node.machine.arguments import (
-    SetOptions,
-    expiry_ms,
-    getex_options,
-    set_options,
-)
+from super_node.machine.arguments import SetOptions, expiry_ms, getex_options, set_options
 from super_node.machine.keys import ExpiryTimes, KeyIndex, KeyVersions
 from super_node.runtime.rules import Rules
 
@@ -53,7 +48,7 @@ _TOO_MUCH_TO_COPY = f"ERR at most {LONGEST_VALUE} bytes may be copied at a time:
 _OVERFLOW = Error("ERR increment or decrement would overflow")
 
 
-class Budget:
+class WorkBudget:
     """How much of some work one entry may ask for, where a few words can ask for much: every node does it,
     and again after a restart. Not replicated, as an entry is applied in one piece."""
 
@@ -106,8 +101,8 @@ class KeyValue:
         self.expiries = self.expiry.at_ms
         self.expired = 0
         self.index = KeyIndex()
-        self.copied = Budget(LONGEST_VALUE, _TOO_MUCH_TO_COPY)
-        self.searched = Budget(MOST_KEYS_TO_SEARCH, _TOO_MANY_TO_SEARCH)
+        self.copied = WorkBudget(LONGEST_VALUE, _TOO_MUCH_TO_COPY)
+        self.searched = WorkBudget(MOST_KEYS_TO_SEARCH, _TOO_MANY_TO_SEARCH)
 
     def advance(self, at_ms: int, entry: int) -> None:
         """A new entry begins: the log's time becomes at_ms (never earlier than it was) and due keys go."""

@@ -39,7 +39,7 @@ _DAILY = {
 }
 
 
-class Row(NamedTuple):
+class AddressRow(NamedTuple):
     """A row of the file. `followers` is a name, a pattern with * and ?, OPERATOR or MAIL_SERVER."""
 
     line: int
@@ -53,15 +53,15 @@ class _Patterns:
 
     Each row is filed under the rarest literal part of its pattern, which a matching name must contain."""
 
-    def __init__(self, rows: Sequence[Row]) -> None:
+    def __init__(self, rows: Sequence[AddressRow]) -> None:
         parts = [_LITERAL.findall(row.followers) or [""] for row in rows]
         counts = Counter(part for its in parts for part in its)
-        self._rows: dict[str, list[Row]] = {}
+        self._rows: dict[str, list[AddressRow]] = {}
         for row, its in zip(rows, parts, strict=True):
             self._rows.setdefault(min(its, key=lambda part: (counts[part], -len(part))), []).append(row)
         self._lengths = set(map(len, self._rows))
 
-    def matching(self, name: str) -> list[Row]:
+    def matching(self, name: str) -> list[AddressRow]:
         """Return the rows in the order of the file."""
         parts = {name[at : at + length] for length in self._lengths for at in range(len(name) - length + 1)}
         candidates = (row for part in parts for row in self._rows.get(part, ()))
@@ -74,7 +74,7 @@ class Addresses:
     mail_server: the one to use if no row names one.
     """
 
-    def __init__(self, rows: Sequence[Row] = (), mail_server: str | None = None) -> None:
+    def __init__(self, rows: Sequence[AddressRow] = (), mail_server: str | None = None) -> None:
         skipped = [row.line for row in rows if not row.address]
         self.warnings = [f"skipped {numbered('line', skipped)}: no address"] if skipped else []
         rows = [row for row in rows if row.address]
@@ -83,7 +83,7 @@ class Addresses:
         self.mail_server = self._own_server or mail_server
         self.has_file_recipients = any(row.followers != MAIL_SERVER for row in rows)
         self.rows = [row for row in rows if row.followers not in (OPERATOR, MAIL_SERVER)]
-        self._named: dict[str, list[Row]] = {}
+        self._named: dict[str, list[AddressRow]] = {}
         patterns = []
         for row in self.rows:
             if "*" in row.followers or "?" in row.followers:
@@ -102,7 +102,7 @@ class Addresses:
         merged.operators = [*by_mailbox.values()]
         return merged
 
-    def rows_of(self, follower: str) -> list[Row]:
+    def rows_of(self, follower: str) -> list[AddressRow]:
         """Return the rows that match a follower."""
         return self._named.get(follower, []) + self._patterns.matching(follower)
 
@@ -139,7 +139,7 @@ def check_mail_server(url: str) -> None:
     service_for("somebody@example.org", url)
 
 
-def _check(row: Row, mail_server: str | None) -> None:
+def _check(row: AddressRow, mail_server: str | None) -> None:
     try:
         if row.followers != MAIL_SERVER:
             service_for(row.address, mail_server)
@@ -158,7 +158,7 @@ def _unknown_columns(table: Table) -> Iterator[str]:
         yield f"an unknown column{named} is ignored: the columns are {', '.join(_COLUMNS)}"
 
 
-def _rows(table: Table, warnings: list[str]) -> Iterator[Row]:
+def _rows(table: Table, warnings: list[str]) -> Iterator[AddressRow]:
     for row in table.rows:
         followers = row.cells["follower"].removeprefix("'")
         if followers.lower() in (OPERATOR, MAIL_SERVER):
@@ -178,7 +178,7 @@ def _rows(table: Table, warnings: list[str]) -> Iterator[Row]:
             raise AddressError(problem)
         warnings += [problem] if problem else []  # release 0.8.0 accepts anything below another header
         for address in _split(row.cells["address"]):
-            yield Row(row.line, followers, address, bool(daily) and not problem)
+            yield AddressRow(row.line, followers, address, bool(daily) and not problem)
 
 
 def _split(cell: str) -> Iterator[str]:

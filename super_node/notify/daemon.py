@@ -17,7 +17,7 @@ from super_node.notify.alerts import Alert
 from super_node.notify.delivery import AddressError
 from super_node.notify.marks import Marks
 from super_node.notify.notifier import Notifier
-from super_node.notify.service import Service
+from super_node.notify.service import NotifierService
 from super_node.operations.diagnosis import expiring_certificates
 from super_node.operations.notifications import NotifierSetup
 from super_node.operations.settings import OF_NOTIFIER, read_if_possible, read_shared
@@ -80,7 +80,7 @@ def serve(
     own, poll_at = settings.own, 0.0
     with (
         connect(own, RETRY_S) as cluster,
-        closing(Service(Marks(cluster, time.monotonic), alert_after_s, _say)) as service,
+        closing(NotifierService(Marks(cluster, time.monotonic), alert_after_s, _say)) as service,
     ):
         notifier = service.notifier
         service.configure(settings.setup(), file.addresses)
@@ -162,7 +162,9 @@ class AddressFile:
         return self.problem is None
 
 
-def _update(service: Service, settings: FollowedSettings, file: AddressFile, cluster: ClusterReport) -> None:
+def _update(
+    service: NotifierService, settings: FollowedSettings, file: AddressFile, cluster: ClusterReport
+) -> None:
     setup = settings.setup(min(cluster.nodes, key=lambda each: each.problem is not None).member)
     file.mail_server = setup.notify.mail_server
     file.changed()

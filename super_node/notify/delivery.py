@@ -326,7 +326,7 @@ def _send_once(service: NotifyBase, message: Message, connections: mail.Connecti
     )
 
 
-def _rejection(outcome: webhook.Outcome) -> AddressError:
+def _rejection(outcome: webhook.WebhookOutcome) -> AddressError:
     kind = _MaybeTooLong if outcome.status in _TOO_LONG and not outcome.retry_after_s else AddressError
     return kind(f"its server responded with status {outcome.status}", outcome.retry_after_s)
 

@@ -14,8 +14,8 @@ import msgspec
 
 from super_node.notify.addresses import Addresses
 from super_node.notify.marks import Marks
-from super_node.notify.service import Service
-from super_node.operations.notifications import Answer, Ask, Log, NodeView, Poll
+from super_node.notify.service import NotifierService
+from super_node.operations.notifications import Answer, Ask, LogLine, NodeView, Poll
 from super_node.runtime.asking import ClusterError, OldRulesError
 from super_node.runtime.sockets import end_with_parent, give_way
 from super_node.runtime.threads import run_program
@@ -31,7 +31,7 @@ class _Parent:
         self._socket = socket.socket(fileno=0)
         self._replies = self._socket.makefile("rb")
 
-    def request(self, request: Ask | Log | Poll, kind: type[_Reply]) -> _Reply:
+    def request(self, request: Ask | LogLine | Poll, kind: type[_Reply]) -> _Reply:
         self._socket.sendall(msgspec.json.encode(request) + b"\n")
         return msgspec.json.decode(self._replies.readline(), type=kind)
 
@@ -42,7 +42,7 @@ class _Parent:
         return answer.reply
 
     def log(self, line: str) -> None:
-        self.request(Log(line), Answer)
+        self.request(LogLine(line), Answer)
 
 
 def main() -> int:
@@ -54,7 +54,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: ending.set())
     node, no_file, poll_at = _Parent(), Addresses(), 0.0
     marks = Marks(node, time.monotonic, run)
-    with closing(Service(marks, float(alert_after_s), node.log)) as service:
+    with closing(NotifierService(marks, float(alert_after_s), node.log)) as service:
         notifier = service.notifier
         notifier.health.is_embedded = notifier.health.follows_settings = True
         while not ending.is_set():

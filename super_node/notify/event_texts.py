@@ -8,7 +8,7 @@ from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT
 from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.measurement.descriptions import REDIRECT_STATUSES
-from super_node.ledger.measurement.findings import Saw, split_position
+from super_node.ledger.measurement.findings import FindingCode, split_position
 from super_node.ledger.measurement.uptime import REPORTED_DOWN, split_reason
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import HoldReason
@@ -44,21 +44,12 @@ from super_node.ledger.notification.notice_kinds import (
     UnmeasuredNotice,
     UpNotice,
 )
-from super_node.ledger.notification.notice_replies import (
-    MeasuredBy,
-    NotifiedPayment,
-)
+from super_node.ledger.notification.notice_replies import MeasuredBy, NotifiedPayment
 from super_node.notify import staff
 from super_node.notify.check_urls import without_path, without_urls
-from super_node.notify.events import (
-    DroppedNotices,
-    Event,
-    MoneyInPayout,
-    PointsInPayout,
-    request_of,
-)
+from super_node.notify.events import DroppedNotices, Event, MoneyInPayout, PointsInPayout, request_of
 from super_node.notify.markup import as_text
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 from super_node.operations.unmeasured import UnmeasuredServices, explain_unmeasured
 from super_node.runtime.formatting import counted, duration, short_duration
 from super_node.runtime.program import PROGRAM
@@ -85,16 +76,16 @@ ENROLLMENT_TEXTS: dict[NoticeKind, tuple[str, str]] = {
     ),
 }
 _REASONS: dict[int, str] = {
-    Saw.NO_TEXT: "the response does not contain the expected text",
-    Saw.SLOW: "it responded too slowly",
-    Saw.TIMEOUT: "the connection attempt timed out",
-    Saw.NO_ROUTE: "there is no route to its host",
-    Saw.NO_ADDRESS: "its host name does not resolve",
-    Saw.NO_PONG: "it does not reply to pings",
+    FindingCode.NO_TEXT: "the response does not contain the expected text",
+    FindingCode.SLOW: "it responded too slowly",
+    FindingCode.TIMEOUT: "the connection attempt timed out",
+    FindingCode.NO_ROUTE: "there is no route to its host",
+    FindingCode.NO_ADDRESS: "its host name does not resolve",
+    FindingCode.NO_PONG: "it does not reply to pings",
 }
 
 
-def describe_event(event: Event, network: Network) -> EventText:  # noqa: C901
+def describe_event(event: Event, network: NetworkFacts) -> EventText:  # noqa: C901
     """Return the text of an event."""
     notice = event.content
     match notice:
@@ -190,7 +181,7 @@ def _advice(event: Event) -> str:
     return "Check that its program is running and can reach the cluster. After a ban, it must JOIN again."
 
 
-def _downtime_cost(network: Network) -> str:
+def _downtime_cost(network: NetworkFacts) -> str:
     return "can reduce your pay" if network.pays_for_time else "costs points"
 
 
@@ -203,22 +194,22 @@ def _outage_reason(event: Event, notice: OutageNotice) -> str:
     code, number = split_reason(notice.reason)
     if split_position(code, number)[0]:
         return without_urls(event.why)  # it names the check
-    if code == Saw.WRONG_STATUS:
+    if code == FindingCode.WRONG_STATUS:
         reason = f"unexpected HTTP status {number}"
         if number in REDIRECT_STATUSES:
             reason += " (set or raise REDIRECTS to follow it)"
         return reason
-    if code == Saw.CERTIFICATE_ENDS:
+    if code == FindingCode.CERTIFICATE_ENDS:
         return f"its certificate expires in {_days(number)}"
     return _REASONS.get(code, without_urls(event.why))
 
 
-def _outage(event: Event, notice: OutageNotice, network: Network) -> EventText:
+def _outage(event: Event, notice: OutageNotice, network: NetworkFacts) -> EventText:
     name = as_text(notice.name or notice.follower)
     reason = as_text(_outage_reason(event, notice))
 
     code, _ = split_reason(notice.reason)
-    if code in (Saw.CERTIFICATE_ENDS, Saw.BAD_CERTIFICATE):
+    if code in (FindingCode.CERTIFICATE_ENDS, FindingCode.BAD_CERTIFICATE):
         advice = "Install a new certificate. The service counts as down until then, even if it responds."
     elif notice.reason == REPORTED_DOWN:
         advice = "Check the service. It counts as down until a push arrives without status=down."
@@ -236,7 +227,7 @@ def _outage(event: Event, notice: OutageNotice, network: Network) -> EventText:
     return f"{name} is {state}: {reason}", [since, advice, "You will be notified when it is up again."]
 
 
-def _recovery(event: Event, notice: UpNotice | StableNotice, network: Network) -> EventText:
+def _recovery(event: Event, notice: UpNotice | StableNotice, network: NetworkFacts) -> EventText:
     name = as_text(notice.name or notice.follower)
     ban = ""
     if event.state == BANNED and not network.pays_for_time:
@@ -252,7 +243,7 @@ def _recovery(event: Event, notice: UpNotice | StableNotice, network: Network) -
     return f"{name} is up again after {length}", [f"It was down from {begin} to {end}.", ban]
 
 
-def _certificate(notice: CertificateNotice, network: Network) -> EventText:
+def _certificate(notice: CertificateNotice, network: NetworkFacts) -> EventText:
     name = as_text(notice.name or notice.follower)
     cost = _downtime_cost(network)
     return f"the certificate of {name} expires soon: renew it within {_days(notice.days_left)}", [
@@ -260,7 +251,7 @@ def _certificate(notice: CertificateNotice, network: Network) -> EventText:
     ]
 
 
-def _pay_at_risk(notice: PayAtRiskNotice, network: Network) -> EventText:
+def _pay_at_risk(notice: PayAtRiskNotice, network: NetworkFacts) -> EventText:
     name = as_text(network.name(notice.follower))
     spare = short_duration(notice.spare_ms // 1000)
     return f"the pay for {name} falls after {spare} more downtime", [
@@ -270,7 +261,7 @@ def _pay_at_risk(notice: PayAtRiskNotice, network: Network) -> EventText:
     ]
 
 
-def _moved(notice: MovedNotice, network: Network) -> EventText:
+def _moved(notice: MovedNotice, network: NetworkFacts) -> EventText:
     name = as_text(network.name(notice.follower))
     return f"{name} has a new push URL: replace {as_text(notice.old_url)} with {as_text(notice.new_url)}", []
 
@@ -294,7 +285,7 @@ def _how_scoring_resumes(event: Event) -> str:
     return "scoring resumes after its program sends JOIN"
 
 
-def _ban_warning(event: Event, notice: BanWarningNotice, network: Network) -> EventText:
+def _ban_warning(event: Event, notice: BanWarningNotice, network: NetworkFacts) -> EventText:
     name = as_text(network.name(notice.follower))
     cost = "counts as downtime" if network.pays_for_time else "costs points"
     rule = f"Each missed turn {cost}, and {notice.ban_threshold} misses in a row lead to a ban."
@@ -305,7 +296,7 @@ def _ban_warning(event: Event, notice: BanWarningNotice, network: Network) -> Ev
     ]
 
 
-def _ban(event: Event, notice: BanNotice, network: Network) -> EventText:
+def _ban(event: Event, notice: BanNotice, network: NetworkFacts) -> EventText:
     summary = f"{as_text(network.name(notice.follower))} is banned until {network.minute(notice.until)}"
     if network.pays_for_time and _is_measured_in_ban(event):
         effect = "The ban affects only points. Pay depends on uptime, which is still measured."
@@ -318,7 +309,7 @@ def _ban(event: Event, notice: BanNotice, network: Network) -> EventText:
     return summary, ["It has missed too many turns in a row.", _findings(event), effect, _advice(event)]
 
 
-def _end_of_ban(event: Event, notice: BanOverNotice | PardonNotice, network: Network) -> EventText:
+def _end_of_ban(event: Event, notice: BanOverNotice | PardonNotice, network: NetworkFacts) -> EventText:
     name = as_text(network.name(notice.follower))
     state = ""
     if event.state == ACTIVE:
@@ -334,7 +325,7 @@ def _end_of_ban(event: Event, notice: BanOverNotice | PardonNotice, network: Net
 # --- Payouts and payments
 
 
-def _points_in_payout(event: Event, part: PointsInPayout, network: Network) -> EventText:
+def _points_in_payout(event: Event, part: PointsInPayout, network: NetworkFacts) -> EventText:
     payout = f"payout {as_text(part.payout)}"
     name = as_text(network.name(part.follower))
     points = counted(part.points, "point")
@@ -348,7 +339,7 @@ def _points_in_payout(event: Event, part: PointsInPayout, network: Network) -> E
     ]
 
 
-def _money_in_payout(event: Event, part: MoneyInPayout, network: Network) -> EventText:
+def _money_in_payout(event: Event, part: MoneyInPayout, network: NetworkFacts) -> EventText:
     payment = part.payment
     payout = f"payout {as_text(part.payout)}"
     money = f"{payment.amount} {as_text(payment.currency)}"
@@ -418,7 +409,7 @@ def _payment(notice: PaymentNotice) -> EventText:
 # --- Enrollment and owners
 
 
-def _enrollment(event: Event, notice: EnrollmentNotice | CorrectedNotice, network: Network) -> EventText:
+def _enrollment(event: Event, notice: EnrollmentNotice | CorrectedNotice, network: NetworkFacts) -> EventText:
     change, _ = ENROLLMENT_TEXTS[event.kind]
     summary = f"{as_text(notice.name or notice.follower)} was {change}"
     if isinstance(notice, CorrectedNotice):
@@ -445,7 +436,7 @@ def _owner_change(notice: AccountNotice | EmailNotice) -> EventText:
     return f"the email address of {name} was changed", [f"It was changed {change}. {effect}", advice]
 
 
-def _request(event: Event, notice: RequestNotice, network: Network) -> EventText:
+def _request(event: Event, notice: RequestNotice, network: NetworkFacts) -> EventText:
     request = request_of(notice)
     owner = as_text(notice.owner_name)
     service = as_text(network.name(request.follower))
@@ -484,7 +475,7 @@ def _request(event: Event, notice: RequestNotice, network: Network) -> EventText
 # --- For the operator
 
 
-def _excused(notice: ExcusedNotice, network: Network) -> EventText:
+def _excused(notice: ExcusedNotice, network: NetworkFacts) -> EventText:
     effect = "They get no penalty for now, and earn nothing."
     if network.pays_for_time:
         effect = "Confirmed failures still count as downtime."
@@ -494,7 +485,7 @@ def _excused(notice: ExcusedNotice, network: Network) -> EventText:
     ]
 
 
-def _unmeasured(notice: UnmeasuredNotice, network: Network) -> EventText:
+def _unmeasured(notice: UnmeasuredNotice, network: NetworkFacts) -> EventText:
     affected = ", ".join(as_text(network.name(follower)) for follower in notice.examples)
     if notice.services > len(notice.examples):
         affected += f" and {notice.services - len(notice.examples):,} more"

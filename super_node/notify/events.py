@@ -6,7 +6,7 @@ from typing import NamedTuple, TypeAlias
 
 import msgspec
 
-from super_node.ledger.enrollment.requests import Request
+from super_node.ledger.enrollment.requests import OwnerRequest
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.notification.notice_kinds import (
     OF_FOLLOWER,
@@ -19,7 +19,7 @@ from super_node.ledger.notification.notice_kinds import (
     RequestNotice,
 )
 from super_node.ledger.notification.notice_replies import MeasuredBy, NoticeRow, NotifiedPayment
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 
 DROPPED = NoticeKind("dropped")  # the kind of DroppedNotices, which the ledger never stores
 OF_OWNER = (NoticeKind.ACCOUNT, NoticeKind.EMAIL, NoticeKind.RETURNED, NoticeKind.REOPENED, NoticeKind.SENT)
@@ -112,7 +112,7 @@ class Event(NamedTuple):
                 return request_of(self.content).follower
         return ""
 
-    def is_wanted(self, bans: bool | None, network: Network) -> bool:
+    def is_wanted(self, bans: bool | None, network: NetworkFacts) -> bool:
         """Whether to send this event. bans: the setting notify.bans."""
         if bans or not self.is_part_of_outage:
             return True
@@ -123,6 +123,6 @@ class Event(NamedTuple):
         return False
 
 
-def request_of(notice: RequestNotice) -> Request:
+def request_of(notice: RequestNotice) -> OwnerRequest:
     """Return the request that a notice is about."""
-    return msgspec.json.decode(notice.request_json, type=Request)
+    return msgspec.json.decode(notice.request_json, type=OwnerRequest)

@@ -12,7 +12,7 @@ from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.notify.delivery import Message
 from super_node.notify.events import Event
 from super_node.notify.marks import Marks
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 from super_node.operations.people import link_validity, new_link
 from super_node.runtime.asking import NoPermissionError, OldRulesError
 
@@ -33,7 +33,7 @@ def _register(marks: Marks, user: str, email: str, link_hash: str, *, is_invitat
 
 
 def with_links(
-    marks: Marks, title: str, site: str, events: Sequence[Event], network: Network
+    marks: Marks, title: str, site: str, events: Sequence[Event], network: NetworkFacts
 ) -> Message | None:
     """Return a mail with a new link for each user; None if none of them may have one any longer.
 

@@ -20,15 +20,9 @@ from super_node.ledger.notification.notice_kinds import (
 from super_node.ledger.notification.notice_replies import NotifiedFollower, TurnSums
 from super_node.notify.delivery import Message
 from super_node.notify.event_texts import ENROLLMENT_TEXTS, describe_event
-from super_node.notify.events import (
-    DROPPED,
-    OF_OWNER,
-    Event,
-    MoneyInPayout,
-    request_of,
-)
+from super_node.notify.events import DROPPED, OF_OWNER, Event, MoneyInPayout, request_of
 from super_node.notify.markup import as_text
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 from super_node.notify.sent_alerts import AlertNews
 from super_node.runtime.formatting import counted
 
@@ -78,7 +72,7 @@ _HOW_TO_MOVE = (
 )
 
 
-def of_events(cluster: str, site: str, events: Sequence[Event], network: Network) -> Message:
+def of_events(cluster: str, site: str, events: Sequence[Event], network: NetworkFacts) -> Message:
     """Return one message for all events. site: the URL of the pages, without a trailing slash."""
     events = sorted(events, key=lambda event: [event.kind != kind for kind in _LISTED_FIRST])
     lines = _event_lines(site, events[:LISTED], network)
@@ -93,7 +87,7 @@ def of_events(cluster: str, site: str, events: Sequence[Event], network: Network
     return Message(title_of(cluster, headline, len(events) - covered), body, is_alarming)
 
 
-def _event_lines(site: str, events: Sequence[Event], network: Network) -> list[str]:
+def _event_lines(site: str, events: Sequence[Event], network: NetworkFacts) -> list[str]:
     """Return a line for each event. Of repeated events, only the latest gets details and a link."""
     latest = {_repetition_key(event): event for event in events}.values()
     lines = []
@@ -169,7 +163,7 @@ def _most_urgent(events: Sequence[Event]) -> Event:
     return events[0]
 
 
-def _headline(events: Sequence[Event], network: Network) -> tuple[str, int]:
+def _headline(events: Sequence[Event], network: NetworkFacts) -> tuple[str, int]:
     """Return the most urgent news, and how many events it covers."""
     urgent = _most_urgent(events)
     alike = [event for event in events if event.kind == urgent.kind]
@@ -230,7 +224,7 @@ def of_day(
     followers: Sequence[NotifiedFollower],
     before: Mapping[str, TurnSums],
     since_ms: int | None,
-    network: Network,
+    network: NetworkFacts,
 ) -> Message:
     """before: the sums of the last summary, which was made at since_ms."""
     rows = []

@@ -14,7 +14,7 @@ from super_node.runtime.zones import zone_named
 
 
 @dataclass
-class Network:
+class NetworkFacts:
     """contact: the setting web.contact. The other fields are those of NOTICE CONTEXT."""
 
     contact: str = ""

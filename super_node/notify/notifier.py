@@ -39,23 +39,16 @@ from super_node.ledger.notification.notice_replies import NotifiedFollower, Turn
 from super_node.ledger.notification.notices import DOWN_AFTER_MARK, MAX_NOTICES, MOVES_MARK, PLACE_MARK
 from super_node.ledger.notification.watch import DOWN_AFTER
 from super_node.notify import logins, messages, payments, shared_outages
-from super_node.notify.addresses import Addresses, Row
+from super_node.notify.addresses import Addresses, AddressRow
 from super_node.notify.alerts import MAIL_FAILING, Alert, AlertTracker
 from super_node.notify.delivery import AddressError, MailRefused, MailServerDown, Message, mail_account
-from super_node.notify.events import (
-    DROPPED,
-    OF_OWNER,
-    DroppedNotices,
-    Event,
-    MoneyInPayout,
-    PointsInPayout,
-)
-from super_node.notify.health import Health
+from super_node.notify.delivery_health import Health
+from super_node.notify.events import DROPPED, OF_OWNER, DroppedNotices, Event, MoneyInPayout, PointsInPayout
 from super_node.notify.mail import Account
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
 from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from super_node.notify.markup import as_text
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 from super_node.notify.pay_warnings import PayWarnings
 from super_node.notify.sent_alerts import SentAlerts
 from super_node.notify.work import WorkMail
@@ -68,7 +61,7 @@ from super_node.status.problems import Code
 
 AT_ONCE = 16  # places for messages, apart from those to email addresses; failing addresses may use half
 SLOW_S = 1.0  # a slower message frees its place
-MOST_IN_FLIGHT = 256
+MAX_IN_FLIGHT = 256
 FINISH_S = 6.0  # for the messages in flight at SIGTERM; Docker kills a container after 10 s
 READ_S = 1.0
 GATHER_S = 2.0  # events that follow each other within this time make one message
@@ -156,7 +149,7 @@ class Notifier:
         self._pay_warnings = PayWarnings(marks)
         self._bulk_until = -float("inf")
         self.site = ""
-        self.network = Network()
+        self.network = NetworkFacts()
         self.settings = NotifySettings()
         self.problem: str | None = None
         self._answered_at = -float("inf")  # when the cluster last granted or refused the lease
@@ -171,7 +164,7 @@ class Notifier:
         self._reread = True  # the queues are to be filled anew
         self._day_at = 0  # when the summaries in the queues were read, ms since the epoch
         self._turn_ms = 0  # the time between a follower's turns, as last seen
-        self._unused: set[Row] = set()  # rows that fit no follower, as the log last told them
+        self._unused: set[AddressRow] = set()  # rows that fit no follower, as the log last told them
         self._lost_at = -float("inf")  # when the cluster last dropped what waited for an owner
 
     @property
@@ -215,9 +208,9 @@ class Notifier:
             each for each in waiting if each not in operators and not self._failures[each].is_server_fault
         )
         for address in islice(owners, MAX_FAILING):
-            cure = f"Delivery is retried for a day. `{PROGRAM} notify [FILE] --test NAME` tests each address"
+            fix = f"Delivery is retried for a day. `{PROGRAM} notify [FILE] --test NAME` tests each address"
             whose = self._queues[address].whose if address in self._queues else "a staff user"
-            why = f"{self._failures[address].why}. {cure}"
+            why = f"{self._failures[address].why}. {fix}"
             yield Alert(
                 f"Messages wait for {whose}",
                 why,
@@ -511,7 +504,7 @@ class Notifier:
         """Whether a message may leave for it now."""
         failure, server, now = self._failures.get(address), self._server_of(address), self._clock()
         share = 1 if failure is None else 2
-        has_place = self._places < AT_ONCE // share and len(self._sending) < MOST_IN_FLIGHT // share
+        has_place = self._places < AT_ONCE // share and len(self._sending) < MAX_IN_FLIGHT // share
         return (
             (has_place or _is_mail(address))
             and (server is None or server.is_free(now))

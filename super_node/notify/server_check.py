@@ -24,7 +24,7 @@ MOST_DOMAINS = 3  # that one test tries
 _SERVER_FIX = "The server must accept the sender's address (from=), and relay for this login or machine"
 
 
-class Findings(NamedTuple):
+class SettingCheckResult(NamedTuple):
     """The result of a check before a value is saved. Each text includes its fix.
 
     failure: why the value cannot work, or an empty text. is_unusable: the mail server is unreachable, or
@@ -51,15 +51,17 @@ def try_mail_server(url: str, web_url: str | None, recipients: Sequence[str] = (
         raise MailRefused(str(refusals[0]))
 
 
-def check_new_server(url: str, web_url: str | None, operators: Sequence[str]) -> Findings:
+def check_new_server(url: str, web_url: str | None, operators: Sequence[str]) -> SettingCheckResult:
     """Check a server before it is saved. Unlike the periodic test, report every refusal of an operator."""
     try:
         try_mail_server(url, web_url, operators)
         refusals = {address: _refusal(url, web_url, address) for address in operators[:MOST_DOMAINS]}
     except MailRefused as error:
-        return Findings(f"{error}. {_SERVER_FIX}")
+        return SettingCheckResult(f"{error}. {_SERVER_FIX}")
     except MailServerDown as error:
-        return Findings(f"{error}. Check the server, its port, the user and the password", is_unusable=True)
+        return SettingCheckResult(
+            f"{error}. Check the server, its port, the user and the password", is_unusable=True
+        )
 
     warnings = []
     for address, refusal in refusals.items():
@@ -72,7 +74,7 @@ def check_new_server(url: str, web_url: str | None, operators: Sequence[str]) ->
             f"the mail server refuses {OUTSIDER}, so it may not relay to other domains than its own. If "
             "owners have addresses there, let the server relay for this login or machine"
         )
-    return Findings(warnings=tuple(warnings))
+    return SettingCheckResult(warnings=tuple(warnings))
 
 
 def _witnesses(recipients: Iterable[str], sender: str) -> list[str]:

@@ -19,7 +19,7 @@ from super_node.runtime.threads import DaemonThreads
 from super_node.status.problems import Code, Problem
 
 
-class Service:
+class NotifierService:
     """Owns a `notifier`, which the caller steps, and its connections to mail servers."""
 
     def __init__(self, marks: Marks, alert_after_s: float, say: Callable[[str], None]) -> None:

@@ -45,7 +45,7 @@ def request_to(url: str) -> urllib.request.Request:
     return request
 
 
-def post(url: str, fields: dict[str, Any], user_agent: str, timeout_s: float) -> Outcome:
+def post(url: str, fields: dict[str, Any], user_agent: str, timeout_s: float) -> WebhookOutcome:
     """Post JSON, without reading the response's body. Raises OSError or HTTPException."""
     request = request_to(url)
     request.add_header("Content-Type", "application/json")
@@ -58,7 +58,7 @@ def post(url: str, fields: dict[str, Any], user_agent: str, timeout_s: float) ->
         else urllib.request.HTTPHandler()
     )
     with opener.open(request, json.dumps(fields).encode(), timeout_s) as response:
-        return Outcome(int(response.status), _retry_after_s(response.headers))
+        return WebhookOutcome(int(response.status), _retry_after_s(response.headers))
 
 
 def _retry_after_s(headers: Any) -> float:
@@ -89,7 +89,7 @@ def _tls() -> ssl.SSLContext:
 
 
 @dataclass
-class Outcome:
+class WebhookOutcome:
     """The result of the latest HTTP request: its status and Retry-After, or the error that prevented one."""
 
     status: int = 0
@@ -97,19 +97,19 @@ class Outcome:
     error: OSError | None = None
 
 
-_outcome: ContextVar[Outcome] = ContextVar("outcome")
+_outcome: ContextVar[WebhookOutcome] = ContextVar("outcome")
 _unbounded_send = HTTPAdapter.send
 
 
 @contextmanager
-def bounded_requests() -> Iterator[Outcome]:
+def bounded_requests() -> Iterator[WebhookOutcome]:
     """Bound and observe this thread's use of requests.
 
     Apprise's services read a response to its end, which a stream never reaches, and return only true or
     false. They call requests directly and offer no hook, so the adapter's method is replaced.
     """
     HTTPAdapter.send = _bounded_send  # type: ignore[method-assign]
-    token = _outcome.set(outcome := Outcome())
+    token = _outcome.set(outcome := WebhookOutcome())
     try:
         yield outcome
     finally:

@@ -13,7 +13,7 @@ from super_node.notify.delivery import Message
 from super_node.notify.marks import Marks, key_of
 from super_node.notify.markup import as_text
 from super_node.notify.messages import title_of
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 from super_node.operations.work import Mail, Task, pending_work, recipients
 from super_node.runtime.asking import NoPermissionError, OldRulesError
 
@@ -38,7 +38,7 @@ class Letter(NamedTuple):
     is_reminder: bool
     at: int
 
-    def message(self, title: str, site: str, network: Network) -> Message:
+    def message(self, title: str, site: str, network: NetworkFacts) -> Message:
         """Return the mail. site: the URL of the pages."""
         parts = [f"{_text(each)}. {each.why}\n{site}{each.path}" for each in self.tasks]
         body = "\n\n".join([*parts, f"A colleague may have done this already. The current list: {site}/"])

@@ -23,7 +23,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.books import zone_of_books
 from super_node.operations.payouts.review import total
 from super_node.pay import sepa
-from super_node.pay.bank_replies import Report
+from super_node.pay.bank_replies import BankReport
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.wording import worded
 
@@ -47,7 +47,7 @@ class Match(NamedTuple):
 class Matcher:
     """Reads what the reports refer to, and keeps the payments as the reports so far have left them."""
 
-    def __init__(self, cluster: Asker, reports: Sequence[Report]) -> None:
+    def __init__(self, cluster: Asker, reports: Sequence[BankReport]) -> None:
         self._cluster = cluster
         self._client = LedgerClient(cluster)
         self._payments: dict[str, ListedPayment] = {}  # by the hash in the id
@@ -66,7 +66,7 @@ class Matcher:
         """Let later reports see a changed payment."""
         self._payments[hash_in(payment.id)] = payment
 
-    def match(self, report: Report) -> Match | None:
+    def match(self, report: BankReport) -> Match | None:
         """Return what a report is about; None for a pending transfer or other income."""
         if report.outcome == "pending":
             return None
@@ -141,7 +141,7 @@ class Matcher:
                 files[hash_in(sepa.file_id(payout.name, issue))] = (payout.name, issue)
         return files
 
-    def _match_lost(self, report: Report) -> Match | None:
+    def _match_lost(self, report: BankReport) -> Match | None:
         """Recognize a booking of a payout that the books lack, as they may after a restore."""
         subject = report.payment_id or report.file_id
         is_booked = report.outcome in ("debited", "returned") and report.date and report.amount
@@ -177,7 +177,7 @@ class Matcher:
                 by_account[owner.account].append(owner.id)
         return by_account
 
-    def _match_file(self, report: Report, match: Match, issue: int) -> Match:
+    def _match_file(self, report: BankReport, match: Match, issue: int) -> Match:
         """Add the payments to the match of a whole file, or the reason why they are not certain."""
         name = match.payout
         books = self._client.money.payout(name)
@@ -216,7 +216,7 @@ class Matcher:
         self._load(ids)
         return [self.payment(payment_id) for payment_id in ids]
 
-    def _hint(self, report: Report) -> str:
+    def _hint(self, report: BankReport) -> str:
         """Name the payments that a return without an id may be. Only the user can decide."""
         if report.outcome != "returned" or not report.amount:
             return ""
@@ -253,7 +253,7 @@ def _debits(payment: ListedPayment) -> list[PaymentEvent]:
     return [event for event in payment.events if event.action == JournalAction.DEBIT]
 
 
-def _unclear(report: Report) -> str:
+def _unclear(report: BankReport) -> str:
     """Return why a report of this outcome changes no payment; "" if it may."""
     if report.outcome == "duplicate":
         return "the bank refused a second upload; the payments of the first keep their state"
@@ -264,7 +264,7 @@ def _unclear(report: Report) -> str:
     return ""
 
 
-def _misfit(report: Report, payment: ListedPayment) -> str:
+def _misfit(report: BankReport, payment: ListedPayment) -> str:
     """Return why a report does not count for the payment that it names; "" if it does."""
     if not _agrees(report, payment.amount, payment.currency):
         why = f"payment {payment.id} is of {payment.amount} {payment.currency}"
@@ -301,14 +301,14 @@ def _settle_advice() -> str:
     return worded("use `money confirm` or `money return`", page="mark the payment as paid or returned")
 
 
-def _agrees(report: Report, amount: str, currency: str) -> bool:
+def _agrees(report: BankReport, amount: str, currency: str) -> bool:
     """Whether the report has this amount, as far as it has one."""
     if report.currency and report.currency != currency:
         return False
     return not report.amount or Decimal(report.amount) == Decimal(amount)
 
 
-def _agrees_with_total(report: Report, payments: Sequence[ListedPayment]) -> bool:
+def _agrees_with_total(report: BankReport, payments: Sequence[ListedPayment]) -> bool:
     if not payments:
         return False
     return _agrees(report, total([payment.amount for payment in payments]), payments[0].currency)

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from super_node.database.report import to_csv
 from super_node.database.xlsx import Cell
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
-from super_node.ledger.money.journal import Entry, as_decimal, exact
+from super_node.ledger.money.journal import JournalEntry, as_decimal, exact
 from super_node.ledger.money.journal_kinds import BookAccount
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import zone_of_books
@@ -24,7 +24,7 @@ _OF_ENTRIES = (*_SHARED, "debit", "credit", "kind", "payout", "payment", "user",
 _OF_PAYMENTS = (*_SHARED, "state", "account", "payout", "payment", "file", "user", "reason")
 
 
-class Table(NamedTuple):
+class BookTable(NamedTuple):
     """The content of a CSV or xlsx file."""
 
     title: str
@@ -42,7 +42,7 @@ def _csv_cell(cell: Cell) -> Cell:
     return as_csv_text(cell) if isinstance(cell, str) else cell
 
 
-class Year(NamedTuple):
+class BookYear(NamedTuple):
     """A calendar year of the books, or all years if `number` is None. names: of the owners, by id."""
 
     number: int | None
@@ -66,14 +66,14 @@ class Year(NamedTuple):
         return day.isoformat(), owner, self.names.get(owner, owner), Decimal(amount), currency
 
 
-def read_year(cluster: Asker, number: int | None) -> Year:
+def read_year(cluster: Asker, number: int | None) -> BookYear:
     """Return what a year's tables need besides their rows. Raises ClusterError."""
     zone = zone_of_books(cluster)
     names = {owner.id: owner.name for owner in LedgerClient(cluster).owner.list_all()}
-    return Year(number, zone, names)
+    return BookYear(number, zone, names)
 
 
-def entries_table(entries: Sequence[tuple[ListedTransaction, Entry]], year: Year) -> Table:
+def entries_table(entries: Sequence[tuple[ListedTransaction, JournalEntry]], year: BookYear) -> BookTable:
     """Return the year's opening balances, and then its entries by date. entries: of all years."""
     rows = list(_opening_rows(entries, year))
     for transaction, entry in sorted(entries, key=lambda pair: year.day(pair[0].date)):
@@ -91,11 +91,11 @@ def entries_table(entries: Sequence[tuple[ListedTransaction, Entry]], year: Year
             transaction.serial,
         )
         rows.append(shared + details)
-    return Table(year.title("journal"), _OF_ENTRIES, rows)
+    return BookTable(year.title("journal"), _OF_ENTRIES, rows)
 
 
 def _opening_rows(
-    entries: Iterable[tuple[ListedTransaction, Entry]], year: Year
+    entries: Iterable[tuple[ListedTransaction, JournalEntry]], year: BookYear
 ) -> Iterator[tuple[Cell, ...]]:
     """Bring forward what is owed and pending. The other accounts begin each year at zero."""
     if year.number is None:
@@ -116,7 +116,7 @@ def _opening_rows(
             yield *shared, OPENING, account, OPENING, "", "", "", "", None
 
 
-def payments_table(payments: Iterable[ListedPayment], year: Year) -> Table:
+def payments_table(payments: Iterable[ListedPayment], year: BookYear) -> BookTable:
     """Return the payments that got their current state in the year. A further debit has its own row."""
     rows = []
     for payment in payments:
@@ -124,10 +124,10 @@ def payments_table(payments: Iterable[ListedPayment], year: Year) -> Table:
             rows.append(_payment_row(payment, year, payment.at, payment.user, payment.reason))
         further_debits = [at for at in payment.overpaid if year.has(at)]
         rows += [_payment_row(payment, year, at, "", "debited again by the bank") for at in further_debits]
-    return Table(year.title("payments"), _OF_PAYMENTS, rows)
+    return BookTable(year.title("payments"), _OF_PAYMENTS, rows)
 
 
-def _payment_row(payment: ListedPayment, year: Year, at: int, user: str, reason: str) -> tuple[Cell, ...]:
+def _payment_row(payment: ListedPayment, year: BookYear, at: int, user: str, reason: str) -> tuple[Cell, ...]:
     shared = year.cells(year.day(at), payment.owner, payment.amount, payment.currency)
     details = (payment.state, payment.account, payment.payout, payment.id, payment.file, user, reason)
     return shared + details

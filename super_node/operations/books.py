@@ -12,7 +12,7 @@ from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
 from super_node.ledger.money.books import Balance
-from super_node.ledger.money.journal import Entry, as_decimal
+from super_node.ledger.money.journal import JournalEntry, as_decimal
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED
@@ -26,7 +26,7 @@ from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
 
-class Totals(msgspec.Struct, frozen=True):
+class OwnerTotals(msgspec.Struct, frozen=True):
     """An owner's totals in one currency: credited = owed + pending + paid.
 
     For a year, these four are the year's changes. opening, closing: owed + pending, before and after."""
@@ -106,7 +106,7 @@ class _BalanceSpan(NamedTuple):
 
 def read_totals(
     cluster: Asker, owner: str | None = None, year: int | None = None, progress: Progress = quiet
-) -> list[Totals]:
+) -> list[OwnerTotals]:
     """Return the totals of all owners or of one, ever or in a calendar year of the periods' time zone."""
     client = LedgerClient(cluster)
     owners = client.owner.list_all()
@@ -127,7 +127,7 @@ def read_totals(
             continue
         decimals = currencies.get(change.currency, 0)
         totals.append(
-            Totals(
+            OwnerTotals(
                 owner=change.owner,
                 name=names.get(change.owner, change.owner),
                 currency=change.currency,
@@ -198,7 +198,7 @@ def _of_year(cluster: Asker, year: int, progress: Progress) -> Iterator[_Balance
 
 def read_entries(
     cluster: Asker, owner: str | None = None, progress: Progress = quiet
-) -> list[tuple[ListedTransaction, Entry]]:
+) -> list[tuple[ListedTransaction, JournalEntry]]:
     """Return the entries that move money, oldest first, of all owners or of one."""
     client = LedgerClient(cluster)
     if owner:

@@ -11,11 +11,11 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry, ListedFollower
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.money.correction_queries import MAX_PREVIEWED
 from super_node.ledger.money.correction_replies import PreviewedShares
-from super_node.ledger.money.corrections import Correction, Values
+from super_node.ledger.money.corrections import CorrectedValues, Correction
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import Share
 from super_node.ledger.money.period_replies import ListedPeriod
@@ -28,10 +28,9 @@ from super_node.operations.fleet.forecast import NewTerms, forecast
 from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.regrouping import lost_maintenance, mismatched_excuses
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
-from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.pay.compute import PlanError
-from super_node.pay.history import Entry
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError
 from super_node.runtime.formatting import duration
 from super_node.runtime.progress import Progress, quiet
@@ -52,18 +51,18 @@ class CorrectionRequest(NamedTuple):
     begin: int = 0
     onward: bool = False
 
-    def commands(self, values: Mapping[str, Values]) -> list[CommandWords]:
+    def commands(self, values: Mapping[str, CorrectedValues]) -> list[CommandWords]:
         """Return the commands for these values by service."""
         return [self.command(service, corrected) for service, corrected in values.items()]
 
-    def command(self, service: str, values: Values) -> CommandWords:
+    def command(self, service: str, values: CorrectedValues) -> CommandWords:
         """Return the command that corrects one service."""
         return correct_command(
             self.id, service, self.period, self.reason, values, begins_at=self.begin, onward=self.onward
         )
 
 
-class Listed(NamedTuple):
+class ExcuseOrCorrection(NamedTuple):
     """A correction or an excuse, with its record for each service."""
 
     records: dict[str, Correction]
@@ -101,7 +100,7 @@ class Listed(NamedTuple):
         if len(services_by_text) == 1:
             return next(iter(services_by_text))
         return _abbreviated(
-            [f"{some(services, service_label)}: {text}" for text, services in services_by_text.items()]
+            [f"{abridged(services, service_label)}: {text}" for text, services in services_by_text.items()]
         )
 
     def remains(self, roster: Roster) -> list[str]:
@@ -133,9 +132,9 @@ def _abbreviated(texts: Sequence[str]) -> str:
     return "; ".join(shown)
 
 
-def _still_in_force(values: Values, service: ListedFollower) -> Values:
+def _still_in_force(values: CorrectedValues, service: ListedFollower) -> CorrectedValues:
     """Return those of a correction's values that the service has now."""
-    return Values(
+    return CorrectedValues(
         weight=values.weight if values.weight == service.weight else None,
         group=values.group if values.group == service.group else None,
         owner=values.owner if values.owner == service.owner else None,
@@ -149,17 +148,17 @@ def unpaid_periods(cluster: Asker) -> list[ListedPeriod]:
     return [period for period in periods if period.payout is None and period.state != PeriodState.EXPIRED]
 
 
-def list_corrections(cluster: Asker) -> list[Listed]:
+def list_corrections(cluster: Asker) -> list[ExcuseOrCorrection]:
     """Return the corrections and excuses that no payout includes yet, newest first."""
-    groups: dict[tuple[str, bool], Listed] = {}
+    groups: dict[tuple[str, bool], ExcuseOrCorrection] = {}
     for row in LedgerClient(cluster).fleet.all_corrections():
         is_in_force = row.record.withdrawal is None
-        listed = groups.setdefault((row.record.id, is_in_force), Listed({}))
+        listed = groups.setdefault((row.record.id, is_in_force), ExcuseOrCorrection({}))
         listed.records[row.follower] = row.record
     return sorted(groups.values(), key=lambda listed: -listed.first.at)
 
 
-def find_correction(cluster: Asker, record_id: str) -> Listed:
+def find_correction(cluster: Asker, record_id: str) -> ExcuseOrCorrection:
     """Return what is in force of a correction or an excuse, or else what was withdrawn of it."""
     matches = [listed for listed in list_corrections(cluster) if listed.first.id == record_id]
     if not matches:
@@ -182,14 +181,18 @@ def send(cluster: BatchAsker, commands: Sequence[CommandWords], progress: Progre
                 raise reply
 
 
-def withdraw(cluster: BatchAsker, listed: Listed, reason: str, progress: Progress = quiet) -> None:
+def withdraw(
+    cluster: BatchAsker, listed: ExcuseOrCorrection, reason: str, progress: Progress = quiet
+) -> None:
     """Withdraw a correction, or an excuse and the maintenance that continues it."""
     if _continues_as_window(cluster, listed):
         LedgerClient(cluster).fleet.cancel(listed.first.id)
     send(cluster, listed.withdrawals(reason), progress)
 
 
-def withdrawal_warnings(cluster: Asker, listed: Listed, previews: Sequence[Preview] = ()) -> list[str]:
+def withdrawal_warnings(
+    cluster: Asker, listed: ExcuseOrCorrection, previews: Sequence[Preview] = ()
+) -> list[str]:
     """Return what a withdrawal does besides its preview, and what it leaves."""
     warnings = _erased_gainers(cluster, previews)
     if _continues_as_window(cluster, listed):
@@ -201,7 +204,7 @@ def withdrawal_warnings(cluster: Asker, listed: Listed, previews: Sequence[Previ
     return warnings
 
 
-def _continues_as_window(cluster: Asker, listed: Listed) -> bool:
+def _continues_as_window(cluster: Asker, listed: ExcuseOrCorrection) -> bool:
     return listed.is_excuse and has_window(cluster, listed.first.id)
 
 
@@ -223,7 +226,10 @@ def span_of(cluster: Asker, correction: CorrectionRequest) -> tuple[int, int]:
 
 
 def preview_correction(
-    cluster: Asker, correction: CorrectionRequest, values: Mapping[str, Values], progress: Progress = quiet
+    cluster: Asker,
+    correction: CorrectionRequest,
+    values: Mapping[str, CorrectedValues],
+    progress: Progress = quiet,
 ) -> tuple[list[Preview], list[str]]:
     """Return who gains and loses in the time so far, and warnings. values: by service."""
     span = span_of(cluster, correction)
@@ -249,14 +255,14 @@ def _erased_gainers(cluster: Asker, previews: Sequence[Preview]) -> list[str]:
         return []
 
     fix = "The money stays owed until you enter their details again"
-    return [f"this gives money to owners who have left and cannot be paid: {some(names)}. {fix}"]
+    return [f"this gives money to owners who have left and cannot be paid: {abridged(names)}. {fix}"]
 
 
 def preview_onward(
     cluster: Asker,
     roster: Roster,
     correction: CorrectionRequest,
-    values: Mapping[str, Values],
+    values: Mapping[str, CorrectedValues],
     progress: Progress,
 ) -> tuple[list[Preview], list[str]]:
     """Return who gains and loses in the next period, and warnings, if a correction holds from now on."""
@@ -282,7 +288,7 @@ def preview_onward(
 
 
 def _replaced_changes(
-    entries: Sequence[Entry], values: Mapping[str, Values], span: tuple[int, int]
+    entries: Sequence[ListedAuditEntry], values: Mapping[str, CorrectedValues], span: tuple[int, int]
 ) -> list[str]:
     """Return a warning with the changes that a correction overrides. Some of them may have been right."""
     begins_at, until = span
@@ -303,7 +309,7 @@ def _replaced_changes(
     return [f"the correction overrides these changes: {_abbreviated(changes)}. {fix}"]
 
 
-def _overrides(values: Values, entry: Entry) -> bool:
+def _overrides(values: CorrectedValues, entry: ListedAuditEntry) -> bool:
     """Return whether a correction sets the value that an audit entry has changed."""
     match entry.action:
         case AuditAction.WEIGHT:
@@ -315,7 +321,9 @@ def _overrides(values: Values, entry: Entry) -> bool:
     return False
 
 
-def preview_withdrawal(cluster: Asker, listed: Listed, progress: Progress = quiet) -> list[Preview]:
+def preview_withdrawal(
+    cluster: Asker, listed: ExcuseOrCorrection, progress: Progress = quiet
+) -> list[Preview]:
     """Return who gains and loses by withdrawing a correction or an excuse."""
     return _previews(cluster, listed.span, lambda _shares: listed.withdrawals("preview"), progress)
 

@@ -16,13 +16,14 @@ from super_node.ledger.money.plans import Plan
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.settlement import Settlement
-from super_node.pay.compute import PlanError, back_pay_of, compute, payee_of
-from super_node.pay.money import to_money, to_units
+from super_node.pay.back_pay import back_pay_of
+from super_node.pay.compute import PlanError, compute, payee_of
+from super_node.pay.currency_units import to_money, to_units
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress
 from super_node.runtime.wording import owner_label
 
-MOST_EFFECTS = 200  # owners on a page: those who lose most, and those who gain most
+MAX_EFFECTS = 200  # owners on a page: those who lose most, and those who gain most
 
 
 class Effect(msgspec.Struct, frozen=True):

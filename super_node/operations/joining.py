@@ -65,7 +65,7 @@ class Greeting(msgspec.Struct, frozen=True):
     version: str
 
 
-class Application(msgspec.Struct, frozen=True):
+class JoinApplication(msgspec.Struct, frozen=True):
     """claim: a random text with which only this machine can repeat its request. banner: what it sends on
     its ports during the checks. The id of `node` has no meaning yet."""
 

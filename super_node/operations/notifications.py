@@ -42,7 +42,7 @@ class Ask(msgspec.Struct, tag=True):
     command: tuple[str, ...]
 
 
-class Log(msgspec.Struct, tag=True):
+class LogLine(msgspec.Struct, tag="Log"):
     """Adds a line to the node's log. The reply is an empty Answer."""
 
     line: str

@@ -31,7 +31,7 @@ _STATES = {
 }
 
 
-class Service(NamedTuple):
+class PushService(NamedTuple):
     """push: None if the service does not push. excuse: the command that EXCUSE_SETUP introduces, or ""."""
 
     name: str
@@ -80,10 +80,10 @@ def describe_status(status: PushStatus, moment: Callable[[int], str] = utc_minut
     return " ".join(sentences)
 
 
-def read_service(cluster: Asker, follower: str) -> Service:
+def read_service(cluster: Asker, follower: str) -> PushService:
     """Return a follower's name and the status of its pushes."""
     info = LedgerClient(cluster).follower.info(follower)
-    return Service(
+    return PushService(
         name=info.name or follower, has_check=info.check is not None, push=info.push, excuse=_excuse(info)
     )
 

@@ -23,14 +23,14 @@ from super_node.ledger.money.bank_commands import MAX_HISTORY, counts_without_bo
 from super_node.ledger.money.bank_lines import BankAction, BankLine
 from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking
-from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
+from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import STATE_AFTER_ENTRY, PaymentState
 from super_node.ledger.money.transfer_count import Difference, DifferenceCause, PaymentEvent, TransferCount
 from super_node.ledger_client import LedgerClient
 from super_node.operations.bank_matching import Match, Matcher, lost_advice, return_advice
 from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_archives
-from super_node.pay.bank_replies import BankReply, Outcome, Report
+from super_node.pay.bank_replies import MAX_BYTES, BankReply, BankReport, Outcome
 from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
@@ -52,7 +52,7 @@ class _ListingCause(StrEnum):
     RESTORED = "restored"
 
 
-class Change(msgspec.Struct, frozen=True):
+class PaymentChange(msgspec.Struct, frozen=True):
     """A payment that the reply changes. action: debit, reject or return. kind: of the entry."""
 
     id: str
@@ -63,14 +63,14 @@ class Change(msgspec.Struct, frozen=True):
     state: PaymentState
     action: JournalAction
     reason: str
-    kind: EntryKind
+    kind: JournalEntryKind
 
 
 class Unmatched(msgspec.Struct, frozen=True):
     """A report that the balances do not reflect, and why. difference: how much more than the books the bank
     may have paid because of it; "" if the report does not say."""
 
-    report: Report
+    report: BankReport
     why: str
     difference: str = ""
 
@@ -80,7 +80,7 @@ class Reconciliation(msgspec.Struct):
     many reports are about pending transfers or other income. lines: what the ledger receives."""
 
     kind: str
-    changes: list[Change] = []
+    changes: list[PaymentChange] = []
     unmatched: list[Unmatched] = []
     known: int = 0
     ignored: int = 0
@@ -99,7 +99,7 @@ def reconcile(
     *,
     dry_run: bool = False,
     reviewed: str | None = None,
-    most_bytes: int = bank_archives.MOST_BYTES,
+    most_bytes: int = MAX_BYTES,
     progress: Progress = quiet,
 ) -> Reconciliation:
     """Record what a bank's reply, or a zip archive of replies, reports. Raises BankReplyError and
@@ -145,7 +145,7 @@ def _pages(lines: Sequence[BankLine]) -> Iterator[list[BankLine]]:
         yield page
 
 
-def _record_before_rules_11(cluster: Asker, changes: Sequence[Change]) -> None:
+def _record_before_rules_11(cluster: Asker, changes: Sequence[PaymentChange]) -> None:
     """Record the changes in a cluster that still has the rules of 0.10.0, and so stores no bookings."""
     batches: dict[tuple[JournalAction, str], list[str]] = defaultdict(list)
     for change in changes:
@@ -154,7 +154,7 @@ def _record_before_rules_11(cluster: Asker, changes: Sequence[Change]) -> None:
         LedgerClient(cluster).money.reconcile(BankAction(action), reason, payment_ids)
 
 
-def _order(report: Report) -> tuple[str, int]:
+def _order(report: BankReport) -> tuple[str, int]:
     """Return a report's sort key. A payment is debited before it can come back, and a batch may lack the
     payments that were rejected."""
     if report.outcome == "rejected":
@@ -175,7 +175,7 @@ class _Preview:
         self._result = Reconciliation(", ".join(sorted({reply.kind for reply in replies})))
         self._entries: dict[object, list[object]] = defaultdict(list)  # see _number
         self._seen: set[object] = set()
-        self._latest: dict[str, tuple[Report, Booking, TransferCount]] = {}  # by payment
+        self._latest: dict[str, tuple[BankReport, Booking, TransferCount]] = {}  # by payment
         self._warnings: dict[str, list[str]] = defaultdict(list)  # likewise
         self._taken_back: set[str] = set()  # payments returned by hand, whose return is listed
 
@@ -203,7 +203,7 @@ class _Preview:
             self._result.warnings += warnings
         return self._result
 
-    def _take(self, report: Report, file: int, match: Match) -> None:
+    def _take(self, report: BankReport, file: int, match: Match) -> None:
         booking = Booking(
             subject=match.subject,
             message=self._replies[file].kind[: len("camt.053")],
@@ -237,7 +237,7 @@ class _Preview:
         for numbered, ids in by_number.items():
             self._result.lines.append(BankLine(BankAction(action), match.payout, ids, numbered, reason, date))
 
-    def _number(self, report: Report, file: int, subject: str) -> int:
+    def _number(self, report: BankReport, file: int, subject: str) -> int:
         """Return which of the payment's debits, or returns, of that day in that statement the report is."""
         if not report.date:
             return 1
@@ -247,12 +247,12 @@ class _Preview:
             entries.append(entry)
         return min(entries.index(entry) + 1, MAX_HISTORY)
 
-    def _count(self, report: Report, event: PaymentEvent, payment: ListedPayment, reason: str) -> bool:
+    def _count(self, report: BankReport, event: PaymentEvent, payment: ListedPayment, reason: str) -> bool:
         """Note what a report changes for one payment. Return whether the ledger must store it."""
         assert event.booking is not None
         count = TransferCount(payment.events)
         is_new = not count.has(event)
-        kind = EntryKind.NOTED
+        kind = JournalEntryKind.NOTED
         if is_new:
             kind = count.add(event, payment.state).kind
             if why := self._obstacle(event, payment, kind):
@@ -272,7 +272,7 @@ class _Preview:
         elif _changes_nothing(payment, kind):
             self._result.known += 1
         else:
-            change = Change(
+            change = PaymentChange(
                 id=payment.id,
                 payout=payment.payout,
                 owner=payment.owner,
@@ -290,7 +290,7 @@ class _Preview:
                 self._warnings[payment.id].pop()  # the overpayment has come back
         return is_new
 
-    def _obstacle(self, event: PaymentEvent, payment: ListedPayment, kind: EntryKind) -> str:
+    def _obstacle(self, event: PaymentEvent, payment: ListedPayment, kind: JournalEntryKind) -> str:
         """Return why a new report must not be recorded for a payment; "" if it may be."""
         if len(payment.events) >= MAX_HISTORY:
             return f"already has {MAX_HISTORY} changes: settle it by hand"
@@ -306,7 +306,7 @@ class _Preview:
             return _why(_ListingCause.DEDUCTED)
         return ""
 
-    def _list(self, report: Report, booking: Booking, match: Match) -> None:
+    def _list(self, report: BankReport, booking: Booking, match: Match) -> None:
         """List a report that does not fit. The books keep it if it is a booking that names a payout."""
         difference = ""
         if match.payout and report.amount:
@@ -322,7 +322,7 @@ class _Preview:
             self._keep(match.payout, booking, match.why)
         self._result.unmatched.append(Unmatched(report, match.why, difference))
 
-    def _list_lost(self, report: Report, booking: Booking) -> None:
+    def _list_lost(self, report: BankReport, booking: Booking) -> None:
         """List and keep a booking of a payout that the books lack."""
         booking = replace(booking, is_return=report.outcome == "returned")
         difference = f"-{report.amount}" if booking.is_return else report.amount
@@ -333,7 +333,7 @@ class _Preview:
         self._keep("", booking, "the books lack its payout", report.currency)
 
     def _list_payment(
-        self, report: Report, booking: Booking, payment: ListedPayment, why: str, transfers: int
+        self, report: BankReport, booking: Booking, payment: ListedPayment, why: str, transfers: int
     ) -> None:
         """List and keep a payment's booking. transfers: how many more the bank may have made."""
         why = f"payment {payment.id} {why}"
@@ -347,19 +347,19 @@ class _Preview:
         self._result.lines.append(BankLine(BankAction.UNMATCHED, payout, [], booking, reason, date, currency))
 
 
-def _lowers_owed(payment: ListedPayment, kind: EntryKind) -> bool:
-    if kind == EntryKind.PAID:
+def _lowers_owed(payment: ListedPayment, kind: JournalEntryKind) -> bool:
+    if kind == JournalEntryKind.PAID:
         return payment.state.is_owed_again
-    return kind == EntryKind.OVERPAID
+    return kind == JournalEntryKind.OVERPAID
 
 
-def _changes_nothing(payment: ListedPayment, kind: EntryKind) -> bool:
-    if kind == EntryKind.RETURNED:
+def _changes_nothing(payment: ListedPayment, kind: JournalEntryKind) -> bool:
+    if kind == JournalEntryKind.RETURNED:
         return payment.state == PaymentState.RETURNED
-    return kind == EntryKind.NOTED
+    return kind == JournalEntryKind.NOTED
 
 
-def _reason_of(report: Report) -> str:
+def _reason_of(report: BankReport) -> str:
     if report.reason:
         return report.reason
     if report.date:

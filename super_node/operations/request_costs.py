@@ -17,7 +17,7 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger_client import LedgerClient
 from super_node.operations.effects import Preview, Pricing, compared
 from super_node.pay.compute import PlanError
-from super_node.pay.money import to_money, to_units
+from super_node.pay.currency_units import to_money, to_units
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 

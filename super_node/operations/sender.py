@@ -28,7 +28,7 @@ MAIL_FIX = (
 )
 
 
-class Failure(msgspec.Struct, frozen=True):
+class DeliveryFailure(msgspec.Struct, frozen=True):
     """Since when delivery has failed, in epoch milliseconds, and the latest cause."""
 
     since: int
@@ -40,8 +40,8 @@ class Sender(msgspec.Struct, frozen=True, omit_defaults=True):
 
     turn: int = 0  # of the lease under which it was written
     mail_works: bool = False  # this sender has verified it
-    mail_failure: Failure | None = None  # the mail server is unusable, or its policy refuses our mail
-    alert_failure: Failure | None = None  # none of the operator's addresses accepts an alert
+    mail_failure: DeliveryFailure | None = None  # the mail server is unusable, or its policy refuses our mail
+    alert_failure: DeliveryFailure | None = None  # none of the operator's addresses accepts an alert
     follows_settings: bool = False  # it can read the shared settings
     file_turn: int = 0  # the latest turn of a separate `notify` whose address file has recipients
     failing_since: int = 0  # some recipients do not get their messages

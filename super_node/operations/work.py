@@ -18,7 +18,7 @@ SKIPPED_AFTER_MS = 28 * DAY_MS  # a download or a confirmation that has waited s
 HIDDEN_AFTER_MS = 90 * DAY_MS  # from then on, only the page of the payouts shows it
 
 
-class Step(StrEnum):
+class TaskKind(StrEnum):
     """The kinds of work, in the order of the list."""
 
     PROBLEMS = auto()
@@ -46,37 +46,48 @@ class Mail(Enum):
     NEVER = auto()
 
 
-_OF_TREASURERS = (Step.FINISH, Step.PAY, Step.APPROVE, Step.EXPORT, Step.CONFIRM, Step.REPAY, Step.STAFF)
+_OF_TREASURERS = (
+    TaskKind.FINISH,
+    TaskKind.PAY,
+    TaskKind.APPROVE,
+    TaskKind.EXPORT,
+    TaskKind.CONFIRM,
+    TaskKind.REPAY,
+    TaskKind.STAFF,
+)
 # What to do, with {} for the subject, and why.
 _TEXTS = {
-    Step.PROBLEMS: ("Fix {} of the cluster", "The cluster's page names each cause and its fix."),
-    Step.FINISH: ("Finish payout {}", "It was interrupted, and no other payout can be made until then."),
-    Step.REQUESTS: ("Decide {}", "A dispute or a new account can change the next payout."),
-    Step.PLAN: ("Set a pay plan for {}", "The period has ended, and cannot be paid without a plan."),
-    Step.PAY: ("Review and pay {}", "The period has ended. Check the amounts, and make the payout."),
-    Step.APPROVE: ("Approve payout {}", "A second person must check its amounts and accounts."),
-    Step.FIND_APPROVER: ("Invite a second person for payout {}", "No other user can be asked to approve it."),
-    Step.EXPORT: ("Send the payments of {}", "Download the payment file for your bank, or pay by hand."),
-    Step.CONFIRM: (
+    TaskKind.PROBLEMS: ("Fix {} of the cluster", "The cluster's page names each cause and its fix."),
+    TaskKind.FINISH: ("Finish payout {}", "It was interrupted, and no other payout can be made until then."),
+    TaskKind.REQUESTS: ("Decide {}", "A dispute or a new account can change the next payout."),
+    TaskKind.PLAN: ("Set a pay plan for {}", "The period has ended, and cannot be paid without a plan."),
+    TaskKind.PAY: ("Review and pay {}", "The period has ended. Check the amounts, and make the payout."),
+    TaskKind.APPROVE: ("Approve payout {}", "A second person must check its amounts and accounts."),
+    TaskKind.FIND_APPROVER: (
+        "Invite a second person for payout {}",
+        "No other user can be asked to approve it.",
+    ),
+    TaskKind.EXPORT: ("Send the payments of {}", "Download the payment file for your bank, or pay by hand."),
+    TaskKind.CONFIRM: (
         "Confirm the payments of {}",
         "Once the bank has executed the file, upload its statement, or mark the payout as paid.",
     ),
-    Step.RETURNED: (
+    TaskKind.RETURNED: (
         "Check the account of {}",
         "A payment was returned. The next payout goes to the same account.",
     ),
-    Step.REPAY: ("Pay {} again", "A payment was returned, and the account has been changed since."),
-    Step.ACCOUNT: ("Enter an account for {}", "This owner is owed money, and cannot be paid."),
-    Step.LEAVING: ("Pay the rest to {}", "This owner has no service left, and is still owed money."),
-    Step.STAFF: ("Confirm or reject the login of {}", "A change to the staff requires a second person."),
-    Step.INVITE: ("Invite {}", "Without an invitation, an owner cannot open the links in their mails."),
+    TaskKind.REPAY: ("Pay {} again", "A payment was returned, and the account has been changed since."),
+    TaskKind.ACCOUNT: ("Enter an account for {}", "This owner is owed money, and cannot be paid."),
+    TaskKind.LEAVING: ("Pay the rest to {}", "This owner has no service left, and is still owed money."),
+    TaskKind.STAFF: ("Confirm or reject the login of {}", "A change to the staff requires a second person."),
+    TaskKind.INVITE: ("Invite {}", "Without an invitation, an owner cannot open the links in their mails."),
 }
 
 
 class Task(NamedTuple):
     """One thing to do. path: its page, below web.url. since: 0 if unknown, which means no reminders."""
 
-    step: Step
+    step: TaskKind
     subject: str
     path: str
     since: int = 0
@@ -111,8 +122,8 @@ def pending_work(facts: WorkFacts, problems: int = 0) -> list[Task]:
     tasks = [*_of_periods(facts), *_of_payouts(facts), *_of_people(facts)]
     if problems:
         subject = counted(problems, "problem")
-        tasks.append(Task(Step.PROBLEMS, subject, "/cluster", mail=Mail.NEVER, weight=problems))
-    return sorted(tasks, key=lambda each: [*Step].index(each.step))
+        tasks.append(Task(TaskKind.PROBLEMS, subject, "/cluster", mail=Mail.NEVER, weight=problems))
+    return sorted(tasks, key=lambda each: [*TaskKind].index(each.step))
 
 
 def recipients(task: Task, facts: WorkFacts) -> list[str]:
@@ -136,11 +147,11 @@ def _role_of(colleague: Colleague) -> str:
     return LoginRole.TREASURER if colleague.role == LoginRole.OTHER and colleague.has_paid else colleague.role
 
 
-def payout_step(states: Mapping[PaymentState, int], lacks_approval: bool) -> Step | None:
+def payout_step(states: Mapping[PaymentState, int], lacks_approval: bool) -> TaskKind | None:
     """Return what a payout in force waits for. states: the number of its payments in each state."""
     if states[PaymentState.DUE]:
-        return Step.APPROVE if lacks_approval else Step.EXPORT
-    return Step.CONFIRM if states[PaymentState.EXPORTED] else None
+        return TaskKind.APPROVE if lacks_approval else TaskKind.EXPORT
+    return TaskKind.CONFIRM if states[PaymentState.EXPORTED] else None
 
 
 def _payout_path(name: str) -> str:
@@ -149,21 +160,21 @@ def _payout_path(name: str) -> str:
 
 def _of_periods(facts: WorkFacts) -> Iterator[Task]:
     for period in facts.unpaid:
-        yield Task(Step.PAY, period.name, f"/payouts/periods/{period.name}", period.since)
+        yield Task(TaskKind.PAY, period.name, f"/payouts/periods/{period.name}", period.since)
     for period in facts.unplanned:
-        yield Task(Step.PLAN, period.name, f"/plan?period={period.name}", period.since, identity="first")
+        yield Task(TaskKind.PLAN, period.name, f"/plan?period={period.name}", period.since, identity="first")
     for payout in facts.interrupted:
         if facts.at >= payout.since + INTERRUPTED_AFTER_MS:
-            yield Task(Step.FINISH, payout.name, _payout_path(payout.name), payout.since)
+            yield Task(TaskKind.FINISH, payout.name, _payout_path(payout.name), payout.since)
 
 
 def _of_payouts(facts: WorkFacts) -> Iterator[Task]:
     """A step that was left out twice in a row is not part of this network's routine, and causes no mail."""
-    left_at: list[Step | None] = []
+    left_at: list[TaskKind | None] = []
     for payout in facts.payouts:
         step = payout_step(payout.states, payout.lacks_approval)
         age_ms = facts.at - payout.since
-        if step is Step.APPROVE:
+        if step is TaskKind.APPROVE:
             yield from _approval(facts, payout)
         elif step and age_ms < HIDDEN_AFTER_MS:
             mail = Mail.NEVER if left_at[-2:] == [step, step] else Mail.AT_ONCE
@@ -172,17 +183,17 @@ def _of_payouts(facts: WorkFacts) -> Iterator[Task]:
             left_at.append(step)
 
 
-def _payout_task(step: Step, payout: PayoutInForce) -> Task:
+def _payout_task(step: TaskKind, payout: PayoutInForce) -> Task:
     identity = f"{payout.name} {payout.approvals}"
     path = _payout_path(payout.name)
     return Task(step, payout.name, path, payout.since, excluded=payout.excluded, identity=identity)
 
 
 def _approval(facts: WorkFacts, payout: PayoutInForce) -> Iterator[Task]:
-    task = _payout_task(Step.APPROVE, payout)
+    task = _payout_task(TaskKind.APPROVE, payout)
     yield task
     if not any(_can_be_asked_to_approve(colleague, payout) for colleague in facts.staff):
-        yield task._replace(step=Step.FIND_APPROVER, path="/people", excluded="")
+        yield task._replace(step=TaskKind.FIND_APPROVER, path="/people", excluded="")
 
 
 def _can_be_asked_to_approve(colleague: Colleague, payout: PayoutInForce) -> bool:
@@ -197,19 +208,21 @@ def _of_people(facts: WorkFacts) -> Iterator[Task]:
     for payee in facts.returned:
         if payee.has_new_account:
             query = urlencode({"currency": payee.currency, "owner": payee.id})
-            yield Task(Step.REPAY, payee.name, f"/payouts/owed?{query}", payee.since)
+            yield Task(TaskKind.REPAY, payee.name, f"/payouts/owed?{query}", payee.since)
         else:
-            yield Task(Step.RETURNED, payee.name, f"/owners/{payee.id}/edit", payee.since)
+            yield Task(TaskKind.RETURNED, payee.name, f"/owners/{payee.id}/edit", payee.since)
     for payee in facts.without_account:
-        yield Task(Step.ACCOUNT, payee.name, f"/owners/{payee.id}/edit")
+        yield Task(TaskKind.ACCOUNT, payee.name, f"/owners/{payee.id}/edit")
     for payee in facts.leaving:
         if all(each.id != payee.id for each in facts.returned):
-            yield Task(Step.LEAVING, payee.name, f"/owners/{payee.id}/leave")
+            yield Task(TaskKind.LEAVING, payee.name, f"/owners/{payee.id}/leave")
     for each in facts.proposals:
-        yield Task(Step.STAFF, each.name, "/people/proposals", each.since, Mail.AS_REMINDER, each.by)
+        yield Task(TaskKind.STAFF, each.name, "/people/proposals", each.since, Mail.AS_REMINDER, each.by)
     if count := facts.requests:
         subject = counted(count, "request")
-        yield Task(Step.REQUESTS, subject, "/requests", facts.requested_at, Mail.AS_REMINDER, weight=count)
+        yield Task(
+            TaskKind.REQUESTS, subject, "/requests", facts.requested_at, Mail.AS_REMINDER, weight=count
+        )
     if names := facts.uninvited:
         subject = ", ".join(names) if len(names) < MAX_LISTED_OWNERS else "the new owners"
-        yield Task(Step.INVITE, subject, "/people", identity=names[0])
+        yield Task(TaskKind.INVITE, subject, "/people", identity=names[0])

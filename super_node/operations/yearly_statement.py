@@ -9,14 +9,14 @@ from typing import NamedTuple
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.books import Balance
-from super_node.ledger.money.journal import Entry
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind
+from super_node.ledger.money.journal import JournalEntry
+from super_node.ledger.money.journal_kinds import BookAccount, JournalEntryKind
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import year_start
 from super_node.runtime.asking import Asker
 
 
-class Line(NamedTuple):
+class YearlyLine(NamedTuple):
     """One entry, in the units of journal.exact. A correction is negative."""
 
     date: int
@@ -26,7 +26,7 @@ class Line(NamedTuple):
 
 
 @dataclass
-class Year:
+class YearlyStatement:
     """The year in one currency. opening: what was credited and not paid when it began."""
 
     currency: str
@@ -34,7 +34,7 @@ class Year:
     opening: int = 0
     credited: int = 0
     paid: int = 0
-    lines: list[Line] = field(default_factory=list)
+    lines: list[YearlyLine] = field(default_factory=list)
 
     @property
     def closing(self) -> int:
@@ -46,45 +46,47 @@ class Year:
         return journal.as_decimal(units, self.decimals)
 
 
-def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[Year]:
+def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[YearlyStatement]:
     """Return the year in each currency, with the totals of `money balances --year`. Raises ClusterError."""
     begin = year_start(year, zone)
     end = year_start(year + 1, zone)
     entries = sorted(LedgerClient(cluster).money.all_entries(owner), key=lambda pair: pair[0].date)
 
-    by_currency: dict[str, Year] = {}
+    by_currency: dict[str, YearlyStatement] = {}
     for transaction, entry in entries:
         currency = transaction.currency
-        statement = by_currency.setdefault(currency, Year(currency, transaction.decimals))
+        statement = by_currency.setdefault(currency, YearlyStatement(currency, transaction.decimals))
         change = Balance(owner, currency)
         change.apply(entry)
 
         if transaction.date < begin:
             statement.opening += change.credited - change.paid
         elif transaction.date < end and (change.credited or change.paid):
-            line = Line(transaction.date, _text(transaction, entry), change.credited, change.paid)
+            line = YearlyLine(transaction.date, _text(transaction, entry), change.credited, change.paid)
             statement.lines.append(line)
             statement.credited += change.credited
             statement.paid += change.paid
     return [statement for statement in by_currency.values() if statement.opening or statement.lines]
 
 
-def _text(transaction: ListedTransaction, entry: Entry) -> str:
+def _text(transaction: ListedTransaction, entry: JournalEntry) -> str:
     """Describe an entry that changes what the owner was credited or paid."""
     payout = transaction.payout
     reason = transaction.reason
     is_credit = entry.credit == BookAccount.OWED
     texts = {
-        EntryKind.EARNED: f"Earned, payout {payout}",
-        EntryKind.BACK_PAY: f"Back pay, payout {payout}",
-        EntryKind.CARRIED: f"Balance taken over with payout {payout}" if payout else f"Corrected: {reason}",
-        EntryKind.ADJUSTMENT: f"{'Bonus' if is_credit else 'Deduction'}: {reason}",
-        EntryKind.MOVED: f"Moved {'to' if is_credit else 'from'} you: {reason}",
-        EntryKind.PAID: f"Paid to {entry.account}, payout {payout}",
-        EntryKind.RETURNED: f"Returned from payout {payout}: {reason}",
-        EntryKind.OVERPAID: f"Paid once more to {entry.account}, payout {payout}",
-        EntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
-        EntryKind.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",
-        EntryKind.REDATED: f"Payment of payout {payout}, {reason}",
+        JournalEntryKind.EARNED: f"Earned, payout {payout}",
+        JournalEntryKind.BACK_PAY: f"Back pay, payout {payout}",
+        JournalEntryKind.CARRIED: f"Balance taken over with payout {payout}"
+        if payout
+        else f"Corrected: {reason}",
+        JournalEntryKind.ADJUSTMENT: f"{'Bonus' if is_credit else 'Deduction'}: {reason}",
+        JournalEntryKind.MOVED: f"Moved {'to' if is_credit else 'from'} you: {reason}",
+        JournalEntryKind.PAID: f"Paid to {entry.account}, payout {payout}",
+        JournalEntryKind.RETURNED: f"Returned from payout {payout}: {reason}",
+        JournalEntryKind.OVERPAID: f"Paid once more to {entry.account}, payout {payout}",
+        JournalEntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
+        JournalEntryKind.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",
+        JournalEntryKind.REDATED: f"Payment of payout {payout}, {reason}",
     }
     return texts.get(entry.kind, f"Payout {payout} was cancelled")

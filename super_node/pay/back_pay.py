@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from super_node.ledger.money.journal import MAX_DECIMALS, exact, rounded_down
 from super_node.ledger.money.payments import BackPay, Share
 from super_node.ledger.money.plans import Plan
-from super_node.pay.compute import Result, charged, earnings_of, payee_of
-from super_node.pay.money import to_money, to_units
+from super_node.pay.compute import PayoutResult, charged, earnings_of, payee_of
+from super_node.pay.currency_units import to_money, to_units
 
 _LineKey = tuple[str, str]  # follower and owner
 
@@ -20,7 +20,7 @@ def back_pay_of(
     period_name: str,
     plan: Plan,
     length_ms: int,
-    as_paid: Result,
+    as_paid: PayoutResult,
     shares_now: Iterable[Share],
     earlier_back_pay: Iterable[BackPay],
 ) -> list[BackPay]:
@@ -68,7 +68,7 @@ def back_pay_of(
 
 
 def _with_current_times(
-    as_paid: Result, shares_now: Iterable[Share], decimals: int
+    as_paid: PayoutResult, shares_now: Iterable[Share], decimals: int
 ) -> tuple[list[Share], dict[_LineKey, int]]:
     """Return the paid lines with today's times, and what was paid for each line whose times have changed."""
     current = {(share.follower, share.owner): share for share in shares_now}
@@ -103,7 +103,7 @@ def _times(share: Share) -> tuple[int, int, int, int]:
 
 
 def funded_from_unspent(
-    back_pay: Iterable[BackPay], plan: Plan, as_paid: Result, earlier_back_pay: Iterable[BackPay]
+    back_pay: Iterable[BackPay], plan: Plan, as_paid: PayoutResult, earlier_back_pay: Iterable[BackPay]
 ) -> list[BackPay]:
     """Charge the back pay to what its own period has left unspent. A budget without a pool covers all."""
     already_used = sum(exact(row.from_unspent) for row in earlier_back_pay)

@@ -8,19 +8,18 @@ import zlib
 from collections.abc import Iterator
 
 from super_node.pay import bank_replies
-from super_node.pay.bank_replies import MOST_BYTES as MOST_BYTES
-from super_node.pay.bank_replies import BankReply, BankReplyError
+from super_node.pay.bank_replies import MAX_BYTES, BankReply, BankReplyError
 
-MOST_FILES = 2000  # of an archive: five years of daily statements
-MOST_REPORTS = 500_000  # of an archive
-MOST_BYTES_IN_NODE = 64 << 20  # of an unpacked upload, which takes a node's memory
+MAX_FILES = 2000  # of an archive: five years of daily statements
+MAX_REPORTS = 500_000  # of an archive
+MAX_BYTES_IN_NODE = 64 << 20  # of an unpacked upload, which takes a node's memory
 _SHORTER = "download a shorter range of dates"
 
 
-def read_replies(content: bytes, most_bytes: int = MOST_BYTES) -> list[BankReply]:
+def read_replies(content: bytes, most_bytes: int = MAX_BYTES) -> list[BankReply]:
     """Return the replies in a download. One unreadable file refuses the archive, so that no booking is
     overlooked. Raises BankReplyError."""
-    if not content.startswith((b"PK\x03\x04", b"PK\x05\x06")) or len(content) > MOST_BYTES:
+    if not content.startswith((b"PK\x03\x04", b"PK\x05\x06")) or len(content) > MAX_BYTES:
         return [bank_replies.parse(content)]
     replies, reports = [], 0
     for name, file in _files(content, most_bytes):
@@ -29,8 +28,8 @@ def read_replies(content: bytes, most_bytes: int = MOST_BYTES) -> list[BankReply
         except BankReplyError as error:
             raise BankReplyError(f"has the file {name[-80:]!r}, which {error}") from None
         reports += len(replies[-1].reports)
-        if reports > MOST_REPORTS:
-            raise BankReplyError(f"has more than {MOST_REPORTS:,} transfers: {_SHORTER}")
+        if reports > MAX_REPORTS:
+            raise BankReplyError(f"has more than {MAX_REPORTS:,} transfers: {_SHORTER}")
     if not replies:
         raise BankReplyError("is a zip archive without XML files: download the statement as camt")
     return replies
@@ -38,8 +37,8 @@ def read_replies(content: bytes, most_bytes: int = MOST_BYTES) -> list[BankReply
 
 def _files(content: bytes, most_bytes: int) -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of each file, except printable copies and what macOS adds."""
-    if content.count(b"PK\x01\x02") > MOST_FILES:  # zipfile would first load the whole directory
-        raise BankReplyError(f"has more than {MOST_FILES:,} files: {_SHORTER}")
+    if content.count(b"PK\x01\x02") > MAX_FILES:  # zipfile would first load the whole directory
+        raise BankReplyError(f"has more than {MAX_FILES:,} files: {_SHORTER}")
     try:
         with zipfile.ZipFile(io.BytesIO(content)) as archive:
             files = [each for each in archive.infolist() if not _is_extra(each.filename)]

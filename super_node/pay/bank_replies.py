@@ -23,11 +23,11 @@ from xml.parsers import expat
 import msgspec
 
 _MB = 1024 * 1024
-MOST_BYTES = 400 * _MB  # a transfer with all details takes up to 4 kB in an indented statement
-_MOST_RECORDS = 1_000_000  # a transfer takes up to three
-_MOST_DEPTH = 64
-_MOST_OUTSIDE = 10_000  # elements of an envelope
-_MOST_TEXT = 500  # characters of a field; no field that is read may have more
+MAX_BYTES = 400 * _MB  # a transfer with all details takes up to 4 kB in an indented statement
+_MAX_RECORDS = 1_000_000  # a transfer takes up to three
+_MAX_DEPTH = 64
+_MAX_OUTSIDE = 10_000  # elements of an envelope
+_MAX_TEXT = 500  # characters of a field; no field that is read may have more
 _LINE_BYTES = 200
 
 Outcome = Literal["debited", "rejected", "returned", "duplicate", "unverified", "pending", "other"]
@@ -130,7 +130,7 @@ class BankReplyError(Exception):
     """The file cannot be read as a bank's reply. The message can follow the file's name."""
 
 
-class Report(msgspec.Struct, frozen=True, kw_only=True):
+class BankReport(msgspec.Struct, frozen=True, kw_only=True):
     """What the bank reports about one transfer or one batch. A field that the bank omits is empty."""
 
     outcome: Outcome
@@ -158,13 +158,13 @@ class BankReply(NamedTuple):
     """A file's reports, in the file's order. kind: the message and its version, such as camt.053.001.08."""
 
     kind: str
-    reports: list[Report]
+    reports: list[BankReport]
 
 
 def parse(content: bytes) -> BankReply:
     """Return the reports in a bank's reply. Raises BankReplyError."""
-    if len(content) > MOST_BYTES:
-        raise BankReplyError(f"is larger than {MOST_BYTES // _MB} MB: download a shorter range of dates")
+    if len(content) > MAX_BYTES:
+        raise BankReplyError(f"is larger than {MAX_BYTES // _MB} MB: download a shorter range of dates")
     for magic, problem in _OTHER_FORMATS.items():
         if content.startswith(magic):
             raise BankReplyError(problem)
@@ -213,7 +213,7 @@ class _Reader:
 
     def __init__(self) -> None:
         self._kind = ""
-        self._reports: list[Report] = []
+        self._reports: list[BankReport] = []
         self._namespaces: dict[str, str] = {}  # by prefix
         self._records: list[_Record] = []  # that are open
         self._paths: list[str | None] = []  # of the open elements: "" for a record, None if it is not read
@@ -243,8 +243,8 @@ class _Reader:
         return BankReply(self._kind, self._reports)
 
     def _start(self, tag: str, attributes: dict[str, str]) -> None:
-        if len(self._paths) >= _MOST_DEPTH:
-            raise BankReplyError(f"has elements nested more than {_MOST_DEPTH} deep: {_DOWNLOAD}")
+        if len(self._paths) >= _MAX_DEPTH:
+            raise BankReplyError(f"has elements nested more than {_MAX_DEPTH} deep: {_DOWNLOAD}")
         prefix, _, name = tag.rpartition(":")
         if not self._records:
             self._start_outside(prefix, name, attributes)
@@ -259,11 +259,11 @@ class _Reader:
     def _start_outside(self, prefix: str, name: str, attributes: dict[str, str]) -> None:
         """Handle an element of an envelope, a Document, or the beginning of a message."""
         self._outside_count += 1
-        if self._outside_count > _MOST_OUTSIDE:
+        if self._outside_count > _MAX_OUTSIDE:
             raise BankReplyError(_NOT_A_REPLY)
         for key, value in attributes.items():
             if key.partition(":")[0] == "xmlns":
-                self._namespaces[key.partition(":")[2]] = value[:_MOST_TEXT]
+                self._namespaces[key.partition(":")[2]] = value[:_MAX_TEXT]
         kind = found[0] if (found := _KIND.search(self._namespaces.get(prefix, ""))) else ""
         if kind.startswith("pain.001"):
             raise BankReplyError(f"is a payment file (pain.001), not the bank's reply to it: {_DOWNLOAD}")
@@ -277,17 +277,17 @@ class _Reader:
 
     def _start_record(self, name: str) -> None:
         self._record_count += 1
-        if self._record_count > _MOST_RECORDS:
+        if self._record_count > _MAX_RECORDS:
             raise BankReplyError(
-                f"has more than {_MOST_RECORDS:,} entries, batches and transfers: "
+                f"has more than {_MAX_RECORDS:,} entries, batches and transfers: "
                 "download a shorter range of dates"
             )
         self._records.append(_Record(name))
         self._paths.append("")
 
     def _characters(self, text: str) -> None:
-        if self._paths[-1] and len(self._text) < _MOST_TEXT:
-            self._text = (self._text + text).lstrip()[:_MOST_TEXT]
+        if self._paths[-1] and len(self._text) < _MAX_TEXT:
+            self._text = (self._text + text).lstrip()[:_MAX_TEXT]
 
     def _end(self, _tag: str) -> None:
         path = self._paths.pop()
@@ -295,7 +295,7 @@ class _Reader:
             fields = self._records[-1].fields
             fields.setdefault(path, []).append(self._text.rstrip())
             if self._currency:
-                fields.setdefault(f"{path}@Ccy", []).append(self._currency[:_MOST_TEXT])
+                fields.setdefault(f"{path}@Ccy", []).append(self._currency[:_MAX_TEXT])
             self._text = ""
         elif path == "":
             record = self._records.pop()
@@ -321,7 +321,7 @@ def _refuse_dtd(*_declaration: object) -> None:
 def _line(text: str) -> str:
     """Return a bank's text as one short line without control characters."""
     if not text.isprintable():
-        text = "".join(each if each.isprintable() else " " for each in text[:_MOST_TEXT])
+        text = "".join(each if each.isprintable() else " " for each in text[:_MAX_TEXT])
     return " ".join(text.split()).encode()[:_LINE_BYTES].decode(errors="ignore").rstrip()
 
 
@@ -403,7 +403,7 @@ class _Status(NamedTuple):
         return self.reason or ("cancelled" if self.code == "CANC" else "")
 
 
-def _status_reports(message: _Record) -> Iterator[Report]:
+def _status_reports(message: _Record) -> Iterator[BankReport]:
     """Yield the reports of a pain.002. If it lists batches, the file's status is reported for each batch."""
     file = next((each for each in message.parts if each.tag == "OrgnlGrpInfAndSts"), None)
     if file is None:
@@ -421,12 +421,14 @@ def _status_reports(message: _Record) -> Iterator[Report]:
         totals = batch if batch.first("OrgnlNbOfTxs", "OrgnlCtrlSum") or len(batches) > 1 else file
         if whole := _batch_status(status, listed, counted, _count(totals.first("OrgnlNbOfTxs"))):
             amount, _ = _money(totals, "OrgnlCtrlSum") or ("", "")
-            yield Report(outcome=whole[0], file_id=file_id, whole_file=True, amount=amount, reason=whole[1])
+            yield BankReport(
+                outcome=whole[0], file_id=file_id, whole_file=True, amount=amount, reason=whole[1]
+            )
 
 
-def _transfer_status(transfer: _Record, status: _Status, file_id: str) -> Report:
+def _transfer_status(transfer: _Record, status: _Status, file_id: str) -> BankReport:
     amount, currency = _money(transfer, "OrgnlTxRef/Amt/InstdAmt") or ("", "")
-    return Report(
+    return BankReport(
         outcome=status.outcome,
         payment_id=_reference(transfer, "OrgnlEndToEndId"),
         file_id=file_id,
@@ -452,7 +454,7 @@ def _counted_outcomes(record: _Record) -> Counter[Outcome]:
 
 
 def _batch_status(
-    status: _Status, listed: list[Report], counted: Counter[Outcome], size: int
+    status: _Status, listed: list[BankReport], counted: Counter[Outcome], size: int
 ) -> tuple[Outcome, str] | None:
     """Return the outcome and the reason for a whole batch, or None if only the listed transfers have one.
 
@@ -476,7 +478,7 @@ def _batch_status(
 # --- camt.052, camt.053 and camt.054 ---
 
 
-def _entry_reports(account: _Record, entry: _Record, statement: int, place: int) -> Iterator[Report]:
+def _entry_reports(account: _Record, entry: _Record, statement: int, place: int) -> Iterator[BankReport]:
     """Yield a report for each transfer of a booking, and for each batch that lists no transfers."""
     batches = entry.parts or [_Record("NtryDtls")]
     direction, booked_on = entry.first("CdtDbtInd"), _booking_date(entry)
@@ -503,7 +505,7 @@ def _entry_reports(account: _Record, entry: _Record, statement: int, place: int)
             reason = _reason(transfer, "RtrInf")
             if outcome == "returned" and not reason:
                 reason = _line(transfer.first("AddtlTxInf") or entry.first("AddtlNtryInf"))
-            yield Report(
+            yield BankReport(
                 outcome=outcome,
                 payment_id=payment_id,
                 file_id=file_id,

@@ -25,13 +25,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from fractions import Fraction
 from math import ceil, lcm
 from operator import attrgetter
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import msgspec
 
 from super_node.ledger.money.payments import UNOWNED, BackPay, HoldReason, Line, Money, Payment, Share, Sums
 from super_node.ledger.money.plans import Budget, Plan
-from super_node.pay.money import display, to_money, to_units, trimmed
+from super_node.pay.currency_units import display, to_money, to_units, trimmed
 from super_node.runtime.wording import worded
 
 FACTOR_DECIMALS = 18
@@ -53,7 +53,7 @@ class Payee(msgspec.Struct, frozen=True, gc=False):
     debt: Money = "0"
 
 
-class Result(msgspec.Struct, frozen=True):
+class PayoutResult(msgspec.Struct, frozen=True):
     """A period's payout. Its rows are sorted by period (back pay only), payee and follower."""
 
     lines: list[Line]
@@ -70,7 +70,7 @@ def compute(
     back_pay: Iterable[BackPay] = (),
     *,
     pays_maintenance: bool = True,
-) -> Result:
+) -> PayoutResult:
     """Return the payout of a period whose calendar length is `length_ms`. Raises PlanError.
 
     An owner that is not in `payees` has no account. pays_maintenance: false for a record before version 3,
@@ -132,7 +132,7 @@ def compute(
         carried=to_money(total_carried, decimals),
         remainder=to_money(budget - spent, decimals),
     )
-    return Result(earnings.lines, back_pay_rows, payments, totals)
+    return PayoutResult(earnings.lines, back_pay_rows, payments, totals)
 
 
 def _budget(plan: Plan, spent: int, cost_of_rates: int, back_pay: Sequence[BackPay]) -> int:
@@ -352,9 +352,3 @@ def _units(amount: str, plan: Plan, description: str) -> int:
         return to_units(amount, plan.decimals)
     except ValueError as problem:
         raise PlanError(f"{description} does not fit payouts.decimals: {problem}") from None
-
-
-def back_pay_of(*arguments: Any) -> list[BackPay]:  # TRANSITIONAL
-    from super_node.pay import back_pay
-
-    return back_pay.back_pay_of(*arguments)

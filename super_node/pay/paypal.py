@@ -7,7 +7,7 @@ import io
 from collections.abc import Sequence
 
 from super_node.ledger.enrollment.account_syntax import MAIL
-from super_node.pay.transfers import Order, Transfer, identifier
+from super_node.pay.transfers import PaymentOrder, Transfer, identifier
 from super_node.settings import PayoutSettings
 
 ACCOUNT = MAIL
@@ -41,7 +41,7 @@ def why_not(payment: Transfer) -> str:
     return ""
 
 
-def encode(order: Order, _part: int, payments: Sequence[Transfer]) -> bytes:
+def encode(order: PaymentOrder, _part: int, payments: Sequence[Transfer]) -> bytes:
     """Return the CSV file, which has no header. A payout's name is too short to exceed the note's limit."""
     text = io.StringIO()
     writer = csv.writer(text, lineterminator="\n")

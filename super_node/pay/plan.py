@@ -14,7 +14,7 @@ from msgspec.structs import asdict, replace
 from super_node.ledger.money.plans import MAX_PLAN_BYTES, Budget, PlanFile, PlanKey
 from super_node.ledger.money.plans import Plan as Plan
 from super_node.ledger.money.plans import Step as Step
-from super_node.pay.money import display, to_money, to_units
+from super_node.pay.currency_units import display, to_money, to_units
 from super_node.runtime.wording import worded
 from super_node.settings import (
     ConfigError,

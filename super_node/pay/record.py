@@ -26,12 +26,12 @@ from msgspec.structs import replace
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import UNOWNED, BackPay, Line, Money, Share, Sums, Text, Unsigned
 from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.pay.compute import Payee, PlanError, Result, compute, has_paid_maintenance
+from super_node.pay.compute import Payee, PayoutResult, PlanError, compute, has_paid_maintenance
 from super_node.pay.plan import Plan
 
 FORMAT = "super-node payout record"
 VERSIONS = 1, 2, 3
-MOST_DIFFERENCES = 10
+MAX_DIFFERENCES = 10
 NOT_A_RECORD = "is not the record of a payout: give the JSON file that comes with the statements"
 
 _ROWS_A_PIECE = 1000
@@ -114,7 +114,7 @@ class Record(_Part, frozen=True):
     inputs: _Inputs
 
 
-class Verdict(msgspec.Struct, frozen=True):
+class RecordVerdict(msgspec.Struct, frozen=True):
     """What `verify` found. Either `differences` has the first few, or `record` and `sha256` are set."""
 
     differences: list[str]
@@ -122,7 +122,7 @@ class Verdict(msgspec.Struct, frozen=True):
     sha256: str | None = None
 
 
-def encode(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> bytes:
+def encode(payout_name: str, period: PeriodInfo, plan: Plan, result: PayoutResult) -> bytes:
     """Return the record file. The rows of `result` must be in the order that `compute` gives them."""
     return _encoded(_record(payout_name, period, plan, result))
 
@@ -135,7 +135,7 @@ class Anonymous(NamedTuple):
     owners: dict[str, str]
 
 
-def anonymous(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> Anonymous:
+def anonymous(payout_name: str, period: PeriodInfo, plan: Plan, result: PayoutResult) -> Anonymous:
     """Return the record for the owners. The numbers follow the amounts, so they tell nothing about an id."""
     by_amount = sorted(
         result.payments,
@@ -179,28 +179,28 @@ def sha256_of(data: bytes) -> str:
     return hashlib.sha256(data).hexdigest()
 
 
-def verify(data: bytes) -> Verdict:
+def verify(data: bytes) -> RecordVerdict:
     """Recompute a record file from its inputs, and compare every field. Raises NotARecordError."""
     tree, repeated = _parse(data)
     if repeated:
-        return Verdict([f"the field {name!a} is given twice" for name in repeated[:MOST_DIFFERENCES]])
+        return RecordVerdict([f"the field {name!a} is given twice" for name in repeated[:MAX_DIFFERENCES]])
 
     try:
         claimed = msgspec.convert(tree, Record)
         record = _record(claimed.payout, claimed.period, claimed.plan, _recompute(claimed))
     except (msgspec.ValidationError, PlanError, ValueError) as error:
-        return Verdict([ascii(str(error))[1:-1][:300]])
+        return RecordVerdict([ascii(str(error))[1:-1][:300]])
 
     encoded = _encoded(record)
     wrong = chain(
         _differences(tree, msgspec.json.decode(encoded), ""), _wrong_back_pay(claimed.inputs.back_pay)
     )
-    if differences := list(islice(wrong, MOST_DIFFERENCES)):
-        return Verdict(differences)
-    return Verdict([], record, sha256_of(encoded))
+    if differences := list(islice(wrong, MAX_DIFFERENCES)):
+        return RecordVerdict(differences)
+    return RecordVerdict([], record, sha256_of(encoded))
 
 
-def _recompute(record: Record) -> Result:
+def _recompute(record: Record) -> PayoutResult:
     payees = {}
     for payee in record.inputs.payees:
         account = "account" if payee.has_account else ""
@@ -215,7 +215,7 @@ def _recompute(record: Record) -> Result:
     )
 
 
-def _record(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) -> Record:
+def _record(payout_name: str, period: PeriodInfo, plan: Plan, result: PayoutResult) -> Record:
     payees = []
     payments = []
     for payment in result.payments:
@@ -242,7 +242,7 @@ def _record(payout_name: str, period: PeriodInfo, plan: Plan, result: Result) ->
     return Record(FORMAT, _version(plan, result), payout_name, period, plan, inputs_sha256, results, inputs)
 
 
-def _version(plan: Plan, result: Result) -> int:
+def _version(plan: Plan, result: PayoutResult) -> int:
     if any(line.corrections for line in result.lines) or has_paid_maintenance(plan, result.lines):
         return 3
     needs_version_2 = (

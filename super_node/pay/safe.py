@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from decimal import Decimal
 
 from super_node.ledger.enrollment.account_syntax import ETHEREUM
-from super_node.pay.money import display
-from super_node.pay.transfers import Order, PayerError, Transfer, total_of
+from super_node.pay.currency_units import display
+from super_node.pay.transfers import PayerError, PaymentOrder, Transfer, total_of
 from super_node.runtime.rules import Rules
 from super_node.runtime.wording import worded
 from super_node.settings import PayoutSettings, iso_currency
@@ -90,7 +90,7 @@ def payable(payments: Sequence[Transfer]) -> list[Transfer]:
     return [payment for payment in payments if Decimal(payment.amount) and ACCOUNT.fullmatch(payment.account)]
 
 
-def unit_warning(order: Order, file: str, payments: Sequence[Transfer]) -> str:
+def unit_warning(order: PaymentOrder, file: str, payments: Sequence[Transfer]) -> str:
     """Return the warning for a file that has these payments in a wrong unit; "" if the unit may be right."""
     currency = order.currency
     total = total_of(payments)
@@ -133,7 +133,7 @@ def why_not(_payment: Transfer) -> str:
     return ""
 
 
-def encode(order: Order, _part: int, payments: Sequence[Transfer]) -> bytes:
+def encode(order: PaymentOrder, _part: int, payments: Sequence[Transfer]) -> bytes:
     """Return the CSV file. It has no final newline, which the app would count as a row.
 
     The column `id` is for the number of an NFT, so it stays empty."""

@@ -20,7 +20,7 @@ from anyascii import anyascii
 
 from super_node.ledger.enrollment.account_syntax import IBAN
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, COUNTRIES, Address
-from super_node.pay.transfers import Order, PayerError, Transfer, identifier
+from super_node.pay.transfers import PayerError, PaymentOrder, Transfer, identifier
 from super_node.settings import PayoutSettings
 
 ACCOUNT = IBAN
@@ -124,7 +124,7 @@ def why_not(payment: Transfer) -> str:
     return ""
 
 
-def outside_eea(order: Order, payments: Sequence[Transfer]) -> list[Transfer]:
+def outside_eea(order: PaymentOrder, payments: Sequence[Transfer]) -> list[Transfer]:
     """Return the payments that lack the payer's address, which is required if either bank is outside the EEA.
 
     The scheme never requires the recipient's address."""
@@ -139,7 +139,7 @@ def file_id(payout: str, issue: int) -> str:
     return identifier(_ID_LENGTH, payout, issue)
 
 
-def encode(order: Order, _part: int, payments: Sequence[Transfer]) -> bytes:
+def encode(order: PaymentOrder, _part: int, payments: Sequence[Transfer]) -> bytes:
     """Return the XML file."""
     its_id = file_id(order.payout, order.issue)
     payer, bic = latin(order.settings.payer_name or "", _NAME_LENGTH), compact(order.settings.payer_bic)
@@ -168,7 +168,7 @@ def encode(order: Order, _part: int, payments: Sequence[Transfer]) -> bytes:
     return f'<?xml version="1.0" encoding="UTF-8"?>\n{head}{transfers}{end}{tail}\n'.encode()
 
 
-def _transfer(order: Order, payment: Transfer, note: str) -> str:
+def _transfer(order: PaymentOrder, payment: Transfer, note: str) -> str:
     name = recipient(payment) or latin(f"Owner {payment.owner}", _NAME_LENGTH)
     fields = {
         "PmtId/EndToEndId": identifier(_ID_LENGTH, order.payout, payment.owner),

@@ -17,9 +17,9 @@ from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.interruptions import joined
 from super_node.ledger.money.journal import as_decimal, exact
 from super_node.ledger.money.payments import BackPay, Line, Payment
-from super_node.pay.calculation import Calculation, number, seconds
-from super_node.pay.compute import Result
-from super_node.pay.money import display
+from super_node.pay.compute import PayoutResult
+from super_node.pay.currency_units import display
+from super_node.pay.explanation import Calculation, number, seconds
 from super_node.pay.plan import Plan
 from super_node.pay.record import Anonymous, PeriodInfo
 from super_node.runtime.zones import zone_named
@@ -74,7 +74,7 @@ class Statement(NamedTuple):
         return line.down_ms - total_ms(self.outages.get(line.follower, ()))
 
 
-class Payout(NamedTuple):
+class PayoutFacts(NamedTuple):
     """The facts that all statements share.
 
     names: the followers' display names by id. changes_from: earlier changes are no longer known."""
@@ -83,7 +83,7 @@ class Payout(NamedTuple):
     name: str
     period: PeriodInfo
     plan: Plan
-    result: Result
+    result: PayoutResult
     sha256: str
     is_preview: bool
     names: Mapping[str, str]
@@ -100,7 +100,7 @@ def total_ms(outages: Iterable[Downtime]) -> int:
 class Renderer:
     """Renders the statements of one payout with templates/statement.html."""
 
-    def __init__(self, payout: Payout) -> None:
+    def __init__(self, payout: PayoutFacts) -> None:
         from jinja2 import Environment, FileSystemLoader  # here, because most commands render no statement
 
         self._payout = payout

@@ -34,7 +34,7 @@ class Transfer(msgspec.Struct, frozen=True, gc=False):
     address: Address | None = None
 
 
-class Order(NamedTuple):
+class PaymentOrder(NamedTuple):
     """All that a payment file depends on, apart from its payments. It has no time of writing."""
 
     payout: str
@@ -68,7 +68,7 @@ class Format(Protocol):
     def why_not(self, payment: Transfer, /) -> str:
         """Return why the format cannot carry a payment to its kind of account; "" if it can."""
 
-    def encode(self, order: Order, part: int, payments: Sequence[Transfer], /) -> bytes:
+    def encode(self, order: PaymentOrder, part: int, payments: Sequence[Transfer], /) -> bytes:
         """Return the content of one file. Parts are numbered from 1."""
 
 

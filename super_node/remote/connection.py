@@ -27,7 +27,7 @@ class ClosedError(ConnectionError):
     """The node has closed the connection."""
 
 
-class Connection:
+class RespConnection:
     """Connects at once, and never again. All methods but close() raise OSError, such as TimeoutError.
 
     With `text`, strings in replies are decoded."""

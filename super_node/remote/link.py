@@ -22,7 +22,7 @@ from typing import Any
 from hiredis import ReplyError
 
 from super_node.remote.connection import Address as Address
-from super_node.remote.connection import Connection, client_files, shown_at, tls_context
+from super_node.remote.connection import RespConnection, client_files, shown_at, tls_context
 from super_node.runtime.asking import fields as fields
 from super_node.runtime.program import PROGRAM
 from super_node.security.pem import for_openssl
@@ -83,8 +83,8 @@ class Link:
         self._answered = False
         self._text = text
         self._options = login_options(security)
-        self._commands: Connection | None = None  # opened by the first command
-        self._messages: Connection | None = None
+        self._commands: RespConnection | None = None  # opened by the first command
+        self._messages: RespConnection | None = None
 
     def __enter__(self) -> Link:
         return self
@@ -165,7 +165,7 @@ class Link:
                 raise self._lost(refusal) from refusal
         raise LinkLost("sent an invalid message")
 
-    def _connected(self) -> Connection:
+    def _connected(self) -> RespConnection:
         """Return the connection for commands. The node may have closed an idle one, as in a restart."""
         with suppress(OSError):
             if self._commands is not None and not self._commands.poll(0.0):
@@ -179,7 +179,7 @@ class Link:
             self._commands.close()
             self._commands = None
 
-    def _log_in(self) -> Connection:
+    def _log_in(self) -> RespConnection:
         """Return a new connection. Raises OSError, and ReplyError if the node rejects the login."""
         login = self._security.login
         with ExitStack() as on_failure:
@@ -192,13 +192,13 @@ class Link:
             on_failure.pop_all()
         return connection
 
-    def _open(self) -> Connection:
+    def _open(self) -> RespConnection:
         """The system's CAs are trusted too, as for a proxy. They are slow to load, so they come second."""
         if (tls := tls_context(self._options)) is not None:
             with suppress(ssl.SSLCertVerificationError):
-                return Connection(self.address, self._timeout_s, tls, text=self._text)
+                return RespConnection(self.address, self._timeout_s, tls, text=self._text)
             tls.load_default_certs()
-        return Connection(self.address, self._timeout_s, tls, text=self._text)
+        return RespConnection(self.address, self._timeout_s, tls, text=self._text)
 
     def _lost(self, error: ReplyError | OSError) -> LinkLost:
         try:

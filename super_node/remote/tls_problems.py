@@ -22,7 +22,7 @@ def tls_problem(
     """What keeps TLS with this node from working; None if it is something else."""
     if isinstance(cause, ssl.SSLCertVerificationError):
         if cause.verify_code in _OTHER_HOST and (node := _node(address, timeout_s)):
-            return f"its certificate is not valid for the host {address[0]}: {node.cure}"
+            return f"its certificate is not valid for the host {address[0]}: {node.fix}"
         return f"its certificate cannot be verified with security.tls.ca: {cause.verify_message}"
     if not isinstance(cause, ssl.SSLError | ConnectionResetError | BrokenPipeError | ClosedError):
         return None
@@ -53,7 +53,7 @@ def wrong_certificate(
         problem = f"is for {named[0] if named else 'another program'}, not for {wanted}"
     elif not trusted and not any(has_signed(each, chain[-1]) for each in cas):
         problem = f"is signed by a CA that is not in {ca}"
-    return problem and f"{file} {problem}: {wanted.cure}"
+    return problem and f"{file} {problem}: {wanted.fix}"
 
 
 def _node(address: tuple[str, int], timeout_s: float) -> Holder | None:

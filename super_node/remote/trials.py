@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from super_node.ledger_client.follower import info_command
-from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, as_seen
+from super_node.operations.fleet.trial import ERROR, UNREACHABLE, TrialResult, as_trial_result
 from super_node.remote.link import Link, LinkLost, client_address, error_text
 from super_node.remote.reports import NodeReport, ask_cluster
 from super_node.runtime.asking import is_unknown_command
@@ -16,7 +16,7 @@ from super_node.settings import SecuritySettings, Settings
 REPLY_TIMEOUT_S = 50.0  # a node replies within LIMIT_S of fleet/trials.py plus the longest WITHIN
 
 
-def probe_everywhere(settings: Settings, words: Sequence[str], *, fresh_state: bool) -> list[Seen]:
+def probe_everywhere(settings: Settings, words: Sequence[str], *, fresh_state: bool) -> list[TrialResult]:
     """Send FLEET TEST with these arguments to all nodes at once. fresh_state: each node first catches up with
     the log, so that it has a check that was set a moment ago."""
     cluster = ask_cluster(settings.cluster.nodes, settings.security)
@@ -30,7 +30,9 @@ def probe_everywhere(settings: Settings, words: Sequence[str], *, fresh_state: b
     seen = list(pool.map(partial(_ask, settings.security, commands, voters), cluster.nodes))
     pool.shutdown()
     missing = voters - {each.node for each in seen}
-    seen += [Seen(node, True, UNREACHABLE, "not in cluster.nodes of this configuration") for node in missing]
+    seen += [
+        TrialResult(node, True, UNREACHABLE, "not in cluster.nodes of this configuration") for node in missing
+    ]
     for each in seen:
         each.site = cluster.sites.get(each.node)
     return seen
@@ -38,8 +40,8 @@ def probe_everywhere(settings: Settings, words: Sequence[str], *, fresh_state: b
 
 def _ask(
     security: SecuritySettings, commands: Sequence[Sequence[str]], voters: set[int], report: NodeReport
-) -> Seen:
-    seen = partial(Seen, report.member.id, report.member.id in voters)
+) -> TrialResult:
+    seen = partial(TrialResult, report.member.id, report.member.id in voters)
     if report.problem is not None:
         return seen(ERROR if report.failure is None else UNREACHABLE, report.problem)
     try:
@@ -51,4 +53,4 @@ def _ask(
         return seen(
             ERROR, "this node runs an older release: upgrade it" if is_unknown_command(error) else error
         )
-    return as_seen(report.member.id, report.member.id in voters, reply)
+    return as_trial_result(report.member.id, report.member.id in voters, reply)

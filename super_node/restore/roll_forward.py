@@ -16,7 +16,7 @@ from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.invariants import check_ledger
 from super_node.ledger.money import doubts, journal
 from super_node.ledger.money.book_replies import doubts_by_kind
-from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
+from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.points.claims import Claim, OwnClaim, PayoutClaim
 from super_node.ledger.points.payouts import add_from_list
@@ -100,7 +100,7 @@ class RecoveredChanges(msgspec.Struct, frozen=True):
     tokens_lost: tuple[str, ...] = ()  # followers that are unmeasured until they get a new push token
     money_adjustments: int = 0  # bonuses and deductions; `adjustments` are of points
     open_payouts: tuple[str, ...] = ()  # those with a payment that is due or exported
-    doubts: dict[EntryKind, list[str]] = {}  # the owners whose books are not established, by kind
+    doubts: dict[JournalEntryKind, list[str]] = {}  # the owners whose books are not established, by kind
 
 
 def roll_forward(
@@ -129,7 +129,7 @@ def roll_forward(
         machine.applied_index = index
         machine.rules = context.rules
 
-    doubted: list[journal.Entry] = []
+    doubted: list[journal.JournalEntry] = []
     money_adjustments = 0
     for transaction in new_transactions:
         if transaction.action == JournalAction.DOUBT:
@@ -213,7 +213,7 @@ def _doubt_due_payments(ledger: Ledger, context: Context) -> None:
         complete_books(ledger, context)
     for name, book in ledger.books.payouts.items():
         due = (payment.owner for payment in book.in_order if payment.state == PaymentState.DUE)
-        doubts.record_doubt(ledger, context, EntryKind.MAYBE_SENT, due, payout=name)
+        doubts.record_doubt(ledger, context, JournalEntryKind.MAYBE_SENT, due, payout=name)
 
 
 def _open_payouts(ledger: Ledger) -> tuple[str, ...]:

@@ -20,12 +20,7 @@ from super_node.machine.snapshot import SnapshotFormatError
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
 from super_node.raft.storage import hard_state, identity, segments, snapshot_format
 from super_node.raft.storage.disk import Disk, ReadOnlyDisk
-from super_node.raft.storage.errors import (
-    CorruptFileError,
-    DirectoryLockedError,
-    IdentityError,
-    StorageError,
-)
+from super_node.raft.storage.errors import CorruptFileError, DirectoryLockedError, IdentityError, StorageError
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.storage.record import FormatError, VersionMismatchError, decode_header, scan_segment
 from super_node.raft.storage.snapshots import SnapshotFile

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Any, Protocol, TypeVar
 
 import msgspec
@@ -60,14 +60,7 @@ class BatchAsker(Asker, Protocol):
         """Send a command whose outcome does not matter. It is not retried, and a failure is ignored."""
 
 
-class Paged(msgspec.Struct):
-    """One page of a long reply. cursor: where the next page begins; None on the last page."""
-
-    cursor: int | None
-
-
 _Decoded = TypeVar("_Decoded")
-_Page = TypeVar("_Page", bound=Paged)
 
 
 def ask_json(cluster: Asker, kind: type[_Decoded], *words: str) -> _Decoded:
@@ -77,17 +70,6 @@ def ask_json(cluster: Asker, kind: type[_Decoded], *words: str) -> _Decoded:
         return msgspec.json.decode(answer, type=kind)
     except (msgspec.MsgspecError, TypeError) as problem:
         raise ClusterError(f"invalid reply to {' '.join(words[:2])}: {str(answer)[:100]!r}") from problem
-
-
-def ask_pages(cluster: Asker, kind: type[_Page], *words: str, options: Sequence[str] = ()) -> Iterator[_Page]:
-    """Yield all pages of a command that takes a cursor between `words` and `options`. Raises ClusterError."""
-    cursor: int | None = 0
-    while cursor is not None:
-        page = ask_json(cluster, kind, *words, str(cursor), *options)
-        if page.cursor is not None and page.cursor <= cursor:
-            raise ClusterError(f"invalid reply to {' '.join(words[:2])}: the cursor does not advance")
-        yield page
-        cursor = page.cursor
 
 
 def fields(answer: Any) -> dict[str, Any]:

@@ -22,7 +22,7 @@ def expiring_files(ca: Path, now_s: float, days: int) -> Iterator[tuple[Path, da
             continue
         end = max(ends) if file == ca else min(ends)  # during a rotation, the file also has the old CA
         if abs(end.timestamp() - now_s) < days * 86_400:
-            renew = Holder("", "client", file.stem.removeprefix("client-")).cure
+            renew = Holder("", "client", file.stem.removeprefix("client-")).fix
             fix = "rotate the CA, as docs/operating/tls.md describes" if file == ca else renew
             yield file, end, fix
 

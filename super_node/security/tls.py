@@ -286,7 +286,7 @@ class Holder(NamedTuple):
         return f"{self.kind} {self.name} of cluster {self.cluster!r}"
 
     @property
-    def cure(self) -> str:
+    def fix(self) -> str:
         """How it gets a new certificate."""
         return (
             f"on the machine that has ca.key, move {self.kind}-{self.name}.* away, run `{PROGRAM} certs "
@@ -404,7 +404,7 @@ def load(files: Files, holder: Holder | None = None) -> Contexts:
     UnfitFileError unless it is missing or the clock may be wrong."""
     certificate = read_certificates(files.cert)[0]
     if problem := out_of_date(certificate):
-        raise OutOfDateError(f"{files.cert} {problem}: {holder.cure if holder else 'make a new certificate'}")
+        raise OutOfDateError(f"{files.cert} {problem}: {holder.fix if holder else 'make a new certificate'}")
     cert, key, ca = map(for_openssl, files, ("certificate", "key", "certificate"))
 
     def context(server: bool, oldest: ssl.TLSVersion, verify: ssl.VerifyMode) -> ssl.SSLContext:
@@ -438,7 +438,7 @@ def load(files: Files, holder: Holder | None = None) -> Contexts:
         if holder not in named:
             setting = "security.tls.cert" if named[0].cluster == holder.cluster else "cluster.name"
             raise UnfitFileError(
-                f"{files.cert} is for {named[0]}, but this is {holder}. If {setting} is right: {holder.cure}"
+                f"{files.cert} is for {named[0]}, but this is {holder}. If {setting} is right: {holder.fix}"
             )
         _check_signature(contexts, files, holder)
     return contexts
@@ -458,5 +458,5 @@ def _check_signature(contexts: Contexts, files: Files, holder: Holder) -> None:
             raise OSError(f"{files.ca}: {error.verify_message}: set the clock, or change the CA") from None
         raise UnfitFileError(
             f"{files.cert} is not signed by a CA in {files.ca} ({error.verify_message}): one of the files "
-            f"belongs to another cluster. If {files.ca} is right: {holder.cure}"
+            f"belongs to another cluster. If {files.ca} is right: {holder.fix}"
         ) from None

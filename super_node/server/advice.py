@@ -18,11 +18,11 @@ def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> st
     if ip_address(listens_on).is_unspecified:
         return None
     name = cluster.listen or me.host
-    cure = f"set `cluster.listen: {'0.0.0.0' if '.' in listens_on else repr('::')}` in config.yaml"
+    fix = f"set `cluster.listen: {'0.0.0.0' if '.' in listens_on else repr('::')}` in config.yaml"
     now = _addresses(name)
     if now and listens_on not in now:
         return (
-            f"{name} now resolves to {now[0]}, but this node listens on {listens_on}: restart it; or {cure} "
+            f"{name} now resolves to {now[0]}, but this node listens on {listens_on}: restart it; or {fix} "
             "first"
         )
     if not ip_address(listens_on).is_loopback:
@@ -32,7 +32,7 @@ def why_unreachable(cluster: ClusterSettings, me: Member, listens_on: str) -> st
     by_debian = listens_on == "127.0.1.1" != name
     if any(by_debian or not _resolves_to_loopback(host) for host in others):
         where = listens_on if name == listens_on else f"{listens_on} (that is {name} here: see /etc/hosts)"
-        return f"this node listens on {where}, where no other machine reaches it: {cure}, and restart it"
+        return f"this node listens on {where}, where no other machine reaches it: {fix}, and restart it"
     return None
 
 

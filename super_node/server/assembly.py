@@ -30,7 +30,7 @@ from super_node.raft.storage.confirmed import ConfirmedFile
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.node_storage import NodeStorage
 from super_node.raft.worker.interfaces import Network, Storage
-from super_node.raft.worker.parts import Owner, Parts
+from super_node.raft.worker.parts import OwningNode, Parts
 from super_node.raft.worker.prerelease import refuse_prerelease
 from super_node.raft.worker.startup import founding_configuration, servers_of
 from super_node.runtime.page_file import PageFile
@@ -58,7 +58,7 @@ log = logging.getLogger(__name__)
 PROJECTOR_STOP_S = 0.5  # the projector may be blocked on an unreachable MongoDB, and has nothing to lose
 
 
-class Node(Owner, Backend, Protocol):
+class Node(OwningNode, Backend, Protocol):
     """What the assembly needs from its RaftNode."""
 
     member: Member

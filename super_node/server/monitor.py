@@ -11,7 +11,7 @@ from super_node.clients.server import ClientServer
 from super_node.ledger.events import BanEvent
 from super_node.operations.diagnosis import disk_full, expiring_certificates
 from super_node.raft.storage.confirmed import ConfirmedFile
-from super_node.raft.worker.parts import Owner, Parts
+from super_node.raft.worker.parts import OwningNode, Parts
 from super_node.server.advice import why_no_election
 from super_node.server.backups import AutomaticBackups
 from super_node.server.heartbeat_url import HeartbeatUrl
@@ -35,7 +35,7 @@ class Monitor:
 
     def __init__(
         self,
-        node: Owner,
+        node: OwningNode,
         parts: Parts,
         clients: ClientServer,
         confirmed: ConfirmedFile,

@@ -28,7 +28,7 @@ from super_node.clients.asker import AskerFor
 from super_node.commands import COMMANDS
 from super_node.ledger.notification.leases import Lease
 from super_node.operations import notifications
-from super_node.operations.notifications import Answer, Ask, Log, NodeView, NotifierSetup, Poll
+from super_node.operations.notifications import Answer, Ask, LogLine, NodeView, NotifierSetup, Poll
 from super_node.operations.sender import CANNOT_SEND
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
@@ -50,7 +50,7 @@ HANGS_S = 30.0  # without a request
 LONGEST_PAUSE_S = 120.0  # between restarts; longer than a lease, so that another node takes over
 RETRY_S = 3.0  # of a command: longer than an election
 STOP_S = 4.0  # for the messages in flight, and to release the lease
-_decode = msgspec.json.Decoder(Ask | Log | Poll).decode
+_decode = msgspec.json.Decoder(Ask | LogLine | Poll).decode
 
 
 class MailingNode(Protocol):
@@ -200,11 +200,11 @@ class NotifierSupervisor:
             for line in requests:
                 child.sendall(msgspec.json.encode(self._reply(_decode(line), cluster)) + b"\n")
 
-    def _reply(self, request: Ask | Log | Poll, cluster: Asker) -> Answer | NodeView:
+    def _reply(self, request: Ask | LogLine | Poll, cluster: Asker) -> Answer | NodeView:
         if isinstance(request, Poll):
             setup = self._setup()
             return NodeView(setup, [*self._problems()], self._is_enabled(setup), self._is_needed(setup))
-        if isinstance(request, Log):
+        if isinstance(request, LogLine):
             log.info("%s", request.line)
             return Answer()
         try:

@@ -113,21 +113,21 @@ def read_yaml(path: Path) -> dict[str, Any]:
         text = re.sub("\r\n?", "\n", decode_text(read_limited(path, MAX_CONFIG_BYTES)))
         tree = parse_yaml(text)
     except FileNotFoundError:
-        cure = f"go to your cluster's folder, or create a cluster with `{PROGRAM} init`"
+        fix = f"go to your cluster's folder, or create a cluster with `{PROGRAM} init`"
         if os.access(SERVICE_CONFIG, os.F_OK):
-            cure = (
+            fix = (
                 f"go to {SERVICE_CONFIG.parent}, add --config {SERVICE_CONFIG}, "
                 f"or create a cluster with `{PROGRAM} init`"
             )
-        problem = f"there is no such file; {cure}"
+        problem = f"there is no such file; {fix}"
         raise ConfigError("", problem, str(path)) from None
     except OSError as error:
-        cure = (
+        fix = (
             "; run the command as the file's owner, or with sudo"
             if isinstance(error, PermissionError)
             else ""
         )
-        raise ConfigError("", f"cannot be read: {error.strerror or error}{cure}", str(path)) from None
+        raise ConfigError("", f"cannot be read: {error.strerror or error}{fix}", str(path)) from None
     except yaml.reader.ReaderError as error:
         line, found = text.count("\n", 0, error.position) + 1, text[error.position]
         problem = NOT_UTF_8 if is_misread(found) else f"has the control character {found!a}: remove it"

@@ -92,8 +92,8 @@ def _take_out_old_keys(tree: dict[str, Any], reading: Reading) -> None:
         if isinstance(tree.get(section), dict) and name in tree[section]:
             value = tree[section].pop(name)
             if scalar(value, inspect.type_info(harmless), key) is WRONG:
-                cure = otherwise.format(shown(value, key))
-                reading.refuse(key, f"this key no longer exists: {instead}; {cure}")
+                fix = otherwise.format(shown(value, key))
+                reading.refuse(key, f"this key no longer exists: {instead}; {fix}")
             else:
                 reading.warn(key, f"no longer has any effect, so remove it: {instead}")
 

@@ -23,7 +23,7 @@ class NoHeaderError(TableError):
     """No row names any of the wanted columns, so the file may be another kind of table."""
 
 
-class Limits(NamedTuple):
+class TableLimits(NamedTuple):
     """The largest table that is read. Empty rows and cells do not count."""
 
     rows: int = 100_000

@@ -19,10 +19,10 @@ from super_node.tables.cells import (
     MAX_COLUMNS,
     MB,
     Cell,
-    Limits,
     Line,
     NoHeaderError,
     TableError,
+    TableLimits,
     Unreadable,
     Value,
     column_letters,
@@ -36,11 +36,11 @@ __all__ = [
     "LIMITS",
     "UNREADABLE",
     "WHOLE_LEDGER",
-    "Limits",
     "NoHeaderError",
     "Row",
     "Table",
     "TableError",
+    "TableLimits",
     "check_size",
     "column_of",
     "parse_table",
@@ -49,9 +49,9 @@ __all__ = [
     "read_table",
 ]
 
-LIMITS = Limits()
+LIMITS = TableLimits()
 # For a table with a row for each follower, of which a cluster can have a million.
-WHOLE_LEDGER = Limits(rows=2_000_000, cells=10_000_000, file_bytes=256 * MB, unpacked_bytes=512 * MB)
+WHOLE_LEDGER = TableLimits(rows=2_000_000, cells=10_000_000, file_bytes=256 * MB, unpacked_bytes=512 * MB)
 UNREADABLE = "\0"  # see `tolerated` of parse_table
 _NO_VALUES: Mapping[str, str] = MappingProxyType({})
 _HEADER_WITHIN = 200  # filled rows
@@ -100,13 +100,13 @@ def read_table(
     required: Collection[str],
     *,
     comments: bool = False,
-    limits: Limits = LIMITS,
+    limits: TableLimits = LIMITS,
 ) -> Table:
     """Reads the table in a file. Raises TableError if the file is invalid or cannot be read."""
     return parse_table(read_file(path, limits), columns, required, comments=comments, limits=limits)
 
 
-def read_file(path: Path, limits: Limits = LIMITS) -> bytes:
+def read_file(path: Path, limits: TableLimits = LIMITS) -> bytes:
     """Returns the content of a file or a pipe. Raises TableError if it is too large or cannot be read."""
     content = bytearray()
     try:
@@ -119,7 +119,7 @@ def read_file(path: Path, limits: Limits = LIMITS) -> bytes:
     return bytes(content)
 
 
-def check_size(content: bytes | bytearray, limits: Limits = LIMITS) -> None:
+def check_size(content: bytes | bytearray, limits: TableLimits = LIMITS) -> None:
     """Raises TableError if a file's content is too large."""
     if len(content) > limits.file_bytes:
         raise too_large(limits.file_bytes // MB, "MB")
@@ -132,7 +132,7 @@ def parse_table(
     *,
     comments: bool = False,
     lenient: bool = False,
-    limits: Limits = LIMITS,
+    limits: TableLimits = LIMITS,
     split: Collection[str] = (),
     tolerated: Collection[str] = (),
     sheet: str | None = None,
@@ -194,7 +194,7 @@ class _Reader:
         required: Collection[str],
         comments: bool,
         lenient: bool,
-        limits: Limits,
+        limits: TableLimits,
         split: Collection[str],
         tolerated: Collection[str],
     ) -> None:

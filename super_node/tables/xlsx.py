@@ -22,9 +22,9 @@ from super_node.tables.cells import (
     COMPUTED_ZERO,
     MB,
     Cell,
-    Limits,
     Line,
     TableError,
+    TableLimits,
     Unreadable,
     Value,
     too_large,
@@ -78,7 +78,7 @@ def _reading() -> Iterator[None]:
 class Workbook:
     """An xlsx file. `sheets` lists the visible sheets first. All methods raise TableError."""
 
-    def __init__(self, content: bytes, limits: Limits) -> None:
+    def __init__(self, content: bytes, limits: TableLimits) -> None:
         self._limits = limits
         self._unpacked = 0
         self.most_bytes = min(limits.unpacked_bytes, MB + _MAX_RATIO * len(content))

@@ -18,15 +18,15 @@ from werkzeug.exceptions import HTTPException, MethodNotAllowed
 
 from super_node.clients.request import BUSY
 from super_node.commands import RefusedError
-from super_node.operations.effects import MOST_EFFECTS
-from super_node.pay.money import display
+from super_node.operations.effects import MAX_EFFECTS
+from super_node.pay.currency_units import display
 from super_node.runtime.asking import ClusterError, OldRulesError
 from super_node.runtime.formatting import counted, figure, short_duration
 from super_node.runtime.program import PROGRAM
 from super_node.web import for_people, gate, sessions, work
 from super_node.web.charts import day_name
 from super_node.web.forms import sentence
-from super_node.web.jobs import DETACH_S, Job
+from super_node.web.jobs import DETACH_S, PageJob
 from super_node.web.pages import (
     HTML,
     INTERNAL_ERROR,
@@ -44,7 +44,7 @@ from super_node.web.routes import PUBLIC, Route
 from super_node.web.site import Site
 from super_node.web.views import ROUTES
 from super_node.web.visit import ENVIRON_KEY, Visit, visit
-from super_node.web.wsgi import Rest, Segment, decoded_path, environ_of
+from super_node.web.wsgi import PathSegment, Rest, decoded_path, environ_of
 
 # Requests that are running or waiting. Pushes, uploads and those of monitors are counted separately.
 MOST_REQUESTS, MOST_UPLOADED = 128, 4
@@ -97,7 +97,7 @@ def flask_app() -> Flask:
     )
     app.debug = False  # whatever FLASK_DEBUG says
     app.url_map.merge_slashes = False
-    app.url_map.converters.update(default=Segment, path=Rest)
+    app.url_map.converters.update(default=PathSegment, path=Rest)
     for routes in ROUTES.values():
         for each in routes:
             app.add_url_rule(each.rule, each.endpoint, methods=each.methods)
@@ -108,7 +108,7 @@ def flask_app() -> Flask:
     jinja.filters.update(money=display, moment=_moment, day=_day, counted=counted, sentence=sentence)
     jinja.filters.update(clock=_clock, figure=figure, percent=_percent, utc_day=day_name)
     jinja.filters.update(lasting=_lasting)
-    jinja.globals["MOST_EFFECTS"] = MOST_EFFECTS
+    jinja.globals["MOST_EFFECTS"] = MAX_EFFECTS
     jinja.globals.update(
         program=PROGRAM, visit=visit, may=_may, menu=_menu, page_url=_page_url, csrf_token=sessions.csrf_token
     )
@@ -136,7 +136,7 @@ class Application:
 
     def begin(self, http: HttpRequest) -> Page | Later:
         """Answer a request on a thread of its own. This call does not wait."""
-        job, path = Job(), self._path_of(http)
+        job, path = PageJob(), self._path_of(http)
         if path.startswith(_INSTANT):
             return self.answer(http, job)
         is_upload = len(http.body or b"") > MAX_BODY_BYTES
@@ -155,21 +155,21 @@ class Application:
             return refusal(BUSY)
         return Later(job.result, DETACH_S, partial(self._detach, job))
 
-    def _run(self, http: HttpRequest, job: Job, places: threading.Semaphore) -> None:
+    def _run(self, http: HttpRequest, job: PageJob, places: threading.Semaphore) -> None:
         with self._site.lanes.shared():
             page = self.answer(http, job)
         places.release()
         job.result.set_result(page)
 
-    def _detach(self, job: Job) -> Page | None:
+    def _detach(self, job: PageJob) -> Page | None:
         if not job.user:
             return None
         url = f"{self._site.root}/jobs/{self._site.status().node_id}/{self._site.jobs.keep(job)}"
         return Page(303, TEXT, b"", (("Location", f"{url}?{urlencode({'next': job.again})}"),))
 
-    def answer(self, http: HttpRequest, job: Job | None = None) -> Page:
+    def answer(self, http: HttpRequest, job: PageJob | None = None) -> Page:
         """Answer a request on this thread. A fault in one page must not stop the node."""
-        its = Visit(self._site, http, job or Job())
+        its = Visit(self._site, http, job or PageJob())
         try:
             environ = environ_of(http, self._site.root, self._path_of(http)) | {ENVIRON_KEY: its}
             with environ["wsgi.input"], self._app.request_context(environ):

@@ -115,7 +115,7 @@ _LABELS = {
 }
 
 
-class Told(NamedTuple):
+class AuditDescription(NamedTuple):
     """An entry for people. The sentence follows the user's name."""
 
     at: int
@@ -129,7 +129,7 @@ def topic_of(entry: ListedAuditEntry) -> str:
     return _TOPICS.get(entry.action, OTHER)
 
 
-def tell(entry: ListedAuditEntry) -> Told:
+def describe_entry(entry: ListedAuditEntry) -> AuditDescription:
     """Describe an entry, with names and times as the current page shows them."""
     template = SENTENCES[topic_of(entry)].get(entry.action)
     if template is None:
@@ -147,7 +147,7 @@ def tell(entry: ListedAuditEntry) -> Told:
     if entry.action in _TOPICS:
         hidden |= _HIDDEN | _HIDDEN_IN.get(entry.action, set())
     keys = [key for key in old | new if key not in hidden]
-    return Told(entry.at, entry.user, template.format_map(values), list(_details(keys, old, new)))
+    return AuditDescription(entry.at, entry.user, template.format_map(values), list(_details(keys, old, new)))
 
 
 def _by_key(action: AuditAction, value: Any) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DailyTotals, first_day
 from super_node.ledger.measurement.uptime import percent
-from super_node.ledger.views.board import Row
+from super_node.ledger.views.board import BoardRow
 from super_node.ledger.views.follower_replies import DayUptime, ResponseTiming
 
 _WIDTH, _HEIGHT = 1000, 100
@@ -38,7 +38,7 @@ def day_name(at_ms: int) -> str:
     return f"{datetime.fromtimestamp(at_ms // 1000, UTC):%-d %b}"
 
 
-def days_of(row: Row, at_ms: int, count: int) -> list[DayBar]:
+def days_of(row: BoardRow, at_ms: int, count: int) -> list[DayBar]:
     """Return a service's last days, without those of its former owners; none if the ledger has none."""
     if not row.follower.daily:
         return []

@@ -26,16 +26,14 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.money.plans import read_plan
 from super_node.ledger.points.payout_replies import PayoutDescription
-from super_node.ledger.views.board import Board, Row
+from super_node.ledger.views.board import Board, BoardRow
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.lookups import (
-    totals_of,
-)
+from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.payouts.statement_facts import by_owner
-from super_node.pay.calculation import Calculation
 from super_node.pay.compute import PlanError
-from super_node.pay.money import to_money
+from super_node.pay.currency_units import to_money
+from super_node.pay.explanation import Calculation
 from super_node.pay.plan import Plan, file_of, thresholds
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.program import PROGRAM
@@ -43,8 +41,8 @@ from super_node.settings import ConfigError, PayoutSettings
 from super_node.web.outlook import Outlook, Outlooks
 
 PAGE = 100  # services
-MOST_STATEMENTS = 24
-MOST_UNPAID = 6  # periods
+MAX_STATEMENTS = 24
+MAX_UNPAID = 6  # periods
 # The plan's own error may name another owner or its amount.
 _PROBLEM = f"the pay plan cannot be applied: `{PROGRAM} payout NAME --period current --dry-run` shows why"
 
@@ -99,7 +97,7 @@ class Earnings:
         self.period = next((period for period in periods if period.state == PeriodState.RUNNING), None)
         recent = takewhile(lambda period: period.payout is None, periods)
         unpaid = [period for period in recent if period.state in (PeriodState.CLOSING, PeriodState.CLOSED)]
-        self.unpaid = unpaid[:MOST_UNPAID]
+        self.unpaid = unpaid[:MAX_UNPAID]
 
         self.ended: list[_Ended] = []
         self.problem: str | None = None
@@ -189,7 +187,7 @@ class Earnings:
             self._ranked[owner] = unpaid + others, len(unpaid)
         return self._ranked[owner]
 
-    def row_of(self, share: Share) -> Row | None:
+    def row_of(self, share: Share) -> BoardRow | None:
         """Return a share's service, unless that has another owner now."""
         row = self._rows.get(share.follower)
         return row if row and row.owner == share.owner else None
@@ -280,7 +278,7 @@ class EarningsReader:
         payouts = list(filter(has_statements, LedgerClient(self._cluster).reward.all_payouts()))
 
         latest = []
-        for payout in payouts[:MOST_STATEMENTS]:
+        for payout in payouts[:MAX_STATEMENTS]:
             if totals := totals_of(payout):
                 paid = already_read.get(payout.sha256) or self._read_paid(payout)
                 latest.append(_Past(payout, totals.currency, paid))

@@ -14,7 +14,7 @@ from anyascii import anyascii
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
-from super_node.ledger.views.board import RETIRED, Board, Row, Summary
+from super_node.ledger.views.board import RETIRED, Board, BoardRow, Summary
 from super_node.pay.plan import thresholds
 from super_node.status import NodeStatus
 from super_node.status.problems import Problem
@@ -52,14 +52,14 @@ def searchable(text: str) -> str:
     return (text if text.isascii() else anyascii(text)).lower()
 
 
-def newest_outages(rows: Sequence[Row]) -> list[Row]:
+def newest_outages(rows: Sequence[BoardRow]) -> list[BoardRow]:
     """Return the services that went down most recently, and still are."""
     down = ServiceHealth.DOWN
     return nlargest(OUTAGES, (row for row in rows if row.health == down), key=lambda row: row.since or 0)
 
 
 # Rows whose key is None come last in either direction.
-SORTS: dict[str, Callable[[Row], Any]] = {
+SORTS: dict[str, Callable[[BoardRow], Any]] = {
     "health": lambda row: _URGENCY[row.health],
     "name": lambda row: naturally(row.name),
     "uptime": lambda row: row.times.uptime_ratio(),
@@ -69,7 +69,7 @@ SORTS: dict[str, Callable[[Row], Any]] = {
 }
 
 
-class Query(NamedTuple):
+class FleetQuery(NamedTuple):
     """The parameters of a request. An empty one does not filter."""
 
     q: str
@@ -81,7 +81,7 @@ class Query(NamedTuple):
     page: int
 
     @classmethod
-    def of(cls, given: dict[str, str]) -> Query:
+    def of(cls, given: dict[str, str]) -> FleetQuery:
         """Read the parameters. Raises RefusedError."""
         texts = {name: given.get(name, "") for name in ("q", "health", "owner", "group")}
         texts |= {"scope": given.get("scope", "fleet"), "sort": given.get("sort", "health")}
@@ -120,14 +120,14 @@ class FleetView:
     def answer(self, given: dict[str, str], own: str, *, with_names: bool) -> Page:
         """Return the page for these parameters. own: the owner whose login asks, or "". with_names:
         whether the user may know the owners' names. Raises RefusedError."""
-        query = Query.of(given)
+        query = FleetQuery.of(given)
         if own and query.owner not in ("", own):
             raise RefusedError("NOPERM this login has access only to its owner's services")
         if own:
             query = query._replace(owner=own, scope="owner")
         return self._page(self._boards.recent(), query, for_owner=bool(own), with_names=with_names)
 
-    def _page(self, board: Board, query: Query, *, for_owner: bool, with_names: bool) -> Page:
+    def _page(self, board: Board, query: FleetQuery, *, for_owner: bool, with_names: bool) -> Page:
         if board is not self._board:
             self._board = board
             self._scope.cache_clear()
@@ -155,7 +155,9 @@ class FleetView:
 class _Scope:
     """The rows of the whole fleet or of one owner, and what all queries on them share."""
 
-    def __init__(self, rows: Sequence[Row], names: Mapping[str, str], summary: Summary | None = None) -> None:
+    def __init__(
+        self, rows: Sequence[BoardRow], names: Mapping[str, str], summary: Summary | None = None
+    ) -> None:
         self.rows, self._names = rows, names
         self.summary = summary or Summary().add(rows)
         self.owners = _choices({row.owner for row in rows})
@@ -176,7 +178,7 @@ class _Scope:
         ]
         return [each.lower() if each.isascii() else searchable(each) for each in texts]
 
-    def matching(self, query: Query) -> Sequence[Row]:
+    def matching(self, query: FleetQuery) -> Sequence[BoardRow]:
         """Return the rows that have all words of the search. Retired ones are found only if asked for."""
         rows, words = self.rows, set(searchable(query.q).split())
         places: Sequence[int] = range(len(rows))
@@ -200,7 +202,7 @@ def _scope_of(board: Board, owner: str, with_names: bool) -> _Scope:
     return _Scope([row for row in board.rows if row.owner == owner], names)
 
 
-def _result(scope: _Scope, query: Query, steps: Sequence[Fraction]) -> dict[str, Any]:
+def _result(scope: _Scope, query: FleetQuery, steps: Sequence[Fraction]) -> dict[str, Any]:
     rows = scope.matching(query)
     pages = min(max(1, -(-len(rows) // PAGE)), MOST_PAGES)
     page = min(query.page, pages)
@@ -221,7 +223,7 @@ def _result(scope: _Scope, query: Query, steps: Sequence[Fraction]) -> dict[str,
     }
 
 
-def _first(rows: Sequence[Row], sort: str, count: int) -> list[Row]:
+def _first(rows: Sequence[BoardRow], sort: str, count: int) -> list[BoardRow]:
     """Return the first rows in this order. Equal ones stay in join order."""
     key, choose = SORTS[sort.removeprefix("-")], nlargest if sort.startswith("-") else nsmallest
     keys = [key(row) for row in rows]
@@ -236,7 +238,7 @@ def _choices(names: set[str]) -> list[str]:
     return sorted(names - {""}, key=lambda name: naturally(name) or "") if len(names) <= MOST_CHOICES else []
 
 
-def _shown(row: Row, steps: Sequence[Fraction]) -> dict[str, Any]:
+def _shown(row: BoardRow, steps: Sequence[Fraction]) -> dict[str, Any]:
     return {
         **{
             field: getattr(row, field) for field in ("id", "name", "owner", "group", "health", "since", "why")

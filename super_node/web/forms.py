@@ -17,8 +17,8 @@ from werkzeug import Response
 
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.operations.effects import Preview
-from super_node.operations.fleet.roster import Follower
 from super_node.runtime.asking import TRY_AGAIN, ClusterError
 from super_node.settings import ConfigError
 from super_node.web.pages import HTML, MAX_UPLOAD_BYTES
@@ -52,7 +52,7 @@ class Previewed(Form):
     previews: Sequence[Preview] | None = None
     _terms: Sequence[object] = ()
 
-    def depends_on(self, services: Iterable[Follower]) -> None:
+    def depends_on(self, services: Iterable[ListedFollower]) -> None:
         """Require a new preview if another user changes what these services are paid by."""
         self._terms = [(it.id, it.weight, it.group, it.owner, it.retired) for it in services]
 

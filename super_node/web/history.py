@@ -18,7 +18,7 @@ from super_node.database.report import (
     DAY,
     RECORD_KINDS,
     DatabaseUnreachableError,
-    Line,
+    FollowerReport,
     Records,
     ReportError,
     lines_as_csv,
@@ -52,7 +52,7 @@ _Result = TypeVar("_Result")
 _NOT_HERE = ("follower", "banned_s")
 
 
-class Wanted(NamedTuple):
+class HistoryQuery(NamedTuple):
     """What a service's page needs: the turns before an interval, and the days from a midnight. 0: none."""
 
     name: str
@@ -61,7 +61,7 @@ class Wanted(NamedTuple):
     days_from: int
 
 
-class Stored(NamedTuple):
+class StoredHistory(NamedTuple):
     """MongoDB's part of a service's page. problem: why some of it is missing. events: the time, the kind and
     the document, newest first. before: where earlier turns continue. uptimes: by day."""
 
@@ -74,25 +74,25 @@ class Stored(NamedTuple):
     is_pending: bool = False
 
 
-class History:
+class HistoryReader:
     """Reads MongoDB on a few threads, so that no request waits for it without a deadline."""
 
     def __init__(self, records: Records | None) -> None:
         self._records, self._readers = records, threading.Semaphore(_READERS)
-        self._stored = Computations[Stored](
+        self._stored = Computations[StoredHistory](
             threading.Lock(), _KEPT, STORED_FRESH_S, cpu_clock=time.thread_time
         )
 
-    def stored(self, wanted: Wanted, sites: Sites) -> Stored:
+    def stored(self, wanted: HistoryQuery, sites: Sites) -> StoredHistory:
         """Return a recent result without waiting long."""
         if self._records is None:
-            return Stored("this node has no database")
+            return StoredHistory("this node has no database")
         read = partial(_read_stored, wanted, sites, self._records)
         try:
             found = self._stored.recent(repr(wanted), read, STORED_PATIENCE_S)
         except PageError:
-            return Stored("this node cannot read MongoDB now")
-        return found or Stored("MongoDB has not responded yet", is_pending=True)
+            return StoredHistory("this node cannot read MongoDB now")
+        return found or StoredHistory("MongoDB has not responded yet", is_pending=True)
 
     def read(self, read: Callable[[Records], _Result]) -> _Result:
         """Return read(records). Raises RefusedError."""
@@ -115,12 +115,12 @@ def _told(problem: ReportError) -> str:
     return problem.public if isinstance(problem, DatabaseUnreachableError) else str(problem)
 
 
-def _read_stored(wanted: Wanted, sites: Sites, records: Records) -> Stored:
+def _read_stored(wanted: HistoryQuery, sites: Sites, records: Records) -> StoredHistory:
     name, tenure, before, days_from = wanted
     found = record(name, tenure, records)
     events = [(each.get("from") or each["at"], kind, each) for kind in RECORD_KINDS for each in found[kind]]
     events.sort(key=lambda each: -each[0])
-    stored = Stored(found["problem"], found["periods"], events[:ON_RECORD])
+    stored = StoredHistory(found["problem"], found["periods"], events[:ON_RECORD])
     if before and not stored.problem:
         page = turns(name, before, TURNS_A_PAGE, tenure, sites, records)
         stored = stored._replace(problem=page["problem"], turns=page["turns"], before=page["before"])
@@ -183,5 +183,5 @@ def rewards(
     if kind == "csv":
         return Page(200, CSV, "".join(lines_as_csv(lines, all_columns=all_columns)).encode(), (disposition,))
     file, period = io.BytesIO(), f"{first:%Y-%m-%d} to {last:%Y-%m-%d} UTC"
-    to_xlsx(file, "rewards", Line._fields, lines, notes(period, together, report.warnings))
+    to_xlsx(file, "rewards", FollowerReport._fields, lines, notes(period, together, report.warnings))
     return Page(200, XLSX, file.getvalue(), (disposition,))

@@ -30,7 +30,7 @@ from super_node.settings import Settings
 from super_node.status import ENDS_SOON_DAYS, NodeStatus, why_not_ready
 from super_node.status.problems import Code, Problem
 from super_node.web.site import Site
-from super_node.web.url_probe import Fault, UrlProbe
+from super_node.web.url_probe import UrlFault, UrlProbe
 
 log = logging.getLogger(__name__)
 
@@ -61,7 +61,7 @@ class SiteTest:
         self._site = site
         self.probe = UrlProbe(url, clock)
 
-    def run(self) -> Fault | None:
+    def run(self) -> UrlFault | None:
         """Return why a push would fail. Like the cron line, it tries again after a failure."""
         expected = self._site.status().cluster_id.encode()
         if self.probe.fault(TEST_PATH, expected, self._tls) is None:
@@ -92,7 +92,7 @@ class IngressWatch:
         self._clock = clock
         self._url = ""  # that this node has last tested
         self._test = SiteTest(site, "", clock)
-        self._last_fault: Fault | None = None
+        self._last_fault: UrlFault | None = None
         self._good_s = clock()  # when a test last passed, or no push depended on this node's test
         self._pauses_left = 0
 
@@ -180,7 +180,7 @@ class IngressWatch:
     def _has_pushes(self) -> bool:
         return self._site.status().rules >= Rules.PUSH_OUTAGES and bool(self._pushes().jobs)
 
-    def _report(self, fault: Fault | None) -> None:
+    def _report(self, fault: UrlFault | None) -> None:
         known = self._pushes().ingress
         if fault and (known.url != self._url or not known.is_failing):
             ago_ms = round(1000 * (self._clock() - self._good_s))

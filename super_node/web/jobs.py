@@ -15,7 +15,7 @@ KEPT_S, MOST_KEPT = 300.0, 4  # for a result that is ready; of each user
 
 
 @dataclass(eq=False)
-class Job:
+class PageJob:
     """One request. user: who may watch it; empty if it must be answered directly. again: where to send the
     browser once the result is gone."""
 
@@ -30,10 +30,10 @@ class Jobs:
     """The jobs that browsers are watching on this node. Any thread may use it."""
 
     def __init__(self) -> None:
-        self._jobs: dict[str, Job] = {}
+        self._jobs: dict[str, PageJob] = {}
         self._lock = threading.Lock()
 
-    def keep(self, job: Job) -> str:
+    def keep(self, job: PageJob) -> str:
         """Return the key under which the job can be found."""
         key = secrets.token_hex(8)
         job.result.add_done_callback(lambda _: setattr(job, "expires_s", time.monotonic() + KEPT_S))
@@ -45,7 +45,7 @@ class Jobs:
             self._jobs[key] = job
         return key
 
-    def find(self, key: str, user: str) -> Job | None:
+    def find(self, key: str, user: str) -> PageJob | None:
         """Return a job of this user."""
         job = self._jobs.get(key)
         return job if job and job.user == user and time.monotonic() < job.expires_s else None

@@ -8,11 +8,11 @@ from super_node.ledger.enrollment.terms import Away
 from super_node.ledger.measurement.uptime import outside_maintenance_ms
 from super_node.ledger.money.payments import Line
 from super_node.ledger.money.plans import Plan
-from super_node.ledger.views.board import RETIRED, Board, Row
+from super_node.ledger.views.board import RETIRED, Board, BoardRow
 from super_node.pay.allowance import Allowance, allowance_of, is_funded
-from super_node.pay.calculation import Calculation
 from super_node.pay.compute import base_of
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
+from super_node.pay.explanation import Calculation
 from super_node.runtime.formatting import counted, short_duration
 
 
@@ -38,7 +38,7 @@ class Outlooks:
         """Whether the service has no claim so far. An amount that is only rounded down to zero is a claim."""
         return line.factor == "0" or not base_of(self.plan, line) or line.group in self._unfunded
 
-    def of(self, line: Line, row: Row | None) -> Outlook:
+    def of(self, line: Line, row: BoardRow | None) -> Outlook:
         """Describe a line. row: None if the service has another owner now."""
         left_ms, allowance = 0, ""
         if row and row.health != RETIRED:

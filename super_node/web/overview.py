@@ -16,13 +16,7 @@ import msgspec
 from super_node.commands import RefusedError
 from super_node.runtime.formatting import counted
 from super_node.settings import Member
-from super_node.status import (
-    Figures,
-    History,
-    NodeStatus,
-    why_no_quorum,
-    why_not_ready,
-)
+from super_node.status import Figures, History, NodeStatus, why_no_quorum, why_not_ready
 from super_node.status.ledger_overview import LedgerOverview
 from super_node.status.meter import Meter
 from super_node.status.problems import Code, Problem
@@ -33,7 +27,7 @@ FRESH_S = 1.0
 PATIENCE_S = 0.5  # a worker that hangs: show what it said before
 
 
-class Overview:
+class ClusterOverview:
     """Use it in the shared lane (web/lanes.py). secure: whether the HTTP ports speak TLS."""
 
     def __init__(

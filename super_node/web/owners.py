@@ -25,7 +25,7 @@ from super_node.web.earnings import Earnings, EarningsReader, has_statements
 from super_node.web.pages import Page, PageError, json_page, refusal
 from super_node.web.reader import WorkerAsker, client_for
 from super_node.web.routes import NOT_OWN, Needs
-from super_node.web.statements import NO_STATEMENT, Statements
+from super_node.web.statements import NO_STATEMENT, StatementPages
 
 # The amounts follow from PERIOD SHARES. An open dashboard must not publish money and accounts.
 OWNERS = Needs("FOLLOWER LIST", "PERIOD SHARES", owner=["FLEET LIST"], default=["OWNER LIST"])
@@ -51,7 +51,7 @@ class OwnerPages:
         self._reader = EarningsReader(reader, settings().payouts)
         alone = threading.Lock()
         self._earnings = Computations[Earnings](alone)
-        self._statements = Computations[Statements](alone, KEPT_PAYOUTS, STATEMENTS_FRESH_S)
+        self._statements = Computations[StatementPages](alone, KEPT_PAYOUTS, STATEMENTS_FRESH_S)
 
     def find(self, typed: str, own: str) -> ListedOwner:
         """Return the owner with this id or name. own: the owner whose login asks; "" for a user who may read
@@ -109,7 +109,7 @@ class OwnerPages:
             return NO_STATEMENT
         settings = self._settings()
         payer = settings.payouts.payer_name or settings.web.title or self._cluster_name()
-        compute = partial(Statements, self._cluster, self._records, settings.web, payer, payout)
+        compute = partial(StatementPages, self._cluster, self._records, settings.web, payer, payout)
         return self._statements.result(payout.sha256, compute).page(owner.id)
 
 

@@ -29,7 +29,7 @@ from super_node.ledger.measurement.daily import DAYS, DailyTotals, first_day
 from super_node.ledger.measurement.interruptions import whole_outages
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, percent
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
-from super_node.ledger.views.board import RETIRED, Board, Row
+from super_node.ledger.views.board import RETIRED, Board, BoardRow
 from super_node.status import NodeStatus
 from super_node.web.badge import badge_key, draw_badge
 from super_node.web.boards import Boards
@@ -62,7 +62,7 @@ class _Fleet(NamedTuple):
     """What all pages share until `fresh_until_s`. rows: the services in the order of the pages."""
 
     board: Board
-    rows: Sequence[Row]
+    rows: Sequence[BoardRow]
     summary: dict[str, Any]
     fresh_until_s: float
 
@@ -135,7 +135,7 @@ class PublicStatus:
         self._feed.cache_clear()
         return self._fleet
 
-    def _in_order(self, board: Board) -> list[Row]:
+    def _in_order(self, board: Board) -> list[BoardRow]:
         """Return the services by group and name. Names seldom change, so the order is kept."""
         rows = [row for row in board.rows if row.health != RETIRED]
         labels = [(row.group, row.name, row.id) for row in rows]
@@ -164,7 +164,7 @@ class PublicStatus:
         return json_page(fleet.summary | shown, 200, _CACHED)
 
 
-def _with_mongodb(records: Records, names: Sequence[str], rows: Sequence[Row], begin: int) -> _History:
+def _with_mongodb(records: Records, names: Sequence[str], rows: Sequence[BoardRow], begin: int) -> _History:
     """Return the rows' days, with those that MongoDB has for `names`. Raises RefusedError."""
     try:
         return _days(rows, begin, records.daily_uptime(names, to_date(begin), DAYS))
@@ -172,7 +172,7 @@ def _with_mongodb(records: Records, names: Sequence[str], rows: Sequence[Row], b
         raise RefusedError("NODATABASE") from None
 
 
-def _days(rows: Sequence[Row], begin: int, stored: Mapping[str, list[tuple[int, int]]]) -> _History:
+def _days(rows: Sequence[BoardRow], begin: int, stored: Mapping[str, list[tuple[int, int]]]) -> _History:
     """Return the days from `begin` on. stored: by id, MongoDB's ms up and down on each of these days."""
     history = _History(begin, {}, [])
     starts = range(begin, begin + DAYS * DAY_MS, DAY_MS)
@@ -193,7 +193,7 @@ def _days(rows: Sequence[Row], begin: int, stored: Mapping[str, list[tuple[int, 
     return history
 
 
-def _shown(row: Row, board: Board, history: _History | None) -> dict[str, Any]:
+def _shown(row: BoardRow, board: Board, history: _History | None) -> dict[str, Any]:
     """Return a service. Its outages come from the ledger, which has applied the admins' corrections."""
     kept, since = whole_outages(row.follower, row.timesheet), first_day(board.at)
     outages = [(begin, end) for begin, end in reversed(kept) if end is None or end > since]

@@ -24,7 +24,7 @@ _NEEDS_USER = Error("NOPERM a page can run this command only as a user")
 
 
 class _TooOldError(RefusedError, OldRulesError):
-    """A refusal that the readers in pay/ can do without, as they do on a client's connection."""
+    """A refusal that LedgerClient can do without, as it does on a client's connection."""
 
 
 class WorkerAsker:

@@ -93,7 +93,7 @@ def ban_cause(reason: str | None) -> str:
     return "it sent too many reports out of turn" if reason == "spam" else "it missed too many turns in a row"
 
 
-class Standing:
+class ServiceStanding:
     """Describes a service's state at a moment. moment(ms): formats a time."""
 
     def __init__(self, service: ServiceView, now_ms: int, moment: Callable[[int], str]) -> None:

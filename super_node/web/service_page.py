@@ -12,22 +12,29 @@ import msgspec
 from flask import current_app, request
 
 from super_node.commands import RefusedError
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DAYS, first_day
 from super_node.ledger.views.follower_replies import DayUptime, ExplainedTurn
-from super_node.pay.history import Entry
 from super_node.runtime.wording import PageWords, on_page
-from super_node.web.audit_text import Told, tell
+from super_node.web.audit_text import AuditDescription, describe_entry
 from super_node.web.charts import DayBar, TimeChart
-from super_node.web.history import Stored, Wanted
+from super_node.web.history import HistoryQuery, StoredHistory
 from super_node.web.outlook import Outlook
 from super_node.web.owners import OWNERS
 from super_node.web.pages import MAX_NUMBER, PageError
-from super_node.web.service import LONG_REASON, ServiceView, Standing, ban_cause, ended_alike, turn_result
+from super_node.web.service import (
+    LONG_REASON,
+    ServiceStanding,
+    ServiceView,
+    ban_cause,
+    ended_alike,
+    turn_result,
+)
 from super_node.web.service_data import CHANGES, read_follower_audit, read_service, read_tenure
 from super_node.web.visit import visit
 
-MOST_CHANGES = 20
+MAX_CHANGES = 20
 PAY_PATIENCE_S = 0.1
 RANGES = {1: "Day", 30: "Month", DAYS: "90 days"}  # of the response times
 
@@ -42,7 +49,7 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
     is 0. Raises RefusedError."""
     service = msgspec.convert(read_service(follower), ServiceView, strict=False)
     now = now_ms()
-    standing = Standing(service, now, partial(current_app.jinja_env.filters["moment"], seconds=True))
+    standing = ServiceStanding(service, now, partial(current_app.jinja_env.filters["moment"], seconds=True))
     is_brief = "x-brief" in visit.http.headers  # see live.js; finding the changes scans the whole audit trail
     changes = [] if is_brief else _changes(service)
 
@@ -71,8 +78,8 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
         "turns": turns,
         "silences": _silences(turns, service.policy.turn_every),
         "is_brief": is_brief,
-        "changes": changes[:MOST_CHANGES],
-        "has_more_changes": len(changes) > MOST_CHANGES,
+        "changes": changes[:MAX_CHANGES],
+        "has_more_changes": len(changes) > MAX_CHANGES,
         "ranges": RANGES,
         "chart_days": days,
         "chart": _chart(service, days, now),
@@ -82,18 +89,18 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
     }
 
 
-def _stored(service: ServiceView, before: int, now: int) -> Stored:
+def _stored(service: ServiceView, before: int, now: int) -> StoredHistory:
     if not before and service.response_times and not all(each.why for each in service.history):
         before = MAX_NUMBER
     days_from = 0 if service.has_all_days else first_day(now)
     try:
-        wanted = Wanted(service.id, read_tenure(service.id), before, days_from)
+        wanted = HistoryQuery(service.id, read_tenure(service.id), before, days_from)
     except RefusedError:  # as for an owner's login during an upgrade from 0.9.0
-        return Stored("the cluster cannot provide the history now")
+        return StoredHistory("the cluster cannot provide the history now")
     return visit.site.history.stored(wanted, visit.site.status().sites)
 
 
-def _days(service: ServiceView, stored: Stored, now: int) -> list[DayBar]:
+def _days(service: ServiceView, stored: StoredHistory, now: int) -> list[DayBar]:
     """Return the ledger's days, and MongoDB's in place of those that it lacks."""
     if not service.days and not stored.uptimes:
         return []
@@ -124,13 +131,13 @@ def _outlook(service: ServiceView) -> Outlook | None:
     return None
 
 
-def _changes(service: ServiceView) -> list[Told]:
+def _changes(service: ServiceView) -> list[AuditDescription]:
     """Return the newest audit entries that the user may read. Rules without owners have none."""
     if service.owner is None or CHANGES.denial(visit.user, {"follower": service.id}):
         return []
-    entries: list[Entry] = []
+    entries: list[ListedAuditEntry] = []
     before: int | None = 0
-    while before is not None and len(entries) <= MOST_CHANGES:  # a page can be empty although more follow
+    while before is not None and len(entries) <= MAX_CHANGES:  # a page can be empty although more follow
         page = read_follower_audit(service.id, before)
         entries += page.entries
         before = page.before
@@ -141,8 +148,8 @@ def _changes(service: ServiceView) -> list[Told]:
     moment = current_app.jinja_env.filters["moment"]
     with on_page(PageWords(moment, lambda owner: names.get(owner, owner), lambda _: "this service")):
         return [
-            tell(entry)._replace(user=logins.get(entry.user, entry.user))
-            for entry in entries[: MOST_CHANGES + 1]
+            describe_entry(entry)._replace(user=logins.get(entry.user, entry.user))
+            for entry in entries[: MAX_CHANGES + 1]
         ]
 
 

@@ -23,10 +23,10 @@ from super_node.status.problems import Problem
 from super_node.web.boards import Boards
 from super_node.web.files import read_logo
 from super_node.web.fleet_view import FleetView
-from super_node.web.history import History
+from super_node.web.history import HistoryReader
 from super_node.web.jobs import Jobs
 from super_node.web.lanes import Lanes
-from super_node.web.overview import Overview
+from super_node.web.overview import ClusterOverview
 from super_node.web.owners import OwnerPages
 from super_node.web.pages import Page
 from super_node.web.public import PublicStatus
@@ -66,9 +66,9 @@ class Site:
         self.reader = reader = WorkerAsker(self.submit)
         self.work = WorkCache(reader, status)
         self.boards = Boards(self.board, reader)
-        self.history = History(self.records)
+        self.history = HistoryReader(self.records)
         self.fleet = FleetView(self.boards, status, self.problems, thresholds(settings.payouts))
-        self.overview = Overview(
+        self.overview = ClusterOverview(
             status, self.meter, reader, problems=self.problems, secure=settings.security.client_tls
         )
         self.owners = OwnerPages(

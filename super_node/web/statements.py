@@ -30,7 +30,7 @@ _POLICY = (
 _HEADERS = (("Content-Security-Policy", _POLICY), ("Referrer-Policy", "no-referrer"))
 
 
-class Statements:
+class StatementPages:
     """The constructor reads a complete payout, which takes long. It raises RefusedError.
 
     As with --statements, there are none unless the ledger's figures have the recorded hash."""

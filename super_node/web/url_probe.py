@@ -26,7 +26,7 @@ _RENEWAL_BEGINS = 2 / 3  # of a certificate's lifetime
 _CLOSED = (ssl.SSLEOFError, ssl.SSLZeroReturnError, ConnectionError)
 
 
-class Fault(NamedTuple):
+class UrlFault(NamedTuple):
     """Why a push would fail. is_stranger: a server that is not this cluster has answered. is_handshake: the
     proxy may lack a certificate, so the probe backs off."""
 
@@ -50,7 +50,7 @@ class UrlProbe:
         self._failed_addresses: set[str] = set()
         self._handshake_fault = ""
 
-    def fault(self, path: str, expected: bytes, tls: Callable[[], ssl.SSLContext]) -> Fault | None:
+    def fault(self, path: str, expected: bytes, tls: Callable[[], ssl.SSLContext]) -> UrlFault | None:
         """Return why a request for this path fails. Like the cron line, it follows no redirect."""
         try:
             url = urlsplit(self.url)
@@ -64,17 +64,17 @@ class UrlProbe:
                 connection.request("GET", url.path + path, headers={"User-Agent": "super-node"})
                 with connection.getresponse() as response:
                     if response.status != 200:
-                        return Fault(f"HTTP status {response.status}")
+                        return UrlFault(f"HTTP status {response.status}")
                     is_ours = response.read(len(expected) + 1) == expected
         except _HandshakeError:
-            return Fault(self._handshake_fault, is_handshake=True)
+            return UrlFault(self._handshake_fault, is_handshake=True)
         except ssl.SSLCertVerificationError as error:
-            return Fault(f"its certificate is not accepted: {error.verify_message}", is_stranger=True)
+            return UrlFault(f"its certificate is not accepted: {error.verify_message}", is_stranger=True)
         except OSError as error:
-            return Fault(_reason(error))
+            return UrlFault(_reason(error))
         except (HTTPException, ValueError) as error:
-            return Fault(f"{error!r:.200}")
-        return None if is_ours else Fault("the response is not from this cluster", is_stranger=True)
+            return UrlFault(f"{error!r:.200}")
+        return None if is_ours else UrlFault("the response is not from this cluster", is_stranger=True)
 
     def _connect(self, host: str, port: int, context: ssl.SSLContext) -> ssl.SSLSocket:
         """Open a TCP connection even during a pause. It shows that the proxy has stopped or has moved."""

@@ -18,7 +18,7 @@ from super_node.clients.asker import UserAsker
 from super_node.clients.attribution import wrapped
 from super_node.runtime.zones import zone_named
 from super_node.security.users import User
-from super_node.web.jobs import Job
+from super_node.web.jobs import PageJob
 from super_node.web.pages import HttpRequest
 from super_node.web.proxy import is_proxied
 from super_node.web.site import Site
@@ -33,7 +33,7 @@ class Visit:
     """One request. is_logged_in: the user has proved who they are, which `default` and a user with `nopass`
     have not. token: the browser's cookie (web/sessions.py). has_session: the token is what logged them in."""
 
-    def __init__(self, site: Site, http: HttpRequest, job: Job) -> None:
+    def __init__(self, site: Site, http: HttpRequest, job: PageJob) -> None:
         self.site, self.settings, self.http, self.job = site, site.settings, http, job
         self.user = site.users.stranger
         self.is_logged_in = self.has_session = False

@@ -6,7 +6,7 @@ from collections import Counter
 
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.ledger.notification.work_replies import WorkFacts
-from super_node.operations.work import Step, Task, pending_work
+from super_node.operations.work import Task, TaskKind, pending_work
 from super_node.web.money_pages import READ
 from super_node.web.routes import Needs
 from super_node.web.visit import visit
@@ -18,11 +18,11 @@ _ROLES = {
     LoginRole.TREASURER: Needs(*READ, "MONEY APPROVE"),
 }
 _MENUS = {  # all other steps belong to /payouts
-    Step.PROBLEMS: "/cluster",
-    Step.REQUESTS: "/requests",
-    Step.PLAN: "/plan",
-    Step.FIND_APPROVER: "/people",
-    Step.INVITE: "/people",
+    TaskKind.PROBLEMS: "/cluster",
+    TaskKind.REQUESTS: "/requests",
+    TaskKind.PLAN: "/plan",
+    TaskKind.FIND_APPROVER: "/people",
+    TaskKind.INVITE: "/people",
 }
 
 

@@ -19,14 +19,14 @@ from super_node.web.pages import HttpRequest
 _KEPT = re.compile("%(?=2[5Ff])")
 
 
-class Segment(BaseConverter):
+class PathSegment(BaseConverter):
     """A variable in a path. It may contain %2F, as the name of a payout or an owner can."""
 
     def to_python(self, value: str) -> str:
         return unquote(value)
 
 
-class Rest(Segment):
+class Rest(PathSegment):
     """The rest of a path, which may be empty."""
 
     regex, part_isolating, weight = "(?s:.*)", False, 200

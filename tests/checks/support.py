@@ -9,14 +9,14 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from super_node.checks.dial import Line
+from super_node.checks.dial import DialedConnection
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.checks.rounds import Setup
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.descriptions import describe, name_part
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.findings import FindingCode
 from super_node.settings import CheckSettings
 from tests.support.services import Answer
 
@@ -37,7 +37,7 @@ def results(
     wait_s: float = 20,
     extra_s: float = 0,
     resolve: Callable[[str], list[str]] = loopback,
-    line: type[Line] = Line,
+    line: type[DialedConnection] = DialedConnection,
     networks: tuple[str, ...] = ("127.0.0.1",),
     reference: tuple[str, ...] = (),
 ) -> list[Result]:
@@ -59,7 +59,7 @@ def results(
     return found
 
 
-def seen(check: Check, **options: object) -> tuple[Saw, int]:
+def seen(check: Check, **options: object) -> tuple[FindingCode, int]:
     (result,) = results(check, **options)
     return result.saw, result.number
 

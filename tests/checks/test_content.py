@@ -12,7 +12,7 @@ import pytest
 from super_node.checks.content import Body, compare, judge
 from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.ledger.measurement.findings import Fault, FindingCode
 
 
 def judged(data: bytes, content_type: bytes = b"", **options: Any) -> Result:
@@ -36,8 +36,8 @@ def judged(data: bytes, content_type: bytes = b"", **options: Any) -> Result:
     ],
 )
 def test_text_is_found_in_other_charsets(data: bytes, content_type: bytes, text: str) -> None:
-    assert judged(data, content_type, text=text).saw is Saw.STATUS
-    assert judged(data, content_type, text=text + "!").saw is Saw.NO_TEXT
+    assert judged(data, content_type, text=text).saw is FindingCode.STATUS
+    assert judged(data, content_type, text=text + "!").saw is FindingCode.NO_TEXT
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,10 @@ def test_a_value_is_compared_as_it_was_typed(found: str, op: str, typed: str, ho
 )
 def test_json(data: bytes, path: str, number: int) -> None:
     result = judged(data, json=(path, "!=", "2"))
-    assert (result.saw, result.number) == (Saw.STATUS if number == 200 else Saw.WRONG_JSON, number)
+    assert (result.saw, result.number) == (
+        FindingCode.STATUS if number == 200 else FindingCode.WRONG_JSON,
+        number,
+    )
 
 
 @pytest.mark.parametrize(
@@ -94,7 +97,10 @@ def test_json(data: bytes, path: str, number: int) -> None:
 )
 def test_the_number_of_fresh(text: str, value: object) -> None:
     result = judged(b'{"result": %s}' % text.encode(), fresh=("result", 0))
-    assert (result.value, result.saw) == (value, Saw.WRONG_JSON if value is None else Saw.STATUS)
+    assert (result.value, result.saw) == (
+        value,
+        FindingCode.WRONG_JSON if value is None else FindingCode.STATUS,
+    )
 
 
 def test_the_garbage_collector_does_not_add_to_the_cost_of_json() -> None:

@@ -21,15 +21,15 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 
-from super_node.checks.dial import Line
+from super_node.checks.dial import DialedConnection
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import PASSED, Fault, Saw
+from super_node.ledger.measurement.findings import PASSED, Fault, FindingCode
 from tests.checks.support import CHUNKED, seen
 from tests.support.ports import free_port
 from tests.support.services import WELL, Answer, Service, page, service
 
 pytestmark = [pytest.mark.process, pytest.mark.needs_tool("curl")]
-OK, UP = b"HTTP/1.1 200 OK\r\n", (Saw.STATUS, 200)
+OK, UP = b"HTTP/1.1 200 OK\r\n", (FindingCode.STATUS, 200)
 GZIP, ZIPPED = b"Content-Encoding: gzip\r\n", gzip.compress(b"all is well " * 50)
 HOST = "www.shop.test"
 
@@ -40,7 +40,7 @@ def reset(sock: socket.socket) -> None:
 
 
 def compare(
-    scheme: str, port: int, expected: tuple[Saw, int], host: str = HOST, ca: Path | None = None
+    scheme: str, port: int, expected: tuple[FindingCode, int], host: str = HOST, ca: Path | None = None
 ) -> None:
     url = f"{scheme}://{host}:{port}/"
     words = ["curl", "-q", "-fsS", "--compressed", "--noproxy", "*", "--resolve", f"{host}:{port}:127.0.0.1"]
@@ -49,7 +49,7 @@ def compare(
     assert (curl.returncode == 0) == (expected[0] in PASSED), curl.stderr
 
 
-RESPONSES: dict[str, tuple[Answer, tuple[Saw, int]]] = {
+RESPONSES: dict[str, tuple[Answer, tuple[FindingCode, int]]] = {
     "plain": (WELL, UP),
     "chunked": (CHUNKED + b"4\r\nwell\r\n0\r\n\r\n", UP),
     "until the close": (b"HTTP/1.0 200 OK\r\n\r\nwell", UP),
@@ -66,17 +66,17 @@ RESPONSES: dict[str, tuple[Answer, tuple[Saw, int]]] = {
     "long header": (page(head=b"Policy: " + b"x" * 50_000 + b"\r\n"), UP),
     "bare line feeds": (b"HTTP/1.1 200 OK\nContent-Length: 4\n\nwell", UP),
     "no reason": (b"HTTP/1.1 200\r\nContent-Length: 0\r\n\r\n", UP),
-    "204 with a body": (page(b"{}", 204), (Saw.STATUS, 204)),
-    "404": (page(status=404), (Saw.WRONG_STATUS, 404)),
-    "503 that breaks off": (page(status=503)[:-3], (Saw.WRONG_STATUS, 503)),
-    "body breaks off": (WELL[:-3], (Saw.GARBLED, Fault.INCOMPLETE)),
-    "large body breaks off": (page(b"." * 500_000)[:-3], (Saw.GARBLED, Fault.INCOMPLETE)),
-    "no last chunk": (CHUNKED + b"4\r\nwell\r\n", (Saw.GARBLED, Fault.INCOMPLETE)),
-    "invalid chunk": (CHUNKED + b"well\r\n", (Saw.GARBLED, Fault.INCOMPLETE)),
-    "invalid gzip": (page(b"this is not gzip", head=GZIP), (Saw.GARBLED, Fault.ENCODING)),
-    "closed": (b"", (Saw.GARBLED, Fault.NO_RESPONSE)),
-    "reset": (reset, (Saw.GARBLED, Fault.NO_RESPONSE)),
-    "not HTTP": (b"SSH-2.0-OpenSSH\r\n\r\n", (Saw.GARBLED, Fault.HTTP)),
+    "204 with a body": (page(b"{}", 204), (FindingCode.STATUS, 204)),
+    "404": (page(status=404), (FindingCode.WRONG_STATUS, 404)),
+    "503 that breaks off": (page(status=503)[:-3], (FindingCode.WRONG_STATUS, 503)),
+    "body breaks off": (WELL[:-3], (FindingCode.GARBLED, Fault.INCOMPLETE)),
+    "large body breaks off": (page(b"." * 500_000)[:-3], (FindingCode.GARBLED, Fault.INCOMPLETE)),
+    "no last chunk": (CHUNKED + b"4\r\nwell\r\n", (FindingCode.GARBLED, Fault.INCOMPLETE)),
+    "invalid chunk": (CHUNKED + b"well\r\n", (FindingCode.GARBLED, Fault.INCOMPLETE)),
+    "invalid gzip": (page(b"this is not gzip", head=GZIP), (FindingCode.GARBLED, Fault.ENCODING)),
+    "closed": (b"", (FindingCode.GARBLED, Fault.NO_RESPONSE)),
+    "reset": (reset, (FindingCode.GARBLED, Fault.NO_RESPONSE)),
+    "not HTTP": (b"SSH-2.0-OpenSSH\r\n\r\n", (FindingCode.GARBLED, Fault.HTTP)),
 }
 
 
@@ -100,13 +100,13 @@ def test_a_response_over_tls(tmp_path: Path, case: str) -> None:
     ("answer", "expected"),
     [
         (OK + b"\r\nwell", UP),
-        (OK + b"\r\nill", (Saw.NO_TEXT, 200)),
-        (OK + b"Server: well\r\n", (Saw.GARBLED, Fault.INCOMPLETE)),
-        (b"HTTP/1.1 103 Early Hints\r\n\r\n", (Saw.GARBLED, Fault.NO_RESPONSE)),
+        (OK + b"\r\nill", (FindingCode.NO_TEXT, 200)),
+        (OK + b"Server: well\r\n", (FindingCode.GARBLED, Fault.INCOMPLETE)),
+        (b"HTTP/1.1 103 Early Hints\r\n\r\n", (FindingCode.GARBLED, Fault.NO_RESPONSE)),
     ],
 )
 def test_a_body_may_end_without_close_notify(
-    tmp_path: Path, answer: bytes, expected: tuple[Saw, int]
+    tmp_path: Path, answer: bytes, expected: tuple[FindingCode, int]
 ) -> None:
     """Here curl's verdict depends on its version of OpenSSL."""
     root = Certificate(tmp_path / "root", None)
@@ -115,9 +115,9 @@ def test_a_body_may_end_without_close_notify(
 
 
 def test_a_closed_port_and_a_port_without_tls() -> None:
-    compare("http", free_port(), (Saw.REFUSED, 0))
+    compare("http", free_port(), (FindingCode.REFUSED, 0))
     with service() as it:
-        compare("https", it.port, (Saw.GARBLED, Fault.TLS))
+        compare("https", it.port, (FindingCode.GARBLED, Fault.TLS))
 
 
 class Certificate:
@@ -161,14 +161,14 @@ class Certificate:
     [
         pytest.param(HOST, HOST, 1, "issuing", UP, id="an issuing CA is trusted"),
         pytest.param("*.shop.test", "my_app.shop.test", 1, "issuing", UP, id="underscore under a wildcard"),
-        pytest.param(HOST, "other.test", 1, "issuing", (Saw.BAD_CERTIFICATE, 62), id="another name"),
-        pytest.param(HOST, HOST, 10, "issuing", (Saw.BAD_CERTIFICATE, 10), id="expired"),
-        pytest.param(HOST, HOST, -1, "issuing", (Saw.BAD_CERTIFICATE, 9), id="not valid yet"),
-        pytest.param(HOST, HOST, 1, "root", (Saw.BAD_CERTIFICATE, 20), id="incomplete chain"),
+        pytest.param(HOST, "other.test", 1, "issuing", (FindingCode.BAD_CERTIFICATE, 62), id="another name"),
+        pytest.param(HOST, HOST, 10, "issuing", (FindingCode.BAD_CERTIFICATE, 10), id="expired"),
+        pytest.param(HOST, HOST, -1, "issuing", (FindingCode.BAD_CERTIFICATE, 9), id="not valid yet"),
+        pytest.param(HOST, HOST, 1, "root", (FindingCode.BAD_CERTIFICATE, 20), id="incomplete chain"),
     ],
 )
 def test_a_certificate(
-    tmp_path: Path, name: str, host: str, age_days: int, trusted: str, expected: tuple[Saw, int]
+    tmp_path: Path, name: str, host: str, age_days: int, trusted: str, expected: tuple[FindingCode, int]
 ) -> None:
     issuing = Certificate(tmp_path / "issuing", Certificate(tmp_path / "root", None))
     with service(tls=Certificate(tmp_path / "web", issuing, name, age_days).context()) as it:
@@ -178,7 +178,7 @@ def test_a_certificate(
 def test_a_self_signed_certificate(tmp_path: Path) -> None:
     other = Certificate(tmp_path / "root", None)
     with service(tls=Certificate(tmp_path / "web", None, HOST).context()) as it:
-        compare("https", it.port, (Saw.BAD_CERTIFICATE, 18), ca=other.file)
+        compare("https", it.port, (FindingCode.BAD_CERTIFICATE, 18), ca=other.file)
 
 
 @pytest.mark.parametrize(
@@ -186,10 +186,10 @@ def test_a_self_signed_certificate(tmp_path: Path) -> None:
     [
         ("AES128-SHA", "prime256v1", UP),
         ("ECDHE-RSA-AES256-SHA", "secp384r1", UP),
-        ("NULL-SHA256:@SECLEVEL=0", "prime256v1", (Saw.GARBLED, Fault.TLS)),
+        ("NULL-SHA256:@SECLEVEL=0", "prime256v1", (FindingCode.GARBLED, Fault.TLS)),
     ],
 )
-def test_older_ciphers(tmp_path: Path, ciphers: str, curve: str, expected: tuple[Saw, int]) -> None:
+def test_older_ciphers(tmp_path: Path, ciphers: str, curve: str, expected: tuple[FindingCode, int]) -> None:
     root = Certificate(tmp_path / "root", None)
     context = Certificate(tmp_path / "web", root, HOST, with_rsa=True).context()
     context.maximum_version = ssl.TLSVersion.TLSv1_2
@@ -210,12 +210,12 @@ def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
         pytest.param(frame(3, 0, 1, (13).to_bytes(4)), UP, id="HTTP/1.1 required"),
         pytest.param(
             frame(1, 4, 1, b"\x88") + frame(3, 0, 1, (2).to_bytes(4)),
-            (Saw.GARBLED, Fault.INCOMPLETE),
+            (FindingCode.GARBLED, Fault.INCOMPLETE),
             id="reset",
         ),
     ],
 )
-def test_http_2(tmp_path: Path, frames: bytes, expected: tuple[Saw, int]) -> None:
+def test_http_2(tmp_path: Path, frames: bytes, expected: tuple[FindingCode, int]) -> None:
     with http_2_service(tmp_path, frames) as (it, ca):
         compare("https", it.port, expected, ca=ca)
 
@@ -223,7 +223,7 @@ def test_http_2(tmp_path: Path, frames: bytes, expected: tuple[Saw, int]) -> Non
 def test_the_timeout_covers_the_second_connection_after_a_refusal_of_http_2(tmp_path: Path) -> None:
     dials = itertools.count()
 
-    class SecondIsLate(Line):
+    class SecondIsLate(DialedConnection):
         async def established(self) -> None:
             if next(dials):
                 asyncio.get_running_loop().time = lambda: time.monotonic() + 3600
@@ -232,7 +232,7 @@ def test_the_timeout_covers_the_second_connection_after_a_refusal_of_http_2(tmp_
 
     with http_2_service(tmp_path, frame(3, 0, 1, (13).to_bytes(4))) as (it, ca):
         assert seen(Check(it.url("https", HOST), connect="127.0.0.1"), ca=ca, line=SecondIsLate) == (
-            Saw.TIMEOUT,
+            FindingCode.TIMEOUT,
             0,
         )
 

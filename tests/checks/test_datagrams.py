@@ -13,11 +13,11 @@ import dns.message
 import dns.rrset
 import pytest
 
-from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.ledger.measurement.findings import Fault, FindingCode
 from tests.checks.support import parsed, results, saw, seen
 from tests.support import servers
 
-PASSED, NO_TEXT = (Saw.PASSED, 0), (Saw.UNMET, Fault.NO_TEXT)
+PASSED, NO_TEXT = (FindingCode.PASSED, 0), (FindingCode.UNMET, Fault.NO_TEXT)
 
 
 @pytest.mark.needs_tool("dnsmasq")
@@ -34,9 +34,9 @@ def test_a_name_server_must_have_the_record() -> None:
         "hub.test?type=AAAA TEXT FD00:0::1": PASSED,
         "mesh.test?type=MX TEXT Mail.test": PASSED,
         "big.test?type=TXT TEXT split0 TEXT split7": PASSED,
-        "hub.test?type=MX": (Saw.DNS_ERROR, 0),
-        "gone.test": (Saw.DNS_ERROR, 3),
-        "other.example": (Saw.DNS_ERROR, 5),
+        "hub.test?type=MX": (FindingCode.DNS_ERROR, 0),
+        "gone.test": (FindingCode.DNS_ERROR, 3),
+        "other.example": (FindingCode.DNS_ERROR, 5),
     }
     with servers.dnsmasq(*records) as port:
         found = results(*(parsed(f"dns://ns.test:{port}/{each}") for each in expected))
@@ -70,14 +70,20 @@ def without_edns(query: bytes) -> list[bytes]:
 SCRIPTS = {
     "a lost packet": ([lambda _: [], lambda query: [answer(query)]], PASSED),
     "a stray first": ([lambda query: [b"\xff\xff" + answer(query)[2:], b"", answer(query)]], PASSED),
-    "an echo": ([lambda query: [query]], (Saw.GARBLED, Fault.DNS)),
-    "another question": ([lambda query: [answer(query).replace(b"test", b"best")]], (Saw.GARBLED, Fault.DNS)),
-    "half a reply": ([lambda query: [answer(query)[:20]]], (Saw.GARBLED, Fault.DNS)),
+    "an echo": ([lambda query: [query]], (FindingCode.GARBLED, Fault.DNS)),
+    "another question": (
+        [lambda query: [answer(query).replace(b"test", b"best")]],
+        (FindingCode.GARBLED, Fault.DNS),
+    ),
+    "half a reply": ([lambda query: [answer(query)[:20]]], (FindingCode.GARBLED, Fault.DNS)),
     "an alias into another zone": ([lambda query: [alias(query, is_dangling=False)]], PASSED),
-    "an alias without the record": ([lambda query: [alias(query, is_dangling=True)]], (Saw.DNS_ERROR, 0)),
+    "an alias without the record": (
+        [lambda query: [alias(query, is_dangling=True)]],
+        (FindingCode.DNS_ERROR, 0),
+    ),
     "no EDNS": ([without_edns] * 2, PASSED),
-    "only format errors": ([format_error] * 2, (Saw.DNS_ERROR, 1)),
-    "silence": ([], (Saw.NO_REPLY, 0)),
+    "only format errors": ([format_error] * 2, (FindingCode.DNS_ERROR, 1)),
+    "silence": ([], (FindingCode.NO_REPLY, 0)),
 }
 
 

@@ -10,13 +10,13 @@ from typing import Any
 import pytest
 
 from super_node.checks.probe import Prober
-from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.ledger.measurement.findings import Fault, FindingCode
 from super_node.security.tls import Files
 from tests.checks.support import parsed, results, seen, setup
 from tests.support import servers
 from tests.support.services import service
 
-PASSED = Saw.PASSED, 0
+PASSED = FindingCode.PASSED, 0
 
 
 def node_info(request: bytes, call: Any) -> bytes:
@@ -29,14 +29,14 @@ def test_a_call_is_judged_by_its_status(scheme: str, tls: Files) -> None:
     expected = {
         "": PASSED,
         "/a.Up": PASSED,
-        "/a.Down": (Saw.NOT_SERVING, 0),
-        "/a.Unknown": (Saw.GRPC_STATUS, 5),
+        "/a.Down": (FindingCode.NOT_SERVING, 0),
+        "/a.Unknown": (FindingCode.GRPC_STATUS, 5),
         "/a.Node/Info HEADER X-Key 7 TEXT cosmoshub-4": PASSED,
-        "/a.Node/Info HEADER X-Key 7 TEXT osmosis-1": (Saw.UNMET, Fault.NO_TEXT),
-        "/a.Node/Info": (Saw.GRPC_STATUS, 2),
+        "/a.Node/Info HEADER X-Key 7 TEXT osmosis-1": (FindingCode.UNMET, Fault.NO_TEXT),
+        "/a.Node/Info": (FindingCode.GRPC_STATUS, 2),
         "/a.Node/Block": PASSED,
-        "/a.Node/Huge": (Saw.GARBLED, Fault.GRPC),
-        "/a.Node/Missing": (Saw.GRPC_STATUS, 12),
+        "/a.Node/Huge": (FindingCode.GARBLED, Fault.GRPC),
+        "/a.Node/Missing": (FindingCode.GRPC_STATUS, 12),
     }
     methods = {
         "a.Node/Info": node_info,
@@ -51,7 +51,7 @@ def test_a_call_is_judged_by_its_status(scheme: str, tls: Files) -> None:
 def test_a_server_that_is_not_serving_fails_even_if_the_url_names_the_health_method() -> None:
     with servers.grpcio({"": False}) as port:
         for path in ("", "/grpc.health.v1.Health/Check"):
-            assert seen(parsed(f"grpc://localhost:{port}{path}")) == (Saw.NOT_SERVING, 0)
+            assert seen(parsed(f"grpc://localhost:{port}{path}")) == (FindingCode.NOT_SERVING, 0)
 
 
 @pytest.mark.parametrize("algorithm", ["Gzip", "Deflate"])
@@ -69,7 +69,7 @@ def test_text_is_found_in_a_compressed_reply(algorithm: str) -> None:
 def test_a_call_that_hangs_times_out() -> None:
     over = threading.Event()
     with servers.grpcio(methods={"a/b": lambda *_: bytes(over.wait(60))}) as port:
-        assert seen(parsed(f"grpc://127.0.0.1:{port}/a/b"), wait_s=1) == (Saw.STALLED, Fault.GRPC)
+        assert seen(parsed(f"grpc://127.0.0.1:{port}/a/b"), wait_s=1) == (FindingCode.STALLED, Fault.GRPC)
         over.set()
 
 
@@ -84,8 +84,8 @@ def test_a_web_server_passes_only_as_a_proxy(tls: Files, tmp_path: Path) -> None
             found = results(*map(parsed, (*urls, page.url("grpc"))), ca=tls.ca)
     assert [each.for_finding() for each in found] == [
         PASSED,
-        (Saw.WRONG_STATUS, 502),
-        *[(Saw.GARBLED, Fault.GRPC)] * 2,
+        (FindingCode.WRONG_STATUS, 502),
+        *[(FindingCode.GARBLED, Fault.GRPC)] * 2,
     ]
 
 
@@ -93,7 +93,7 @@ def test_no_socket_lingers_after_a_call(tls: Files) -> None:
     async def probe() -> None:
         prober = Prober(setup(ca=tls.ca.read_text()))
         for _ in range(5):
-            assert (await prober.probe(parsed(f"grpcs://127.0.0.1:{port}"), 20)).saw is Saw.PASSED
+            assert (await prober.probe(parsed(f"grpcs://127.0.0.1:{port}"), 20)).saw is FindingCode.PASSED
             rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
             assert [f"0100007F:{port:04X}", "01"] not in [row[2:4] for row in rows]  # 01: established
 

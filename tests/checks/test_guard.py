@@ -9,11 +9,11 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from super_node.checks.dial import MOST_ADDRESSES, Line
+from super_node.checks.dial import MOST_ADDRESSES, DialedConnection
 from super_node.checks.guard import Address, Guard, address_of
 from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.findings import FindingCode
 from tests.checks.support import results
 
 EVERYTHING = ("public", "0.0.0.0/0", "::/0", "fc00::/7", "100.64.0.0/10", "64:ff9b::/96", "::ffff:0:0/96")
@@ -65,7 +65,7 @@ def dialled(url: str, resolve: Callable[[str], list[str]], **errors: int) -> tup
     """errors: by v4 and v6. Positive: from the network; negative: from this machine; 0: nothing answers."""
     addresses: list[str] = []
 
-    class Dead(Line):
+    class Dead(DialedConnection):
         def __init__(self, family: int) -> None:
             super().__init__(socket.AF_UNIX)
 
@@ -99,30 +99,30 @@ def by_spelling(host: str) -> list[str]:
 )
 def test_no_spelling_gets_past_the_guard(url: str) -> None:
     result, addresses = dialled(url, by_spelling)
-    assert (result.saw, addresses) == (Saw.FORBIDDEN, [])
+    assert (result.saw, addresses) == (FindingCode.FORBIDDEN, [])
     assert "checks.networks" in result.note
 
 
 def test_a_name_is_looked_up_once_and_only_its_allowed_addresses_are_dialled() -> None:
     answers = [["127.0.0.1"], ["10.0.0.1", "::ffff:1.2.3.4", "::1"]]
     result, addresses = dialled("http://a.invalid", lambda _: answers.pop(), v4=errno.ECONNREFUSED)
-    assert (result.saw, addresses, len(answers)) == (Saw.REFUSED, ["1.2.3.4"], 1)
+    assert (result.saw, addresses, len(answers)) == (FindingCode.REFUSED, ["1.2.3.4"], 1)
 
 
 @pytest.mark.parametrize(
     ("errors", "saw", "tried"),
     [
-        ({}, Saw.CONNECTED, 1),
-        ({"v6": 0}, Saw.CONNECTED, 2),
-        ({"v6": -errno.ENETUNREACH}, Saw.CONNECTED, 2),
-        ({"v6": -errno.EADDRNOTAVAIL, "v4": errno.ECONNREFUSED}, Saw.REFUSED, MOST_ADDRESSES),
-        ({"v6": -errno.ENETUNREACH, "v4": errno.EHOSTUNREACH}, Saw.NO_ROUTE, MOST_ADDRESSES),
-        ({"v6": -errno.ENETUNREACH, "v4": -errno.EADDRNOTAVAIL}, Saw.BUSY, MOST_ADDRESSES),
-        ({"v6": -errno.EMFILE, "v4": -errno.EMFILE}, Saw.BUSY, MOST_ADDRESSES),
-        ({"v6": -errno.ENETUNREACH, "v4": 0}, Saw.TIMEOUT, MOST_ADDRESSES),
+        ({}, FindingCode.CONNECTED, 1),
+        ({"v6": 0}, FindingCode.CONNECTED, 2),
+        ({"v6": -errno.ENETUNREACH}, FindingCode.CONNECTED, 2),
+        ({"v6": -errno.EADDRNOTAVAIL, "v4": errno.ECONNREFUSED}, FindingCode.REFUSED, MOST_ADDRESSES),
+        ({"v6": -errno.ENETUNREACH, "v4": errno.EHOSTUNREACH}, FindingCode.NO_ROUTE, MOST_ADDRESSES),
+        ({"v6": -errno.ENETUNREACH, "v4": -errno.EADDRNOTAVAIL}, FindingCode.BUSY, MOST_ADDRESSES),
+        ({"v6": -errno.EMFILE, "v4": -errno.EMFILE}, FindingCode.BUSY, MOST_ADDRESSES),
+        ({"v6": -errno.ENETUNREACH, "v4": 0}, FindingCode.TIMEOUT, MOST_ADDRESSES),
     ],
 )
-def test_the_families_are_tried_in_turns(errors: dict[str, int], saw: Saw, tried: int) -> None:
+def test_the_families_are_tried_in_turns(errors: dict[str, int], saw: FindingCode, tried: int) -> None:
     found = ["2a00::1", "2a00::2", "2a00::3", "1.2.3.4", "1.2.3.5", "1.2.3.6"]
     result, addresses = dialled("tcp://a.invalid:1", lambda _: found, **errors)
     assert (result.saw, addresses) == (saw, ["2a00::1", "1.2.3.4", "2a00::2", "1.2.3.5"][:tried])
@@ -131,25 +131,28 @@ def test_the_families_are_tried_in_turns(errors: dict[str, int], saw: Saw, tried
 @pytest.mark.parametrize(
     ("host", "error", "saw"),
     [
-        ("[2a00::1]", -errno.ENETUNREACH, Saw.UNDIALABLE),
-        ("[2a00::1]", -errno.EADDRNOTAVAIL, Saw.UNDIALABLE),
-        ("[2a00::1]", -errno.EAFNOSUPPORT, Saw.UNDIALABLE),
-        ("[2a00::1]", errno.ENETUNREACH, Saw.NO_ROUTE),
-        ("1.2.3.4", -errno.ENETUNREACH, Saw.OFFLINE),
-        ("1.2.3.4", errno.ENETUNREACH, Saw.NO_ROUTE),
+        ("[2a00::1]", -errno.ENETUNREACH, FindingCode.UNDIALABLE),
+        ("[2a00::1]", -errno.EADDRNOTAVAIL, FindingCode.UNDIALABLE),
+        ("[2a00::1]", -errno.EAFNOSUPPORT, FindingCode.UNDIALABLE),
+        ("[2a00::1]", errno.ENETUNREACH, FindingCode.NO_ROUTE),
+        ("1.2.3.4", -errno.ENETUNREACH, FindingCode.OFFLINE),
+        ("1.2.3.4", errno.ENETUNREACH, FindingCode.NO_ROUTE),
     ],
 )
 def test_a_missing_route_is_the_service_s_fault_only_beyond_this_machine(
-    host: str, error: int, saw: Saw
+    host: str, error: int, saw: FindingCode
 ) -> None:
     assert dialled(f"http://{host}", by_spelling, v4=error, v6=error)[0].saw is saw
 
 
 @pytest.mark.parametrize(
     ("error", "saw"),
-    [(socket.gaierror(socket.EAI_NONAME, ""), Saw.NO_ADDRESS), (OSError(errno.EMFILE, ""), Saw.BUSY)],
+    [
+        (socket.gaierror(socket.EAI_NONAME, ""), FindingCode.NO_ADDRESS),
+        (OSError(errno.EMFILE, ""), FindingCode.BUSY),
+    ],
 )
-def test_a_lookup_that_fails(error: OSError, saw: Saw) -> None:
+def test_a_lookup_that_fails(error: OSError, saw: FindingCode) -> None:
     def fails(host: str) -> list[str]:
         raise error
 

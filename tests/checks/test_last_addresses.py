@@ -10,21 +10,25 @@ import pytest
 from msgspec.structs import replace
 
 from super_node.checks import last_addresses
-from super_node.checks.dial import Line
+from super_node.checks.dial import DialedConnection
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
-from super_node.ledger.measurement.findings import PASSED, Saw
+from super_node.ledger.measurement.findings import PASSED, FindingCode
 from tests.checks.support import parsed, results, setup
 from tests.support.services import page, service
 
 
-class NoRoute(Line):
+class NoRoute(DialedConnection):
     def start(self, *_: object) -> None:
         raise OSError(errno.ENETUNREACH, "no route")
 
 
 def after_start(
-    directory: Path, check: str, address: str = "127.0.0.1", allowed: str = "127.0.0.1", line: type = Line
+    directory: Path,
+    check: str,
+    address: str = "127.0.0.1",
+    allowed: str = "127.0.0.1",
+    line: type = DialedConnection,
 ) -> Result:
     """Probe with a new prober. After a pass, wait for the file."""
 
@@ -44,7 +48,7 @@ def test_only_a_change_by_the_owner_is_a_move(tmp_path: Path, monkeypatch: pytes
     with service() as it:
         check = it.url(host="a.test", path="/?key=s3cret REDIRECTS 1")
         assert not after_start(tmp_path, check, "127.0.0.2").has_moved
-        assert after_start(tmp_path, check).saw is Saw.STATUS
+        assert after_start(tmp_path, check).saw is FindingCode.STATUS
         it.answer = page(b"", 302, b"Location: http://127.0.0.2/\r\n")
         assert after_start(tmp_path, check).has_moved
     assert after_start(tmp_path, check, "127.0.0.2").has_moved
@@ -67,4 +71,4 @@ def test_a_padded_address_is_decimal() -> None:
     for result in results(
         parsed("tcp://127.000.000.010:1"), parsed("tcp://a:1 CONNECT 127.0.0.010"), networks=()
     ):
-        assert result.saw is Saw.FORBIDDEN and "127.0.0.10" in result.note
+        assert result.saw is FindingCode.FORBIDDEN and "127.0.0.10" in result.note

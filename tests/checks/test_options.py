@@ -12,7 +12,7 @@ import time_machine
 from super_node.checks.content import Body, judge
 from super_node.checks.result import Result, combine
 from super_node.ledger.measurement.check_types import TYPES
-from super_node.ledger.measurement.findings import Fault, Findings, Saw, pack, split_position
+from super_node.ledger.measurement.findings import Fault, FindingCode, Findings, pack, split_position
 from tests.checks.support import parsed, saw
 from tests.support.ports import free_port
 from tests.support.services import page, service
@@ -60,7 +60,7 @@ def test_age_counts_up_to_the_request_however_late_the_node_reads_the_reply(
     (body := Body(keep=True)).add(json.dumps({"at": value}).encode())
     with time_machine.travel(NOW + 100):
         result = judge(parsed("http://a AGE at 1m"), 200, body, asked_at=NOW)
-    assert result.for_finding() == ((Saw.UNMET, fault) if fault else (Saw.STATUS, 200))
+    assert result.for_finding() == ((FindingCode.UNMET, fault) if fault else (FindingCode.STATUS, 200))
 
 
 def test_cookies_last_for_one_probe_and_stay_with_their_host() -> None:
@@ -96,12 +96,12 @@ def test_a_node_without_sockets_abstains_from_every_type(monkeypatch: pytest.Mon
 
 
 def test_under_rules_10_a_node_that_cannot_probe_one_check_abstains() -> None:
-    for other in (Result(Saw.STATUS, 200), Result(Saw.REFUSED)):
-        code, number = combine([other, Result(Saw.UNUSABLE)], 10).for_finding()
-        assert (code, split_position(code, number)) == (Saw.UNUSABLE, (2, 0))
+    for other in (Result(FindingCode.STATUS, 200), Result(FindingCode.REFUSED)):
+        code, number = combine([other, Result(FindingCode.UNUSABLE)], 10).for_finding()
+        assert (code, split_position(code, number)) == (FindingCode.UNUSABLE, (2, 0))
 
 
 def test_a_node_that_reaches_one_check_of_a_service_is_not_cut_off() -> None:
-    for first, cut_off in ((Saw.PASSED, []), (Saw.TIMEOUT, [1])):
-        finding = pack(*combine([Result(first), Result(Saw.NO_REPLY)]).for_finding(), 0, 0)
+    for first, cut_off in ((FindingCode.PASSED, []), (FindingCode.TIMEOUT, [1])):
+        finding = pack(*combine([Result(first), Result(FindingCode.NO_REPLY)]).for_finding(), 0, 0)
         assert Findings(["a", "b"], {1: finding * 2}).cut_off() == cut_off

@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from super_node.checks.dial import Line
+from super_node.checks.dial import DialedConnection
 from super_node.checks.guard import Address
 from super_node.checks.process import ChildTester
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, Saw
+from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, FindingCode
 from super_node.settings import CheckSettings, ConfigError, load_settings
 from tests.checks.support import results, seen
 from tests.support.ports import free_port
@@ -25,7 +25,7 @@ from tests.support.services import page, service
 SILENT_PORT, UNROUTED_PORT = 1, 2  # never dialed
 
 
-class Faulty(Line):
+class Faulty(DialedConnection):
     silent = False
 
     def start(self, address: Address, port: int) -> None:
@@ -53,15 +53,17 @@ def resolver(owners: int, others: int) -> Callable[[str], list[str]]:
 @pytest.mark.parametrize(
     ("owners", "others", "saw"),
     [
-        (socket.EAI_NONAME, socket.EAI_AGAIN, Saw.NO_ADDRESS),
-        (socket.EAI_AGAIN, socket.EAI_NONAME, Saw.NO_ADDRESS),
-        (0, socket.EAI_NONAME, Saw.NO_ADDRESS),
-        (socket.EAI_AGAIN, socket.EAI_AGAIN, Saw.OFFLINE),
-        (0, 0, Saw.OFFLINE),
-        (socket.EAI_MEMORY, 0, Saw.BUSY),
+        (socket.EAI_NONAME, socket.EAI_AGAIN, FindingCode.NO_ADDRESS),
+        (socket.EAI_AGAIN, socket.EAI_NONAME, FindingCode.NO_ADDRESS),
+        (0, socket.EAI_NONAME, FindingCode.NO_ADDRESS),
+        (socket.EAI_AGAIN, socket.EAI_AGAIN, FindingCode.OFFLINE),
+        (0, 0, FindingCode.OFFLINE),
+        (socket.EAI_MEMORY, 0, FindingCode.BUSY),
     ],
 )
-def test_a_dead_resolver_differs_from_an_owner_s_broken_dns(owners: int, others: int, saw: Saw) -> None:
+def test_a_dead_resolver_differs_from_an_owner_s_broken_dns(
+    owners: int, others: int, saw: FindingCode
+) -> None:
     wait_s = 20 if owners else 1
     assert seen(Check("http://shop.test"), resolve=resolver(owners, others), wait_s=wait_s) == (saw, 0)
 
@@ -72,7 +74,7 @@ def test_a_slow_lookup_does_not_shorten_the_service_s_time() -> None:
         return ["127.0.0.1"]
 
     began, check = time.monotonic(), Check(f"tcp://a.test:{SILENT_PORT}")
-    assert seen(check, resolve=slowly, line=Faulty, wait_s=1, extra_s=9) == (Saw.TIMEOUT, 0)
+    assert seen(check, resolve=slowly, line=Faulty, wait_s=1, extra_s=9) == (FindingCode.TIMEOUT, 0)
     assert time.monotonic() - began >= 1.2
 
 
@@ -81,8 +83,8 @@ def test_any_answer_of_a_reference_confirms_a_failure_and_is_shared() -> None:
     checks = [Check(closed), Check(closed), Check(f"tcp://127.0.0.2:{UNROUTED_PORT}")]
     with service(page(status=500)) as it:  # checks.networks does not allow its address
         found = results(*checks, line=Faulty, networks=("127.0.0.2",), reference=(closed, it.url()))
-    confirmed = (Saw.REFUSED, REFERENCE_ANSWERED)
-    assert [(each.saw, each.number) for each in found] == [confirmed, confirmed, (Saw.UNDIALABLE, 0)]
+    confirmed = (FindingCode.REFUSED, REFERENCE_ANSWERED)
+    assert [(each.saw, each.number) for each in found] == [confirmed, confirmed, (FindingCode.UNDIALABLE, 0)]
     assert len(it.requests) == 1
 
 
@@ -97,7 +99,7 @@ def test_a_timeout_is_confirmed_by_a_reference_that_was_probed_before_the_deadli
     with service() as it:
         check = Check(f"tcp://127.0.0.1:{SILENT_PORT}")
         assert seen(check, line=Timed, wait_s=2, reference=(it.url("tcp"),)) == (
-            Saw.TIMEOUT,
+            FindingCode.TIMEOUT,
             REFERENCE_ANSWERED,
         )
     assert len(reached) == 1 and reached < dialed
@@ -108,7 +110,7 @@ def test_a_node_that_reaches_no_reference_abstains_unless_the_service_answers() 
     with service(page(status=500)) as it:
         reference = (closed, f"tcp://127.0.0.1:{SILENT_PORT}")
         found = results(Check(closed), Check(it.url()), line=Faulty, wait_s=2, reference=reference)
-    assert [each.saw for each in found] == [Saw.OFFLINE, Saw.WRONG_STATUS]
+    assert [each.saw for each in found] == [FindingCode.OFFLINE, FindingCode.WRONG_STATUS]
 
 
 def test_dead_references_hide_no_outage_once_another_service_responds() -> None:
@@ -116,9 +118,9 @@ def test_dead_references_hide_no_outage_once_another_service_responds() -> None:
     with service() as it:
         found = results(Check(closed), Check(it.url()), Check(closed), reference=(closed,))
     assert [(each.saw, each.number) for each in found] == [
-        (Saw.OFFLINE, 0),
-        (Saw.STATUS, 200),
-        (Saw.REFUSED, 0),
+        (FindingCode.OFFLINE, 0),
+        (FindingCode.STATUS, 200),
+        (FindingCode.REFUSED, 0),
     ]
     assert "checks.reference" in found[2].note
 
@@ -128,7 +130,7 @@ def test_a_private_service_does_not_show_that_the_uplink_works() -> None:
     with service() as it:
         reference, networks = (f"tcp://127.0.0.1:{free_port()}",), ("public", "127.0.0.1")
         found = results(public, Check(it.url()), public, line=Faulty, reference=reference, networks=networks)
-    assert [each.saw for each in found] == [Saw.OFFLINE, Saw.STATUS, Saw.OFFLINE]
+    assert [each.saw for each in found] == [FindingCode.OFFLINE, FindingCode.STATUS, FindingCode.OFFLINE]
     assert "checks.reference is silent" in found[2].note
 
 

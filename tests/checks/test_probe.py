@@ -15,11 +15,11 @@ import pytest
 
 from super_node.checks import http, trust
 from super_node.checks.content import MOST_BYTES, Body, judge
-from super_node.checks.dial import Line
+from super_node.checks.dial import DialedConnection
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import Fault, Saw, split_status
+from super_node.ledger.measurement.findings import Fault, FindingCode, split_status
 from super_node.security.authority import DAYS
 from super_node.security.tls import Files, node_name
 from tests.checks.support import CHUNKED, endless, results, seen, setup
@@ -27,7 +27,7 @@ from tests.support.certificates import Authority
 from tests.support.ports import free_port
 from tests.support.services import WELL, Answer, page, service, silence
 
-UP, GZIP = (Saw.STATUS, 200), b"Content-Encoding: gzip\r\n"
+UP, GZIP = (FindingCode.STATUS, 200), b"Content-Encoding: gzip\r\n"
 
 
 @pytest.fixture(scope="module")
@@ -56,18 +56,26 @@ def parsed(request: bytes) -> tuple[str, dict[str, str], str]:
     return first.removesuffix(" HTTP/1.1"), dict(line.split(": ") for line in lines), body
 
 
-RESPONSES: dict[str, tuple[Answer, dict[str, Any], tuple[Saw, int]]] = {
-    "503": (page(status=503), {"text": "well"}, (Saw.WRONG_STATUS, 503)),
-    "another status": (WELL, {"status": 401}, (Saw.WRONG_STATUS, 200)),
-    "wanted error": (page(status=401), {"status": 401, "text": "well"}, (Saw.STATUS, 401)),
-    "redirect": (redirect("/"), {}, (Saw.WRONG_STATUS, 302)),
-    "wanted redirect": (redirect("/"), {"status": 302}, (Saw.STATUS, 302)),
-    "redirect to nowhere": (page(status=302), {"redirects": 1}, (Saw.WRONG_STATUS, 302)),
-    "redirect to ftp": (redirect("ftp://127.0.0.1/"), {"redirects": 1}, (Saw.GARBLED, Fault.REDIRECT)),
-    "redirect to no URL": (redirect("http://[x/"), {"redirects": 1}, (Saw.GARBLED, Fault.REDIRECT)),
-    "redirect past the guard": (redirect("http://127.0.0.2:1/"), {"redirects": 1}, (Saw.FORBIDDEN, 0)),
+RESPONSES: dict[str, tuple[Answer, dict[str, Any], tuple[FindingCode, int]]] = {
+    "503": (page(status=503), {"text": "well"}, (FindingCode.WRONG_STATUS, 503)),
+    "another status": (WELL, {"status": 401}, (FindingCode.WRONG_STATUS, 200)),
+    "wanted error": (page(status=401), {"status": 401, "text": "well"}, (FindingCode.STATUS, 401)),
+    "redirect": (redirect("/"), {}, (FindingCode.WRONG_STATUS, 302)),
+    "wanted redirect": (redirect("/"), {"status": 302}, (FindingCode.STATUS, 302)),
+    "redirect to nowhere": (page(status=302), {"redirects": 1}, (FindingCode.WRONG_STATUS, 302)),
+    "redirect to ftp": (
+        redirect("ftp://127.0.0.1/"),
+        {"redirects": 1},
+        (FindingCode.GARBLED, Fault.REDIRECT),
+    ),
+    "redirect to no URL": (redirect("http://[x/"), {"redirects": 1}, (FindingCode.GARBLED, Fault.REDIRECT)),
+    "redirect past the guard": (
+        redirect("http://127.0.0.2:1/"),
+        {"redirects": 1},
+        (FindingCode.FORBIDDEN, 0),
+    ),
     "HEAD": (WELL[:-11], {"method": "HEAD"}, UP),
-    "no text": (WELL, {"text": "Well"}, (Saw.NO_TEXT, 200)),
+    "no text": (WELL, {"text": "Well"}, (FindingCode.NO_TEXT, 200)),
     "text in pieces": (in_pieces, {"text": "Käse"}, UP),
     "text in gzip": (page(gzip.compress(b"well" * 99), head=GZIP), {"text": "wellwellwell"}, UP),
     "text in a charset": (
@@ -75,33 +83,45 @@ RESPONSES: dict[str, tuple[Answer, dict[str, Any], tuple[Saw, int]]] = {
         {"text": "Привет"},
         UP,
     ),
-    "text, then it breaks off": (WELL[:-1], {"text": "all"}, (Saw.GARBLED, Fault.INCOMPLETE)),
+    "text, then it breaks off": (WELL[:-1], {"text": "all"}, (FindingCode.GARBLED, Fault.INCOMPLETE)),
     "text at the limit": (page(b"." * (MOST_BYTES - 4) + b"well."), {"text": "well"}, UP),
-    "text past the limit": (page(b"." * (MOST_BYTES - 3) + b"well"), {"text": "well"}, (Saw.NO_TEXT, 200)),
+    "text past the limit": (
+        page(b"." * (MOST_BYTES - 3) + b"well"),
+        {"text": "well"},
+        (FindingCode.NO_TEXT, 200),
+    ),
     "JSON": (
         page(b'{"a": "unhealthy"}'),
         {"json": ("a", "==", "healthy")},
-        (Saw.WRONG_JSON, Fault.WRONG_VALUE),
+        (FindingCode.WRONG_JSON, Fault.WRONG_VALUE),
     ),
     "endless body": (endless(CHUNKED, b"400\r\n" + b"." * 1024 + b"\r\n"), {}, UP),
     "200,000 chunks": (CHUNKED + b"1\r\n.\r\n" * 200_000 + b"0\r\n\r\n", {"text": "..."}, UP),
-    "endless single bytes": (endless(CHUNKED, b"1\r\n.\r\n" * 1000), {"text": "x"}, (Saw.NO_TEXT, 200)),
-    "endless head": (endless(b"HTTP/1.1 200 OK\r\nA: ", b"a" * 1000), {}, (Saw.GARBLED, Fault.HTTP)),
-    "endless 100": (endless(b"", b"HTTP/1.1 100 Continue\r\n\r\n" * 40), {}, (Saw.GARBLED, Fault.HTTP)),
+    "endless single bytes": (
+        endless(CHUNKED, b"1\r\n.\r\n" * 1000),
+        {"text": "x"},
+        (FindingCode.NO_TEXT, 200),
+    ),
+    "endless head": (endless(b"HTTP/1.1 200 OK\r\nA: ", b"a" * 1000), {}, (FindingCode.GARBLED, Fault.HTTP)),
+    "endless 100": (
+        endless(b"", b"HTTP/1.1 100 Continue\r\n\r\n" * 40),
+        {},
+        (FindingCode.GARBLED, Fault.HTTP),
+    ),
     "endless gzip of nothing": (
         endless(b"HTTP/1.1 200 OK\r\n" + GZIP + b"\r\n" + gzip.compress(b"")[:10], b"\0\0\0\xff\xff" * 9999),
         {},
-        (Saw.GARBLED, Fault.HTTP),
+        (FindingCode.GARBLED, Fault.HTTP),
     ),
     "gzip bomb": (
         page(gzip.compress(b"0" * 8 * MOST_BYTES), head=GZIP),
         {"json": ("a", "==", "1")},
-        (Saw.WRONG_JSON, Fault.TOO_LARGE),
+        (FindingCode.WRONG_JSON, Fault.TOO_LARGE),
     ),
     "nested gzip": (
         page(gzip.compress(gzip.compress(b"a")), head=GZIP * 2),
         {},
-        (Saw.GARBLED, Fault.ENCODING),
+        (FindingCode.GARBLED, Fault.ENCODING),
     ),
 }
 
@@ -127,7 +147,7 @@ def test_a_response(case: str) -> None:
 def test_the_timeout_is_for_the_whole_probe(scheme: str, answer: Answer, faults: list[Fault]) -> None:
     with service(answer) as it:
         saw, fault = seen(Check(it.url(scheme), text="x"), wait_s=1.5)
-    assert saw is Saw.STALLED and fault in faults
+    assert saw is FindingCode.STALLED and fault in faults
 
 
 def test_the_request_is_as_given_and_brings_nothing_along(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -135,7 +155,7 @@ def test_the_request_is_as_given_and_brings_nothing_along(monkeypatch: pytest.Mo
     with service(page(head=b"Set-Cookie: a=b\r\n")) as it, service() as proxy:
         monkeypatch.setenv("http_proxy", proxy.url())
         check = Check(it.url(host="Web.invalid", path=path))
-        assert [each.saw for each in results(check, check)] == [Saw.STATUS] * 2
+        assert [each.saw for each in results(check, check)] == [FindingCode.STATUS] * 2
     first, headers, _ = parsed(it.requests[1])
     assert (first, headers["Host"]) == (f"GET {path}", f"web.invalid:{it.port}")
     assert headers["User-Agent"].startswith("super-node/")
@@ -164,7 +184,7 @@ def test_a_url_is_encoded_as_a_browser_does() -> None:
 )
 def test_a_node_abstains_from_a_check_that_it_cannot_use(check: Check) -> None:
     (result,) = results(check, resolve=pytest.fail)
-    assert result.saw is Saw.UNUSABLE and "?secret" not in result.note
+    assert result.saw is FindingCode.UNUSABLE and "?secret" not in result.note
 
 
 @pytest.mark.parametrize(
@@ -206,26 +226,29 @@ def test_secrets_follow_a_redirect_only_within_the_origin(change: str) -> None:
 @pytest.mark.parametrize(("status", "then"), [(302, ("GET /b", "")), (307, ("POST /b", "{}"))])
 def test_redirects_are_counted_and_change_the_method_as_in_curl(status: int, then: tuple[str, str]) -> None:
     with service(redirect("b", status)) as it:
-        assert seen(Check(it.url(path="/a"), body="{}", redirects=2)) == (Saw.WRONG_STATUS, status)
+        assert seen(Check(it.url(path="/a"), body="{}", redirects=2)) == (FindingCode.WRONG_STATUS, status)
     assert [parsed(each)[::2] for each in it.requests] == [("POST /a", "{}"), then, then]
 
 
 def test_tcp() -> None:
     with service(silence) as it:
-        assert seen(Check(it.url("tcp"))) == (Saw.CONNECTED, 0)
+        assert seen(Check(it.url("tcp"))) == (FindingCode.CONNECTED, 0)
         assert not any(it.requests)
     with service(in_pieces) as it:
-        assert seen(Check(it.url("tcp"), send="PING\r\n", text="\r\n\r\n2\r\nK")) == (Saw.CONNECTED, 0)
-        assert seen(Check(it.url("tcp"), send="PING\r\n", text="PONG")) == (Saw.NO_TEXT, 0)
+        assert seen(Check(it.url("tcp"), send="PING\r\n", text="\r\n\r\n2\r\nK")) == (
+            FindingCode.CONNECTED,
+            0,
+        )
+        assert seen(Check(it.url("tcp"), send="PING\r\n", text="PONG")) == (FindingCode.NO_TEXT, 0)
         assert it.requests == [b"PING\r\n"] * 2
     with service(endless(b"", b"." * 9999)) as it:
-        assert seen(Check(it.url("tcp"), send="a", text="b")) == (Saw.NO_TEXT, 0)
-    assert seen(Check(f"tcp://127.0.0.1:{free_port()}")) == (Saw.REFUSED, 0)
+        assert seen(Check(it.url("tcp"), send="a", text="b")) == (FindingCode.NO_TEXT, 0)
+    assert seen(Check(f"tcp://127.0.0.1:{free_port()}")) == (FindingCode.REFUSED, 0)
 
 
 @pytest.mark.parametrize("scheme", ["http", "tcp"])
 def test_the_service_s_time_leaves_out_the_lookup_and_the_distance(scheme: str) -> None:
-    class Distant(Line):
+    class Distant(DialedConnection):
         async def established(self) -> None:
             await super().established()
             assert 0 < self.round_trip_s < 60
@@ -274,7 +297,7 @@ def test_cert(authority: Authority) -> None:
     with service(tls=files) as it:
         url = it.url("https", "localhost.")
         found = results(Check(url, certificate_days=10), Check(url, certificate_days=11), ca=files.ca)
-    assert [(each.saw, each.number) for each in found] == [UP, (Saw.CERTIFICATE_ENDS, 10)]
+    assert [(each.saw, each.number) for each in found] == [UP, (FindingCode.CERTIFICATE_ENDS, 10)]
 
 
 def test_an_expiring_certificate_is_in_the_finding(authority: Authority) -> None:
@@ -295,13 +318,15 @@ def test_the_certificate_of_a_redirect_expires_too(authority: Authority) -> None
         moved = f"HTTP/1.1 301 Moved\r\nLocation: {it.url('https')}\r\nContent-Length: 0\r\n\r\n".encode()
         with service(lambda sock: sock.sendall(moved)) as first:
             (result,) = results(Check(first.url("http"), redirects=1), ca=files.ca)
-    assert (result.saw, result.certificate_days) == (Saw.STATUS, 2)
+    assert (result.saw, result.certificate_days) == (FindingCode.STATUS, 2)
 
 
 def test_no_tls_session_is_resumed(tls: Files) -> None:
     resumed = []
     with service(lambda sock: (resumed.append(sock.session_reused), sock.sendall(WELL)), tls) as it:
-        assert {each.saw for each in results(*[Check(it.url("https"))] * 3, ca=tls.ca)} == {Saw.STATUS}
+        assert {each.saw for each in results(*[Check(it.url("https"))] * 3, ca=tls.ca)} == {
+            FindingCode.STATUS
+        }
     assert resumed == [False] * 3
 
 
@@ -313,7 +338,7 @@ def test_the_system_s_cas_are_trusted(monkeypatch: pytest.MonkeyPatch, tmp_path:
         check = Check(it.url("https"))
         assert seen(check) == UP
         monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "absent"))
-        assert seen(check) == (Saw.UNUSABLE, 0)
+        assert seen(check) == (FindingCode.UNUSABLE, 0)
         (tmp_path / "0123abcd.0").symlink_to(tls.ca)
         assert seen(check) == UP
 

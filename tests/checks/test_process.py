@@ -20,7 +20,7 @@ from super_node.checks.process import ChildTester
 from super_node.checks.rounds import Round, Trial
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.findings import FindingCode
 from super_node.runtime.program import ROOT
 from super_node.security.pem import UnfitFileError
 from super_node.settings import CheckSettings
@@ -46,7 +46,7 @@ def running() -> Iterator[ChildTester]:
     assert not thread.is_alive() and not checkers_of(os.getpid())
 
 
-def one_round(tester: ChildTester, checks: dict[str, Check], passed_ms: int = 0) -> set[Saw]:
+def one_round(tester: ChildTester, checks: dict[str, Check], passed_ms: int = 0) -> set[FindingCode]:
     interval, found = next(INTERVALS), {}
     tester.begin(Round(interval, 300, passed_ms, checks))
 
@@ -57,33 +57,33 @@ def one_round(tester: ChildTester, checks: dict[str, Check], passed_ms: int = 0)
         return found.keys() == checks.keys()
 
     eventually(all_found)
-    return {Saw(each[0]) for each in found.values()}
+    return {FindingCode(each[0]) for each in found.values()}
 
 
 def passes(tester: ChildTester, url: str) -> None:
     """Rounds until one passes. While the child starts they may be untested, but never missed."""
     for _ in range(100):
-        if (found := one_round(tester, {"a": Check(url)})) == {Saw.CONNECTED}:
+        if (found := one_round(tester, {"a": Check(url)})) == {FindingCode.CONNECTED}:
             return
-        assert found == {Saw.BUSY}
+        assert found == {FindingCode.BUSY}
     pytest.fail("never tested")
 
 
 def test_a_trial_starts_the_child_and_belongs_to_no_round() -> None:
     numbers = itertools.count(1)
 
-    def trial(check: Check, limit_s: float = 60) -> tuple[Saw, str]:
+    def trial(check: Check, limit_s: float = 60) -> tuple[FindingCode, str]:
         tried = tester.probe_now(Trial(next(numbers), "", check, 60_000, time.monotonic() + limit_s)).result(
             60
         )
-        return Saw(tried.finding[0]), tried.note
+        return FindingCode(tried.finding[0]), tried.note
 
     with running() as tester, service() as it:
-        assert trial(Check(it.url(), text="is well")) == (Saw.STATUS, "")
-        assert trial(Check(it.url(), text="is ill")) == (Saw.NO_TEXT, "")
+        assert trial(Check(it.url(), text="is well")) == (FindingCode.STATUS, "")
+        assert trial(Check(it.url(), text="is ill")) == (FindingCode.NO_TEXT, "")
         saw, note = trial(Check(it.url(host="127.0.0.2")))
-        assert saw is Saw.FORBIDDEN and "127.0.0.2" in note
-        assert trial(Check(it.url()), limit_s=-1)[0] is Saw.BUSY  # nobody waits for it any more
+        assert saw is FindingCode.FORBIDDEN and "127.0.0.2" in note
+        assert trial(Check(it.url()), limit_s=-1)[0] is FindingCode.BUSY  # nobody waits for it any more
         assert len(it.requests) == 2 and not tester.found
         child = checkers_of(os.getpid())
         passes(tester, it.url("tcp"))
@@ -107,7 +107,7 @@ def test_the_child_comes_with_the_first_round_and_has_nothing_of_the_node(
         with suppress(PermissionError):
             os.setpriority(os.PRIO_PROCESS, pid, os.getpriority(os.PRIO_PROCESS, 0))
         most = dict.fromkeys(map(str, range(MAX_CHECKS)), Check(it.url("tcp")))
-        assert one_round(tester, most, passed_ms=300) == {Saw.BUSY}
+        assert one_round(tester, most, passed_ms=300) == {FindingCode.BUSY}
 
 
 @pytest.mark.parametrize(
@@ -150,7 +150,7 @@ def test_a_child_with_many_probes_keeps_its_share_of_the_cpu_and_is_not_replaced
     with running() as tester, service() as it:
         passes(tester, it.url("tcp"))
         (pid,) = checkers_of(os.getpid())
-        assert one_round(tester, dict.fromkeys("abcdefghij", Check(it.url("tcp"))), 300) == {Saw.BUSY}
+        assert one_round(tester, dict.fromkeys("abcdefghij", Check(it.url("tcp"))), 300) == {FindingCode.BUSY}
         passes(tester, it.url("tcp"))
         assert checkers_of(os.getpid()) == [pid] and os.sched_getscheduler(pid) == os.SCHED_BATCH
 

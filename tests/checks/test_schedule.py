@@ -23,16 +23,22 @@ from super_node.checks import clock, hosts, moments, names, schedule
 from super_node.checks.moments import BATCH, body_s, wait_s
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
-from super_node.checks.rounds import MOST_TRIALS, Order, Report, Round, Trial, Tried, back_by_s
+from super_node.checks.rounds import MOST_TRIALS, Order, Round, RoundReport, Trial, Tried, back_by_s
 from super_node.checks.schedule import Schedule
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import FINDING, REFERENCE_ANSWERED, Fault, Saw, join_position
+from super_node.ledger.measurement.findings import (
+    FINDING,
+    REFERENCE_ANSWERED,
+    Fault,
+    FindingCode,
+    join_position,
+)
 from tests.checks.support import results, setup
 from tests.support.services import service
 
 
 class Finding(NamedTuple):
-    saw: Saw
+    saw: FindingCode
     number: int
     after_ms: int
     took_ms: int
@@ -48,9 +54,9 @@ class World(selectors.SelectSelector):
         self.now, self.late_s = 0.0, 0.0
         self.loop = asyncio.SelectorEventLoop(self)
         self.loop.time = lambda: self.now
-        self.reports: list[tuple[float, Report]] = []
+        self.reports: list[tuple[float, RoundReport]] = []
         self.probed: list[tuple[float, Check]] = []
-        self.answer: Callable[[Check], Result] = lambda _: Result(Saw.STATUS, 200)
+        self.answer: Callable[[Check], Result] = lambda _: Result(FindingCode.STATUS, 200)
         self.under_way = self.most = self.wake_ups = 0
         self.stalls: list[tuple[float, float]] = []  # a heap: from when, until when
         self.until = math.inf
@@ -83,7 +89,7 @@ class World(selectors.SelectSelector):
         self.most = max(self.most, self.under_way)
         await asyncio.sleep(min(takes_s, wait_s) + 1e-6)
         self.under_way -= 1
-        return self.answer(check) if takes_s < wait_s else Result(Saw.TIMEOUT)
+        return self.answer(check) if takes_s < wait_s else Result(FindingCode.TIMEOUT)
 
     def run(self, tests: Round, passed_s: float = 0, seconds: float | None = None) -> dict[str, Finding]:
         """Run an interval that opens now, and return its findings."""
@@ -134,7 +140,7 @@ def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(moments, "_draw", lambda *_: 0)
 
 
-def saws(findings: list[Finding]) -> list[Saw]:
+def saws(findings: list[Finding]) -> list[FindingCode]:
     return [each.saw for each in findings]
 
 
@@ -148,7 +154,7 @@ def test_how_long_a_service_has(within_ms: int | None, length_s: float, seconds:
 @pytest.mark.parametrize("length_s", [0.3, 2, 60])
 def test_tests_are_spread_and_all_are_back_in_time(world: World, length_s: float) -> None:
     found = world.round([taking(0.001), taking(99)] * 200, length_s, length_s / 20)
-    assert saws(found) == [Saw.STATUS, Saw.TIMEOUT] * 200
+    assert saws(found) == [FindingCode.STATUS, FindingCode.TIMEOUT] * 200
     assert found[1].took_ms == 1000 * min(5, length_s / 2)
     shares = [each.after_ms / 1000 / length_s for each in found]
     assert 0.05 <= min(shares) < 0.1 and max(shares) > 0.95 * body_s([taking(0)], length_s) / length_s > 0.18
@@ -163,7 +169,7 @@ def test_each_turn_has_one_probe_and_all_time_is_sampled_alike(world: World, len
     for interval in range(21):
         opened = world.now
         found = world.run(steady(interval, checks, length_s))
-        assert set(saws([*found.values()])) == {Saw.STATUS}
+        assert set(saws([*found.values()])) == {FindingCode.STATUS}
         assert world.reports[-1][0] <= opened + back_by_s(length_s)
         starts += [(int(name), opened + each.after_ms / 1000) for name, each in found.items()]
     last_opened = opened
@@ -227,7 +233,7 @@ def test_probes_in_the_tail_survive_the_next_round_s_arrival(world: World) -> No
     checks = named([taking(4)] * 300)
     world.run(steady(1, checks), seconds=59)
     found = world.run(steady(2, checks)).values()
-    assert set(saws([*found])) == {Saw.STATUS} and any(-4000 < each.after_ms < 0 for each in found)
+    assert set(saws([*found])) == {FindingCode.STATUS} and any(-4000 < each.after_ms < 0 for each in found)
 
 
 @pytest.mark.parametrize("change", ["interval", "check", "length", "pause", "seed"])
@@ -245,32 +251,38 @@ def test_a_probe_in_the_tail_is_discarded_if_the_next_round_differs(world: World
 
 def test_without_a_seed_the_findings_are_those_of_version_8(world: World) -> None:
     new = [
-        (Saw.UNDIALABLE, 0),
-        (Saw.OFFLINE, 0),
-        (Saw.UNUSABLE, 0),
-        (Saw.GARBLED, Fault.TLS),
-        (Saw.REFUSED, 1),
+        (FindingCode.UNDIALABLE, 0),
+        (FindingCode.OFFLINE, 0),
+        (FindingCode.UNUSABLE, 0),
+        (FindingCode.GARBLED, Fault.TLS),
+        (FindingCode.REFUSED, 1),
     ]
     world.answer = lambda check: Result(*new[check.status])
     found = world.run(Round(1, 60_000, 0, named([taking(0, status=n) for n in range(5)])))
-    old = [Saw.FORBIDDEN, Saw.BUSY, Saw.BUSY, Saw.GARBLED, Saw.REFUSED]
+    old = [
+        FindingCode.FORBIDDEN,
+        FindingCode.BUSY,
+        FindingCode.BUSY,
+        FindingCode.GARBLED,
+        FindingCode.REFUSED,
+    ]
     assert [found[str(n)][:2] for n in range(5)] == [(saw, 0) for saw in old]
 
 
 def test_within_and_the_finding_use_the_service_s_own_time(world: World) -> None:
-    world.answer = lambda _: Result(Saw.STATUS, 200, service_s=0.08)
+    world.answer = lambda _: Result(FindingCode.STATUS, 200, service_s=0.08)
     found = world.round([taking(2, within_ms=100), taking(2, within_ms=50)], 60)
-    assert [(each.saw, each.took_ms) for each in found] == [(Saw.STATUS, 80), (Saw.SLOW, 80)]
+    assert [(each.saw, each.took_ms) for each in found] == [(FindingCode.STATUS, 80), (FindingCode.SLOW, 80)]
 
 
 def chain(world: World, lags: list[int], path: str = "height") -> dict[str, Check]:
     """Services that are so many blocks behind a chain with one block per second. They may lag by 2."""
-    world.answer = lambda check: Result(Saw.STATUS, 200, value=int(world.now) - check.status)
+    world.answer = lambda check: Result(FindingCode.STATUS, 200, value=int(world.now) - check.status)
     return named([taking(0.01, status=lag, fresh=(path, 2)) for lag in lags])
 
 
 def stale(found: dict[str, Finding]) -> dict[str, int]:
-    return {name: each.number for name, each in found.items() if each.saw != Saw.STATUS}
+    return {name: each.number for name, each in found.items() if each.saw != FindingCode.STATUS}
 
 
 @pytest.mark.parametrize(
@@ -286,10 +298,14 @@ def test_fresh_compares_with_the_low_median(world: World, lags: list[int], expec
 
 @pytest.mark.parametrize(
     ("scheme", "expected"),
-    [("HTTPS", (Saw.STALE, 5000)), ("ws", (Saw.BEHIND, 4095)), ("wss", (Saw.BEHIND, 4095))],
+    [
+        ("HTTPS", (FindingCode.STALE, 5000)),
+        ("ws", (FindingCode.BEHIND, 4095)),
+        ("wss", (FindingCode.BEHIND, 4095)),
+    ],
 )
 def test_only_http_has_the_stale_code_that_names_http(
-    world: World, scheme: str, expected: tuple[Saw, int]
+    world: World, scheme: str, expected: tuple[FindingCode, int]
 ) -> None:
     checks = [replace(it, url=f"{scheme}://host/0.01") for it in chain(world, [5000, 0, 0]).values()]
     assert world.round(checks, 60)[0][:2] == expected
@@ -313,28 +329,39 @@ def test_fresh_remembers_peers_for_one_cycle_of_turns(world: World) -> None:
 
 
 def test_a_trial_applies_within_and_fresh_and_leaves_no_trace(world: World) -> None:
-    async def trial(name: str, check: Check) -> Saw:
-        return Saw((await world.schedule.probe_now(Trial(1, name, check, 60_000, world.now + 15))).finding[0])
+    async def trial(name: str, check: Check) -> FindingCode:
+        return FindingCode(
+            (await world.schedule.probe_now(Trial(1, name, check, 60_000, world.now + 15))).finding[0]
+        )
 
     checks = chain(world, [0, 1000])
     ahead = replace(checks["0"], status=-1000)
     trials = [("a", ahead), ("b", ahead), ("c", checks["0"]), ("0", taking(0.2, status=0, within_ms=100))]
     found = [world.loop.run_until_complete(trial(*each)) for each in trials]
-    assert found == [Saw.STATUS, Saw.STATUS, Saw.STATUS, Saw.SLOW]  # c is not compared with a and b
+    assert found == [
+        FindingCode.STATUS,
+        FindingCode.STATUS,
+        FindingCode.STATUS,
+        FindingCode.SLOW,
+    ]  # c is not compared with a and b
     world.run(steady(1, named([checks["0"]] * 2)))
     reports = len(world.reports)
-    assert world.loop.run_until_complete(trial("", checks["1"])) is Saw.STALE
+    assert world.loop.run_until_complete(trial("", checks["1"])) is FindingCode.STALE
     assert len(world.reports) == reports
 
 
 def test_an_answer_after_its_time_is_slow(world: World) -> None:
     found = world.round([taking(0.09, within_ms=100), taking(0.2, within_ms=100)], 60)
-    assert [each[:2] for each in found] == [(Saw.STATUS, 200), (Saw.SLOW, 200)]
+    assert [each[:2] for each in found] == [(FindingCode.STATUS, 200), (FindingCode.SLOW, 200)]
 
 
 @pytest.mark.parametrize("passed_s", [52.4, 55, 57.9, 59])
 def test_a_late_round_counts_passes_and_misses_or_neither(world: World, passed_s: float) -> None:
-    expected = [Saw.STATUS, Saw.STATUS, Saw.TIMEOUT] if passed_s < 53 else [Saw.BUSY] * 3
+    expected = (
+        [FindingCode.STATUS, FindingCode.STATUS, FindingCode.TIMEOUT]
+        if passed_s < 53
+        else [FindingCode.BUSY] * 3
+    )
     assert saws(world.round([taking(0.01), taking(4), taking(99)], 60, passed_s)) == expected
     assert world.reports[-1][0] < max(58, passed_s) + 0.001
 
@@ -342,7 +369,7 @@ def test_a_late_round_counts_passes_and_misses_or_neither(world: World, passed_s
 def test_tests_wait_for_a_slot_and_are_no_miss_without_one(world: World) -> None:
     world.start(slots=2)
     found = saws(world.round([taking(99)] * 40, 60))
-    assert world.most == 2 and set(found) == {Saw.TIMEOUT, Saw.BUSY}
+    assert world.most == 2 and set(found) == {FindingCode.TIMEOUT, FindingCode.BUSY}
     assert "checks.at_once" in str([report.notes for _, report in world.reports])
 
 
@@ -350,16 +377,22 @@ def test_tests_wait_for_a_slot_and_are_no_miss_without_one(world: World) -> None
 def test_a_process_that_stands_still_finds_nothing(world: World) -> None:
     world.stand_still(0.01, 6)
     checks = [taking(99), taking(0.05, within_ms=100), taking(0.05)]
-    assert saws(world.round(checks, 60)) == [Saw.BUSY] * 3
+    assert saws(world.round(checks, 60)) == [FindingCode.BUSY] * 3
 
 
 def test_small_delays_excuse_no_dead_service(world: World) -> None:
     world.late_s = 0.01
-    assert saws(world.round([taking(99), taking(2, within_ms=50)], 60)) == [Saw.TIMEOUT, Saw.SLOW]
+    assert saws(world.round([taking(99), taking(2, within_ms=50)], 60)) == [
+        FindingCode.TIMEOUT,
+        FindingCode.SLOW,
+    ]
 
 
 def test_a_mistake_of_ours_is_no_miss_and_ends_no_round(world: World) -> None:
-    assert saws(world.round([Check("http://host/no-number"), taking(0.01)], 60)) == [Saw.BUSY, Saw.STATUS]
+    assert saws(world.round([Check("http://host/no-number"), taking(0.01)], 60)) == [
+        FindingCode.BUSY,
+        FindingCode.STATUS,
+    ]
     assert "ValueError" in str(world.reports) and "no-number" not in str(world.reports)
 
 
@@ -368,16 +401,16 @@ def test_a_round_that_is_given_up_does_not_keep_only_its_quick_results(world: Wo
     assert not world.run(Round(1, 60_000, 0, named([taking(0.01), taking(99)])), seconds=4)
     world.run(Round(2, 60_000, 0, {}), seconds=60)
     told = [(it.interval, [each[0] for each in it.findings.values()]) for _, it in world.reports]
-    assert told == [(1, [Saw.BUSY] * 2), (2, [])]
+    assert told == [(1, [FindingCode.BUSY] * 2), (2, [])]
 
 
 def test_the_clock_runs_on_after_an_exception_in_a_tick(world: World) -> None:
     errors: list[Exception] = []
     world.loop.set_exception_handler(lambda _, context: errors.append(context["exception"]))
-    world.answer = lambda check: Result(Saw.STATUS, 200, queued_s=None if check.status else 0)
+    world.answer = lambda check: Result(FindingCode.STATUS, 200, queued_s=None if check.status else 0)
     checks = named([taking(0.01, status=1), *[taking(0.01), taking(99)] * 20])
     found = world.run(Round(1, 60_000, 0, checks, b"seed"), seconds=60)
-    assert Counter(saws([*found.values()])) == {Saw.STATUS: 20, Saw.TIMEOUT: 20}
+    assert Counter(saws([*found.values()])) == {FindingCode.STATUS: 20, FindingCode.TIMEOUT: 20}
     assert [type(each) for each in errors] == [TypeError]
 
 
@@ -391,7 +424,7 @@ def test_the_clock_runs_on_after_an_exception_in_a_tick(world: World) -> None:
 def test_whether_a_probe_counts_does_not_depend_on_its_result(
     world: World, length_s: int, stall_s: float, within_ms: int | None
 ) -> None:
-    def history(takes_s: float) -> list[Saw]:
+    def history(takes_s: float) -> list[FindingCode]:
         """The same moments and stalls, with other services."""
         world.run(Round(0, 1000, 0, {}), seconds=100)
         draw, at = random.Random(1), world.now
@@ -399,19 +432,19 @@ def test_whether_a_probe_counts_does_not_depend_on_its_result(
             world.stand_still(at, stall_s)
         checks = named([taking(takes_s, within_ms=within_ms)] * 30)
         rounds = [world.run(steady(n, checks, length_s), seconds=length_s) for n in range(1, 13)]
-        return [found[name].saw if name in found else Saw.BUSY for found in rounds for name in checks]
+        return [found[name].saw if name in found else FindingCode.BUSY for found in rounds for name in checks]
 
     world.late_s = 1e-7  # or rounding decides whether a window that ends at a tick is over
     pairs = Counter(zip(history(0.001), history(0.3 if within_ms else 99), strict=True))
-    counted = (Saw.STATUS, Saw.SLOW if within_ms else Saw.TIMEOUT)
-    assert pairs.keys() - {(Saw.BUSY, Saw.BUSY)} == {counted}, pairs
+    counted = (FindingCode.STATUS, FindingCode.SLOW if within_ms else FindingCode.TIMEOUT)
+    assert pairs.keys() - {(FindingCode.BUSY, FindingCode.BUSY)} == {counted}, pairs
 
 
 @pytest.mark.usefixtures("_at_once")
 def test_a_short_stall_extends_the_timeout(world: World) -> None:
     world.stand_still(1, 0.9)
     (found,) = world.round([taking(99)], 60)
-    assert found.saw == Saw.TIMEOUT and 5600 < found.took_ms <= 5900
+    assert found.saw == FindingCode.TIMEOUT and 5600 < found.took_ms <= 5900
 
 
 def test_planning_a_large_round_costs_no_running_probe(world: World, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -421,32 +454,33 @@ def test_planning_a_large_round_costs_no_running_probe(world: World, monkeypatch
 
     monkeypatch.setattr(moments, "body_s", slow_body_s)
     checks = named([taking(0.01)] * 200)
-    assert {it.saw for n in range(2) for it in world.run(steady(n, checks)).values()} == {Saw.STATUS}
+    assert {it.saw for n in range(2) for it in world.run(steady(n, checks)).values()} == {FindingCode.STATUS}
 
 
 def test_an_overloaded_node_measures_as_much_as_its_cpu_allows(world: World) -> None:
     async def costly(*_: object) -> Result:
         world.now += 0.05
-        return Result(Saw.STATUS, 200)
+        return Result(FindingCode.STATUS, 200)
 
     world.probe, checks = costly, named([taking(0)] * 600)
     *_, found = (world.run(steady(n, checks, 10), seconds=10) for n in range(3))
-    assert saws([*found.values()]).count(Saw.STATUS) > 100  # of at most 200
+    assert saws([*found.values()]).count(FindingCode.STATUS) > 100  # of at most 200
 
 
 def test_a_noisy_machine_measures_short_intervals(world: World) -> None:
     world.late_s, checks = 0.025, named([taking(0.001, connect="one"), taking(99, connect="one")] * 3)
     for interval in range(20):
         assert Counter(saws([*world.run(steady(interval, checks, 1)).values()])) == {
-            Saw.STATUS: 3,
-            Saw.TIMEOUT: 3,
+            FindingCode.STATUS: 3,
+            FindingCode.TIMEOUT: 3,
         }
 
 
 def test_a_long_wait_for_a_lookup_discards_a_pass_too(world: World) -> None:
-    world.answer = lambda check: Result(Saw(check.status), queued_s=1)
+    world.answer = lambda check: Result(FindingCode(check.status), queued_s=1)
     assert (
-        saws(world.round([taking(1, status=Saw.STATUS), taking(1, status=Saw.UNMET)], 60)) == [Saw.BUSY] * 2
+        saws(world.round([taking(1, status=FindingCode.STATUS), taking(1, status=FindingCode.UNMET)], 60))
+        == [FindingCode.BUSY] * 2
     )
 
 
@@ -459,7 +493,7 @@ def least_gap_s(world: World) -> float:
 
 @pytest.mark.parametrize("kind", ["plain", "fresh", "names", "several", "late", "stall"])
 def test_a_host_gets_at_most_twice_its_average_rate(world: World, kind: str) -> None:
-    world.answer = lambda _: Result(Saw.WRONG_STATUS, 429, address="192.0.2.1")
+    world.answer = lambda _: Result(FindingCode.WRONG_STATUS, 429, address="192.0.2.1")
     one = taking(0.01, connect="192.0.2.1")
     services = {
         "fresh": [replace(one, fresh=("height", 2))] * 120,
@@ -472,14 +506,14 @@ def test_a_host_gets_at_most_twice_its_average_rate(world: World, kind: str) -> 
     found = [world.run(steady(n, checks), 45 * (kind == "late" and not n)) for n in range(3)]
     assert least_gap_s(world) > 0.249
     assert {it.saw for each in found[kind in ("late", "stall") :] for it in each.values()} == {
-        Saw.WRONG_STATUS
+        FindingCode.WRONG_STATUS
     }
 
 
 @pytest.mark.parametrize("length_s", [1, 10, 20])
 def test_a_crowded_host_is_measured_without_a_seed(world: World, length_s: int) -> None:
     found = world.run(Round(1, 1000 * length_s, 0, named([taking(0.01, connect="one")] * 96)))
-    assert set(saws([*found.values()])) == {Saw.STATUS}
+    assert set(saws([*found.values()])) == {FindingCode.STATUS}
 
 
 def test_a_large_round_parses_each_url_once() -> None:
@@ -492,7 +526,7 @@ def test_a_large_round_parses_each_url_once() -> None:
 
 def test_unrelated_names_share_a_host_once_their_address_is_known(world: World) -> None:
     checks = chain(world, [0] * 40)
-    world.answer = lambda _: Result(Saw.STATUS, 200, value=int(world.now), address="192.0.2.1")
+    world.answer = lambda _: Result(FindingCode.STATUS, 200, value=int(world.now), address="192.0.2.1")
     world.run(steady(0, checks))
     world.probed.clear()
     for interval in range(1, 9):
@@ -522,7 +556,7 @@ def tried(world: World, *checks: Check) -> list[Finding]:
 
 def test_the_most_trials_of_one_host_are_spaced_and_end_in_time(world: World) -> None:
     largest = taking(0.01, also=(taking(0.01),) * 7)
-    assert saws(tried(world, *[largest] * MOST_TRIALS)) == [Saw.PASSED] * MOST_TRIALS
+    assert saws(tried(world, *[largest] * MOST_TRIALS)) == [FindingCode.PASSED] * MOST_TRIALS
     assert least_gap_s(world) > 0.124
 
 
@@ -530,7 +564,7 @@ def test_trials_cannot_keep_a_service_from_being_measured(world: World) -> None:
     dead = taking(99, connect="one")
     for at in range(500):
         world.loop.call_at(at * 0.12, world.schedule.probe_now, Trial(at, "", dead, 60_000, 100))
-    assert saws(world.round([dead] * 5, 60)) == [Saw.TIMEOUT] * 5
+    assert saws(world.round([dead] * 5, 60)) == [FindingCode.TIMEOUT] * 5
     world.run(Round(8, 60_000, 0, {}))
     assert least_gap_s(world) > 0.124
 
@@ -548,7 +582,7 @@ def on_one_host(lags: list[int]) -> dict[str, Check]:
 
 @pytest.mark.parametrize(("peers", "host"), [(2, "one"), (4, "one"), (4, "own"), (11, "one"), (119, "one")])
 def test_a_lag_of_less_than_a_turn_fails_among_peers_on_one_host(world: World, peers: int, host: str) -> None:
-    world.answer = lambda check: Result(Saw.STATUS, 200, value=int(world.now / 5) - check.status)
+    world.answer = lambda check: Result(FindingCode.STATUS, 200, value=int(world.now / 5) - check.status)
     checks = on_one_host([8] + [0] * peers)
     checks["0"] = replace(checks["0"], connect=host)
     found = [[*stale(world.run(steady(interval, checks)))] for interval in range(10)]
@@ -563,13 +597,16 @@ def test_a_lag_of_less_than_a_turn_fails_among_peers_on_one_host(world: World, p
 def test_an_uneven_chain_and_a_minority_that_is_ahead_fail_no_healthy_peer(
     world: World, height: Callable[[float], int]
 ) -> None:
-    world.answer = lambda check: Result(Saw.STATUS, 200, value=height(world.now) - check.status)
+    world.answer = lambda check: Result(FindingCode.STATUS, 200, value=height(world.now) - check.status)
     checks = on_one_host([0, 0, 0, 5, -1000] * 4)
     assert not any(stale(world.run(steady(interval, checks))) for interval in range(10))
 
 
 def test_a_mail_server_has_time_for_a_delayed_greeting(world: World) -> None:
-    assert saws(world.round([Check("STARTTLS://host/8"), taking(8)], 60)) == [Saw.STATUS, Saw.TIMEOUT]
+    assert saws(world.round([Check("STARTTLS://host/8"), taking(8)], 60)) == [
+        FindingCode.STATUS,
+        FindingCode.TIMEOUT,
+    ]
 
 
 def test_peers_that_respond_later_fail_no_quick_service(world: World) -> None:
@@ -588,7 +625,12 @@ def test_peers_names_the_group_and_a_service_has_one_vote(world: World) -> None:
     checks = named([ahead, behind, node(0, "a"), node(10**6, "b")])
     for interval in range(2):
         found = world.run(steady(interval, checks))
-        assert [found[name].saw for name in checks] == [Saw.PASSED, Saw.BEHIND, Saw.STATUS, Saw.STATUS]
+        assert [found[name].saw for name in checks] == [
+            FindingCode.PASSED,
+            FindingCode.BEHIND,
+            FindingCode.STATUS,
+            FindingCode.STATUS,
+        ]
 
 
 # --- several checks ---
@@ -598,19 +640,21 @@ def test_several_checks_make_one_finding_in_rounds_and_trials(world: World) -> N
     last = [taking(0.2), taking(0.2, within_ms=100), taking(99), taking(7, within_ms=8000)]
     checks = [taking(0.01, within_ms=100, also=(taking(0.01), each)) for each in last]
     expected = [
-        (Saw.PASSED, 3, 200),
-        (Saw.SLOW, join_position(3, 200), 200),
-        (Saw.TIMEOUT, join_position(3, REFERENCE_ANSWERED), 5000),
-        (Saw.PASSED, 3, 7000),
+        (FindingCode.PASSED, 3, 200),
+        (FindingCode.SLOW, join_position(3, 200), 200),
+        (FindingCode.TIMEOUT, join_position(3, REFERENCE_ANSWERED), 5000),
+        (FindingCode.PASSED, 3, 7000),
     ]
     for found in (world.round(checks, 60), tried(world, *checks)):
         assert [(each.saw, each.number, each.took_ms) for each in found] == expected
 
 
-@pytest.mark.parametrize(("rules", "saw"), [(10, Saw.UNUSABLE), (11, Saw.PARTLY_PASSED)])
-def test_a_check_is_skipped_only_once_all_nodes_know_that_finding(world: World, rules: int, saw: Saw) -> None:
-    world.answer = lambda check: Result(Saw(check.status))
-    checks = named([taking(0, status=Saw.STATUS, also=(taking(0, status=Saw.UNUSABLE),))])
+@pytest.mark.parametrize(("rules", "saw"), [(10, FindingCode.UNUSABLE), (11, FindingCode.PARTLY_PASSED)])
+def test_a_check_is_skipped_only_once_all_nodes_know_that_finding(
+    world: World, rules: int, saw: FindingCode
+) -> None:
+    world.answer = lambda check: Result(FindingCode(check.status))
+    checks = named([taking(0, status=FindingCode.STATUS, also=(taking(0, status=FindingCode.UNUSABLE),))])
     assert world.run(replace(steady(1, checks), rules=rules))["0"].saw == saw
 
 
@@ -640,13 +684,13 @@ def test_slow_names_make_no_miss_of_others_and_then_keep_out_of_their_way(
             raise socket.gaierror(socket.EAI_AGAIN, "")
         return ["127.0.0.1"]
 
-    async def rounds(url: Callable[[str, str], str]) -> list[Saw]:
+    async def rounds(url: Callable[[str, str], str]) -> list[FindingCode]:
         prober, found = Prober(setup(), resolve), []
         # Tests that are due together begin with the first name.
         checks = {
             name: Check(url("tcp", host)) for name, host in zip("abc", ["slow", "slow", "quick"], strict=True)
         }
-        reports: list[Report] = []
+        reports: list[RoundReport] = []
         schedule = Schedule(prober, 9, reports.append)
         for _ in range(2):
             reports.clear()
@@ -659,5 +703,5 @@ def test_slow_names_make_no_miss_of_others_and_then_keep_out_of_their_way(
         return found
 
     with service() as it:
-        assert asyncio.run(rounds(it.url)) == [Saw.BUSY, Saw.CONNECTED]
+        assert asyncio.run(rounds(it.url)) == [FindingCode.BUSY, FindingCode.CONNECTED]
     assert asked.count("slow") == 2

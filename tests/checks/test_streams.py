@@ -15,12 +15,12 @@ from super_node.checks.content import MOST_BYTES
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.ledger.measurement.findings import Fault, FindingCode
 from tests.checks.support import CHUNKED, endless, results, seen, setup
 from tests.support.services import Answer, service
 
 OK, EVENTS = b"HTTP/1.1 200 OK\r\n", b"Content-Type: text/event-stream; charset=utf-8\r\n"
-UP, UNFINISHED = (Saw.STATUS, 200), (Saw.STALLED, Fault.INCOMPLETE)
+UP, UNFINISHED = (FindingCode.STATUS, 200), (FindingCode.STALLED, Fault.INCOMPLETE)
 LARGE = OK + b"Content-Length: 500000\r\n\r\n"
 
 
@@ -32,18 +32,22 @@ def then_silent(first: bytes) -> Answer:
     return answer
 
 
-OPEN: dict[str, tuple[Answer, dict[str, Any], tuple[Saw, int]]] = {
+OPEN: dict[str, tuple[Answer, dict[str, Any], tuple[FindingCode, int]]] = {
     "chunks": (endless(CHUNKED, b"4\r\nwell\r\n", 0.05), {"text": "lw"}, UP),
     "until the close": (endless(OK + b"\r\n", b".", 0.05), {}, UP),
     "silent": (then_silent(CHUNKED), {}, UP),
     "text in a charset": (then_silent(OK + b"\r\nK\xe4se"), {"text": "Käse"}, UP),
-    "no text": (endless(OK + EVENTS + b"\r\n", b".", 0.05), {"text": "well"}, (Saw.STALLED, Fault.TCP)),
-    "wrong status": (then_silent(CHUNKED), {"status": 204}, (Saw.WRONG_STATUS, 200)),
+    "no text": (
+        endless(OK + EVENTS + b"\r\n", b".", 0.05),
+        {"text": "well"},
+        (FindingCode.STALLED, Fault.TCP),
+    ),
+    "wrong status": (then_silent(CHUNKED), {"status": 204}, (FindingCode.WRONG_STATUS, 200)),
     "JSON": (then_silent(OK + b'\r\n{"a": 1}'), {"json": ("a", "==", "1")}, UP),
     "wrong JSON": (
         then_silent(OK + b'\r\n{"a": 2}'),
         {"json": ("a", "==", "1")},
-        (Saw.WRONG_JSON, Fault.WRONG_VALUE),
+        (FindingCode.WRONG_JSON, Fault.WRONG_VALUE),
     ),
     "half of the JSON": (then_silent(OK + b'\r\n{"a": 1'), {"json": ("a", "==", "1")}, UNFINISHED),
     "slow download": (endless(LARGE, b".", 0.05), {}, UP),
@@ -89,7 +93,7 @@ def test_a_declared_stream_is_not_held_until_the_timeout(
 def test_a_stream_that_breaks_off_is_a_miss(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(http, "STREAM_S", 20)
     with service(OK + EVENTS + CHUNKED[len(OK) :] + b"4\r\nwell\r\n") as it:
-        assert seen(Check(it.url(), text="well")) == (Saw.GARBLED, Fault.INCOMPLETE)
+        assert seen(Check(it.url(), text="well")) == (FindingCode.GARBLED, Fault.INCOMPLETE)
 
 
 @pytest.mark.parametrize(("head", "rest"), [(EVENTS, b"."), (b"", b"." * MOST_BYTES)], ids=["ends", "large"])
@@ -103,5 +107,5 @@ def test_the_time_of_a_stream_ends_with_its_text(head: bytes, rest: bytes) -> No
     with service(answer) as it:
         began = time.monotonic()
         (result,) = results(Check(it.url(), text="well"))
-        assert result.saw is Saw.STATUS
+        assert result.saw is FindingCode.STATUS
         assert 0.1 < result.service_s < time.monotonic() - began - 0.25

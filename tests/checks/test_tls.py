@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from super_node.checks.probe import Prober
 from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import TYPES
-from super_node.ledger.measurement.findings import PASSED, Fault, Saw
+from super_node.ledger.measurement.findings import PASSED, Fault, FindingCode
 from super_node.security.tls import Files
 from tests.checks.support import parsed, results, saw, seen, setup
 from tests.support import servers
@@ -79,19 +79,19 @@ def test_every_type_judges_the_certificate_alike(scheme: str, tmp_path: Path) ->
     expected = {  # for a pass: the days until the check fails
         "shop.test": 20,
         "shop.test CERT 15": 5,
-        "shop.test CERT 21": (Saw.CERTIFICATE_ENDS, 20),
-        "other.test": (Saw.BAD_CERTIFICATE, 62),
+        "shop.test CERT 21": (FindingCode.CERTIFICATE_ENDS, 20),
+        "other.test": (FindingCode.BAD_CERTIFICATE, 62),
         "other.test INSECURE": None,
-        "other.test INSECURE CERT 21": (Saw.CERTIFICATE_ENDS, 20),
+        "other.test INSECURE CERT 21": (FindingCode.CERTIFICATE_ENDS, 20),
         f"other.test PIN {fingerprint(files)}": None,
         f"other.test PIN sha256//{base64.b64encode(hashlib.sha256(key).digest()).decode()}": None,
-        f"shop.test PIN {'ab' * 32}": (Saw.WRONG_PIN, 0),
-        "other.test CERT 1": (Saw.BAD_CERTIFICATE, 62),
+        f"shop.test PIN {'ab' * 32}": (FindingCode.WRONG_PIN, 0),
+        "other.test CERT 1": (FindingCode.BAD_CERTIFICATE, 62),
     }
     with server_for(scheme, files) as port:
         checks = [parsed(f"{scheme}://{each} CONNECT 127.0.0.1:{port}") for each in expected]
         found = results(*checks, ca=files.ca, resolve=lambda _: [])
-        assert seen(checks[0]) == (Saw.BAD_CERTIFICATE, 20)
+        assert seen(checks[0]) == (FindingCode.BAD_CERTIFICATE, 20)
     shown = (each.certificate_days if each.saw in PASSED else each.for_finding() for each in found)
     assert dict(zip(expected, shown, strict=True)) == expected
 
@@ -132,7 +132,7 @@ def test_cert_counts_the_intermediates_that_are_needed(chain: list, days: int, t
     files = shop(tmp_path, 90, "issuing", *chain)
     with service(tls=files) as it:
         assert seen(parsed(f"{it.url('https', 'shop.test')} CERT 99"), ca=files.ca) == (
-            Saw.CERTIFICATE_ENDS,
+            FindingCode.CERTIFICATE_ENDS,
             days,
         )
 
@@ -146,8 +146,8 @@ def test_a_replaced_certificate_fails_at_once_and_its_expiry_is_noticed_soon(tmp
         ) as site:
             return results(*[parsed(f"{site.url('https', 'shop.test')} {options}")] * 12, ca=first.ca)[1:]
 
-    assert {each.saw for each in after_replacement(-2)} == {Saw.BAD_CERTIFICATE}
-    assert {each.saw for each in after_replacement(3, "CERT 7")} == {Saw.CERTIFICATE_ENDS}
+    assert {each.saw for each in after_replacement(-2)} == {FindingCode.BAD_CERTIFICATE}
+    assert {each.saw for each in after_replacement(3, "CERT 7")} == {FindingCode.CERTIFICATE_ENDS}
     assert [each.certificate_days for each in after_replacement(3)[-2:]] == [3, 3]
 
 
@@ -164,10 +164,10 @@ def test_damaged_cas_are_skipped(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 
 def test_a_handshake_that_fails_or_hangs() -> None:
     with service() as plain, service(silence) as silent, servers.aiosmtpd(None) as port:
-        assert seen(parsed(plain.url("tls"))) == (Saw.GARBLED, Fault.TLS)
-        assert seen(parsed(silent.url("tls")), wait_s=1) == (Saw.STALLED, Fault.TLS)
-        assert seen(parsed(silent.url("starttls")), wait_s=1) == (Saw.STALLED, Fault.STARTTLS)
-        assert seen(parsed(f"starttls://127.0.0.1:{port}")) == (Saw.GARBLED, Fault.STARTTLS)
+        assert seen(parsed(plain.url("tls"))) == (FindingCode.GARBLED, Fault.TLS)
+        assert seen(parsed(silent.url("tls")), wait_s=1) == (FindingCode.STALLED, Fault.TLS)
+        assert seen(parsed(silent.url("starttls")), wait_s=1) == (FindingCode.STALLED, Fault.STARTTLS)
+        assert seen(parsed(f"starttls://127.0.0.1:{port}")) == (FindingCode.GARBLED, Fault.STARTTLS)
 
 
 DIALOGUES = {
@@ -214,7 +214,7 @@ def test_tls_sends_and_finds_text_only_behind_a_trusted_certificate(tls: Files) 
         assert [each.saw in PASSED for each in found] == [True, False] and b"PING" in it.requests
         assert saw(f"{silent.url('tls')} TEXT a", ca=tls.ca, wait_s=2) == ["stalled"]
     with service(silence) as plain:
-        assert seen(parsed(f"{plain.url('tls')} TEXT a"), wait_s=2) == (Saw.STALLED, Fault.TLS)
+        assert seen(parsed(f"{plain.url('tls')} TEXT a"), wait_s=2) == (FindingCode.STALLED, Fault.TLS)
 
 
 def test_many_tls_dialogues_run_at_once(tls: Files) -> None:
@@ -224,7 +224,7 @@ def test_many_tls_dialogues_run_at_once(tls: Files) -> None:
 
     with service(b"+PONG", tls) as it:
         check = parsed(f"{it.url('tls')} SEND PING TEXT PONG")
-        assert {each.saw for each in asyncio.run(probe())} == {Saw.PASSED}
+        assert {each.saw for each in asyncio.run(probe())} == {FindingCode.PASSED}
 
 
 def test_a_wrong_pin_shows_the_served_fingerprint(tls: Files, tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from websockets.sync.server import ServerConnection
 
 from super_node.checks import websocket
 from super_node.checks.content import Conditions
-from super_node.ledger.measurement.findings import Fault, Saw
+from super_node.ledger.measurement.findings import Fault, FindingCode
 from super_node.security.tls import Files
 from tests.checks.support import parsed, results, saw, seen
 from tests.support import servers
@@ -39,7 +39,7 @@ def test_each_condition_must_be_met_by_some_reply(scheme: str, tls: Files) -> No
     with servers.websockets(rpc, tls if scheme == "wss" else None) as port:
         check = f"{scheme}://localhost:{port}/ {CALLS} {good}"
         (result,) = results(parsed(f"{check} FRESH $[?@.id==3].result 5"), ca=tls.ca)
-        assert (result.saw, result.value) == (Saw.PASSED, 1)
+        assert (result.saw, result.value) == (FindingCode.PASSED, 1)
         bad = "TEXT Kusama", "JSON result.isSyncing == true", "JSON $[?@.id==4].result == 1", "AGE result 60s"
         codes = "no_text", "wrong_json", "wrong_json", "stale"
         assert saw(*(f"{check} {each}" for each in bad), ca=tls.ca) == [
@@ -67,13 +67,13 @@ def flood(message: bytes | None):
 
 
 BEHAVIORS = {
-    "binary": (lambda it: it.send(b"\xffready"), (Saw.PASSED, 0)),
-    "large": (lambda it: it.send("." * 900_000 + "ready"), (Saw.PASSED, 0)),
-    "closes": (lambda _: None, (Saw.GARBLED, Fault.NO_MESSAGE)),
-    "invalid frame": (lambda it: it.socket.sendall(b"\xff\x00"), (Saw.GARBLED, Fault.WEBSOCKET)),
-    "too large": (flood(b"." * 2_000_000), (Saw.UNMET, Fault.TOO_LARGE)),
-    "empty messages": (flood(b""), (Saw.UNMET, Fault.TOO_LARGE)),
-    "pings": (flood(None), (Saw.UNMET, Fault.TOO_LARGE)),
+    "binary": (lambda it: it.send(b"\xffready"), (FindingCode.PASSED, 0)),
+    "large": (lambda it: it.send("." * 900_000 + "ready"), (FindingCode.PASSED, 0)),
+    "closes": (lambda _: None, (FindingCode.GARBLED, Fault.NO_MESSAGE)),
+    "invalid frame": (lambda it: it.socket.sendall(b"\xff\x00"), (FindingCode.GARBLED, Fault.WEBSOCKET)),
+    "too large": (flood(b"." * 2_000_000), (FindingCode.UNMET, Fault.TOO_LARGE)),
+    "empty messages": (flood(b""), (FindingCode.UNMET, Fault.TOO_LARGE)),
+    "pings": (flood(None), (FindingCode.UNMET, Fault.TOO_LARGE)),
 }
 
 
@@ -125,9 +125,9 @@ def test_the_time_is_that_of_the_reply() -> None:
 
 def test_a_web_page_is_no_websocket() -> None:
     with service() as page, service(b"SSH-2.0\r\n\r\n") as other:
-        assert seen(parsed(page.url("ws"))) == (Saw.NO_UPGRADE, 200)
-        assert seen(parsed(other.url("ws"))) == (Saw.GARBLED, Fault.WEBSOCKET)
-        assert seen(parsed(page.url("wss"))) == (Saw.GARBLED, Fault.TLS)
+        assert seen(parsed(page.url("ws"))) == (FindingCode.NO_UPGRADE, 200)
+        assert seen(parsed(other.url("ws"))) == (FindingCode.GARBLED, Fault.WEBSOCKET)
+        assert seen(parsed(page.url("wss"))) == (FindingCode.GARBLED, Fault.TLS)
 
 
 @pytest.mark.parametrize(
@@ -140,7 +140,7 @@ def test_a_web_page_is_no_websocket() -> None:
 )
 def test_an_upgrade_that_clients_reject_fails(answer: bytes, fault: Fault) -> None:
     with service(answer) as broken:
-        assert seen(parsed(broken.url("ws"))) == (Saw.GARBLED, fault)
+        assert seen(parsed(broken.url("ws"))) == (FindingCode.GARBLED, fault)
 
 
 def test_the_headers_of_a_curl_command_can_stay_in_a_check() -> None:
@@ -172,4 +172,4 @@ def test_behind_a_proxy_that_also_offers_http_2(tls: Files, tmp_path: Path) -> N
                 proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade; }}"""
         with servers.nginx(tmp_path, site) as port:
             assert saw(f"wss://localhost:{port} {CALLS} TEXT Polkadot", ca=tls.ca) == ["passed"]
-            assert seen(parsed(f"wss://localhost:{port}/down"), ca=tls.ca) == (Saw.NO_UPGRADE, 502)
+            assert seen(parsed(f"wss://localhost:{port}/down"), ca=tls.ca) == (FindingCode.NO_UPGRADE, 502)

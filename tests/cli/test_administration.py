@@ -15,7 +15,7 @@ import pytest
 
 from super_node.cli.fleet.moments import moment
 from super_node.follower import access_file
-from super_node.follower.pool import Follower, FollowerPool
+from super_node.follower.pool import FollowerPool, ReportingFollower
 from super_node.settings import ConfigError
 from tests.cli.test_follower_access import as_owner
 from tests.cli.test_follower_access import net as net
@@ -50,7 +50,9 @@ def test_one_login_serves_all_followers_of_an_owner(net: LocalNetwork, run: Run,
     assert as_json(run, "owner-access --all") == []
     assert run("owner-access ann")[0] == run("owner-access nobody")[0] == 1
     _, version, addresses, security = access_file.read(tmp_path / "owner.ann.access")
-    pool = FollowerPool([Follower("a-2", version)], addresses, security, shut_out="refused", listens=False)
+    pool = FollowerPool(
+        [ReportingFollower("a-2", version)], addresses, security, shut_out="refused", listens=False
+    )
     net.cluster.open_interval()
     pool.start()
     try:

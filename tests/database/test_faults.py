@@ -31,8 +31,8 @@ def test_a_code_is_told_as_what_it_is(code: int, state: str, cure: str, kind: ty
     fault = fault_of(kind("told so", code))
     assert fault.state == state
     assert "told so" in fault.what
-    assert cure in fault.cure
-    assert ("role" in fault.cure) is (code == 13)
+    assert cure in fault.fix
+    assert ("role" in fault.fix) is (code == 13)
 
 
 @pytest.mark.parametrize(
@@ -45,9 +45,9 @@ def test_a_label_says_that_it_passes(label: str) -> None:
 
 
 def test_what_has_no_code_is_told_as_well() -> None:
-    assert fault_of(AutoReconnect("refused")).cure.startswith("start it")
-    assert "missing members" in fault_of(WTimeoutError("waiting", 64)).cure
-    assert "tls options" in fault_of(AutoReconnect("SSL handshake failed: a: b")).cure
+    assert fault_of(AutoReconnect("refused")).fix.startswith("start it")
+    assert "missing members" in fault_of(WTimeoutError("waiting", 64)).fix
+    assert "tls options" in fault_of(AutoReconnect("SSL handshake failed: a: b")).fix
     for wrong in (ConfigurationError("no"), DatabaseConfigError("no")):
         assert fault_of(wrong).state == "refused"
-        assert "database.uri" in fault_of(wrong).cure
+        assert "database.uri" in fault_of(wrong).fix

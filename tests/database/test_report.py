@@ -16,7 +16,16 @@ from pymongo.monitoring import CommandListener
 
 from super_node.database.client import new_client
 from super_node.database.documents import ensure_indexes
-from super_node.database.report import DAY, UNTIMED_NOTE, Line, Records, ReportError, notes, to_csv, total
+from super_node.database.report import (
+    DAY,
+    UNTIMED_NOTE,
+    FollowerReport,
+    Records,
+    ReportError,
+    notes,
+    to_csv,
+    total,
+)
 from super_node.database.writer import LedgerWriter
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.projection import next_batch, rewrite_batch
@@ -88,9 +97,15 @@ def test_a_period_is_the_difference_of_two_days(story: Story, records: Records) 
     story.write()
 
     found = {line.follower: line for line in records.lines(days[1], days[3])}
-    assert found["a"] == Line("a", 8, 8, 0, 0, 0, 100.0, 40, 80, 0, 0, 50, 70, 16, 0, 0, 172_784, 99.99)
-    assert found["b"] == Line("b", 3, 0, 3, 0, 600, 0.0, 40, 0, 15, 9, 0, 34, 0, 16, 0, 172_784, 99.99)
-    assert found["gone"] == Line("gone", 0, 0, 0, 0, 0, 0.0, 40, 0, 0, 0, 0, 40, 0, 16, 0, 172_784, 99.99)
+    assert found["a"] == FollowerReport(
+        "a", 8, 8, 0, 0, 0, 100.0, 40, 80, 0, 0, 50, 70, 16, 0, 0, 172_784, 99.99
+    )
+    assert found["b"] == FollowerReport(
+        "b", 3, 0, 3, 0, 600, 0.0, 40, 0, 15, 9, 0, 34, 0, 16, 0, 172_784, 99.99
+    )
+    assert found["gone"] == FollowerReport(
+        "gone", 0, 0, 0, 0, 0, 0.0, 40, 0, 0, 0, 0, 40, 0, 16, 0, 172_784, 99.99
+    )
     assert found["new"][:5] == ("new", 4, 4, 0, 0) and found["new"].closing == 40
     assert total(found.values()).closing == 70 + 34 + 40 + 40 + found["node-1"].closing
     assert not list(records.lines(datetime(2020, 1, 1, tzinfo=UTC), datetime(2023, 1, 1, tzinfo=UTC)))
@@ -116,13 +131,15 @@ def test_weights_count_in_points_and_maintenance_does_not_lower_the_uptime(
         book.round("node-1", "mended", answering)
     story.write()
     found = {line.follower: line for line in records.lines(day, TODAY)}
-    assert found["heavy"] == Line(
+    assert found["heavy"] == FollowerReport(
         "heavy", 8, 7, 1, 0, 0, 87.5, 280, 490, 35, 0, 0, 735, 14, 2, 0, 10_800, 99.85
     )
-    assert found["mended"] == Line(
+    assert found["mended"] == FollowerReport(
         "mended", 8, 2, 0, 6, 0, 100.0, 40, 20, 0, 0, 0, 60, 4, 0, 12, 10_800, 99.85
     )
-    assert found["away"] == Line("away", 8, 0, 0, 8, 0, None, 40, 0, 0, 0, 0, 40, 0, 0, 16, 10_800, 99.85)
+    assert found["away"] == FollowerReport(
+        "away", 8, 0, 0, 8, 0, None, 40, 0, 0, 0, 0, 40, 0, 0, 16, 10_800, 99.85
+    )
     assert dict(book.do("REWARD PAYOUT", "x", 0)[2])["heavy"] == 735  # type: ignore[index, call-overload, arg-type]
 
 

@@ -10,12 +10,11 @@ from typing import Any
 
 import pytest
 
-from super_node.demo.fleet import ANN, OWNERS, PROBED, followers_of, relays
 from super_node.demo.past import seed_nodes, simulate
 from super_node.demo.plan import plan_members, plan_settings
+from super_node.demo.sample_fleet import ANN, OWNERS, PROBED, followers_of, relays
 from super_node.ledger.measurement.uptime import DOWN, MAINTENANCE, UP
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.lookups import list_periods
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.plans import choose_plan
 from super_node.operations.requests import all_open_requests
@@ -43,7 +42,7 @@ def test_a_healthy_fleet_has_a_closed_period_and_a_dispute_that_matters(
     assert all(ledger.terms.of(each.id).owner == each.owner.id for each in relays(followers))
 
     def earned() -> dict[str, Decimal]:
-        _running, closed = list_periods(cluster)
+        _running, closed = LedgerClient(cluster).period.all_periods()
         settlement = Settlement(cluster, closed)
         plan = choose_plan(settlement.period_plan, settings.payouts, None).plan
         return {each.owner: Decimal(each.earned) for each in settlement.compute(plan).payments}

@@ -9,7 +9,7 @@ import pytest
 
 from super_node.checks.rounds import Round
 from super_node.fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
-from super_node.ledger.measurement.findings import Saw, pack
+from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.machine.sessions import encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.messages import Entry, EntryKind
@@ -19,7 +19,7 @@ from tests.fleet.test_intervals import open_interval, run_interval, system
 from tests.raft.worker.runtime_support import INTERVAL_MS, Bench, following
 from tests.support.policy import members_json, policy_json
 
-UP, DOWN = pack(Saw.STATUS, 200, 10, 84), pack(Saw.WRONG_STATUS, 500, 10, 84)
+UP, DOWN = pack(FindingCode.STATUS, 200, 10, 84), pack(FindingCode.WRONG_STATUS, 500, 10, 84)
 CHECK = [b"FOLLOWER", b"CHECK", b"web", b"http://web.example/"]
 
 
@@ -57,9 +57,9 @@ def follower(rounds: Rounds, **options: object) -> Bench:
     return bench
 
 
-def told(bench: Bench, peer: int) -> dict[str, Saw]:
+def told(bench: Bench, peer: int) -> dict[str, FindingCode]:
     messages = bench.network.take(Found, peer)
-    return {name: Saw(finding[0]) for each in messages for name, finding in each.findings.items()}
+    return {name: FindingCode(finding[0]) for each in messages for name, finding in each.findings.items()}
 
 
 def outcome(bench: Bench, name: str) -> str:
@@ -96,13 +96,13 @@ def test_it_tells_all_again_over_a_new_connection_and_to_a_new_leader() -> None:
     bench.follow()
     bench.network.away.clear()
     bench.follow()
-    assert told(bench, 2) == {"web": Saw.STATUS}
+    assert told(bench, 2) == {"web": FindingCode.STATUS}
     bench.network.broken.append(2)
     bench.follow()
     bench.follow()
-    assert told(bench, 2) == {"web": Saw.STATUS}
+    assert told(bench, 2) == {"web": FindingCode.STATUS}
     bench.follow(3)
-    assert (told(bench, 3), len(rounds.begun)) == ({"web": Saw.STATUS}, 1)
+    assert (told(bench, 3), len(rounds.begun)) == ({"web": FindingCode.STATUS}, 1)
 
 
 def test_a_silent_member_is_told_of_after_a_while_and_again_when_it_answers() -> None:
@@ -111,9 +111,9 @@ def test_a_silent_member_is_told_of_after_a_while_and_again_when_it_answers() ->
     bench.follow()
     assert told(bench, 2) == {}
     bench.turn((2, bench.heartbeat()), after_ms=INTERVAL_MS * PING_TIMEOUT)
-    assert told(bench, 2) == {"node-3": Saw.NO_PONG}
+    assert told(bench, 2) == {"node-3": FindingCode.NO_PONG}
     bench.turn((3, Pong(ping.nonce, ping.sent_ms)))
-    assert told(bench, 2) == {"node-3": Saw.PONG}
+    assert told(bench, 2) == {"node-3": FindingCode.PONG}
 
 
 @pytest.mark.parametrize(("age_ms", "passed_ms"), [(1500, 0), (45_000, 45_000)])
@@ -179,7 +179,7 @@ def test_a_new_leader_holds_the_close_until_a_majority_has_sent_its_findings() -
 
 def test_a_restarted_node_does_not_end_the_hold() -> None:
     bench = new_leader(Rounds())
-    bench.turn((3, Found(1, {"web": pack(Saw.BUSY, 0, 0, 0)})))
+    bench.turn((3, Found(1, {"web": pack(FindingCode.BUSY, 0, 0, 0)})))
     pass_time(bench, 100)
     bench.turn((2, Found(1, {"web": UP})))
     pass_time(bench, 100)
@@ -187,7 +187,7 @@ def test_a_restarted_node_does_not_end_the_hold() -> None:
 
 
 def test_a_new_leader_does_not_wait_for_a_finding_that_cannot_decide_the_turn() -> None:
-    forbidden = pack(Saw.FORBIDDEN, 0, 0, 0)
+    forbidden = pack(FindingCode.FORBIDDEN, 0, 0, 0)
     bench = new_leader(Rounds(), own=forbidden)
     assert open_interval(bench) == 1
     bench.turn((3, Found(1, {"web": forbidden})))
@@ -200,7 +200,7 @@ def test_a_restarted_node_does_not_take_its_finding_back() -> None:
     bench = leader(rounds)
     number = open_interval(bench)
     rounds.found.append((number, {"web": UP}))
-    for finding in (UP, pack(Saw.BUSY, 0, 0, 0)):
+    for finding in (UP, pack(FindingCode.BUSY, 0, 0, 0)):
         bench.turn((2, Found(number, {"web": finding})))
     run_interval(bench)
     assert outcome(bench, "web") == "hit"
@@ -221,8 +221,10 @@ def test_every_interval_has_a_new_seed_for_the_probes() -> None:
     assert first.seed != second.seed and len(second.seed) == 32 and list(second.upcoming) == ["web"]
 
 
-@pytest.mark.parametrize(("saw", "wanted"), [(Saw.PONG, "hit"), (Saw.NO_PONG, "missed")])
-def test_a_member_that_the_leader_does_not_reach_is_judged_by_the_others_too(saw: Saw, wanted: str) -> None:
+@pytest.mark.parametrize(("saw", "wanted"), [(FindingCode.PONG, "hit"), (FindingCode.NO_PONG, "missed")])
+def test_a_member_that_the_leader_does_not_reach_is_judged_by_the_others_too(
+    saw: FindingCode, wanted: str
+) -> None:
     bench = leader(Rounds())
     bench.network.take(Ping, 3)
     bench.turn((2, Found(open_interval(bench), {"node-3": pack(saw, 0, 0, 1)})))

@@ -9,7 +9,7 @@ import pytest
 from super_node.checks.rounds import MOST_TRIALS, Trial, Tried
 from super_node.commands import COMMANDS
 from super_node.fleet.trials import LIMIT_S
-from super_node.ledger.measurement.findings import Saw, pack
+from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.raft.peers.messages import TrialReply, TrialRequest
 from super_node.runtime.rules import NEWEST
 from tests.fleet.test_health_checks import Rounds, leader
@@ -38,7 +38,7 @@ def test_a_follower_is_probed_with_its_secrets_and_nothing_is_logged() -> None:
     ((trial, result),) = tester.trials
     assert (trial.name, trial.check.headers, trial.length_ms) == ("web", (("X-Key", "s3cret"),), INTERVAL_MS)
     assert waiter.answer is None
-    result.set_result(Tried(trial.number, pack(Saw.WRONG_STATUS, 503, 0, 84)))
+    result.set_result(Tried(trial.number, pack(FindingCode.WRONG_STATUS, 503, 0, 84)))
     assert bench.node.wait_s() <= 0.01
     bench.turn(after_ms=10)
     assert b"wrong_status" in waiter.answer and b"503" in waiter.answer and b":84\r\n" in waiter.answer
@@ -81,7 +81,7 @@ def test_all_nodes_are_asked_and_a_silent_node_is_reported() -> None:
     waiter = bench.submit([b"FLEET", b"TESTALL", b"web"])
     bench.turn()
     (asked,), ((trial, result),) = bench.network.take(TrialRequest, 2), tester.trials
-    result.set_result(Tried(trial.number, pack(Saw.WRONG_STATUS, 503, 0, 84)))
+    result.set_result(Tried(trial.number, pack(FindingCode.WRONG_STATUS, 503, 0, 84)))
     stale = TrialReply(asked.number - 1, "status", "stale")
     bench.turn((2, TrialReply(asked.number, "refused", "from two")), (3, stale), after_ms=10)
     assert waiter.answer is None
@@ -106,7 +106,7 @@ def test_a_peer_gets_stored_secrets_probed_only_at_their_origin() -> None:
         bench.turn((2, TrialRequest(number, [b"FLEET", b"TESTALL", b"web", b"KEEPSECRETS", b"CHECK", url])))
     ((trial, result),) = tester.trials
     assert (trial.check.target.path, trial.check.headers) == ("/new", (("X-Key", "s3cret"),))
-    result.set_result(Tried(trial.number, pack(Saw.STATUS, 200, 0, 84)))
+    result.set_result(Tried(trial.number, pack(FindingCode.STATUS, 200, 0, 84)))
     bench.turn(after_ms=10)
     assert [(it.number, it.code) for it in bench.network.take(TrialReply, 2)] == [(0, "error"), (1, "status")]
 

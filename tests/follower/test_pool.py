@@ -13,9 +13,9 @@ from typing import Any
 
 import pytest
 
-from super_node.demo.fleet import Flaky
+from super_node.demo.sample_fleet import Flaky
 from super_node.follower.access_file import Access, to_text
-from super_node.follower.pool import LISTEN_S, Follower, FollowerPool, readable_outcome
+from super_node.follower.pool import LISTEN_S, FollowerPool, ReportingFollower, readable_outcome
 from super_node.security.authority import make_ca
 from super_node.settings import LoginSettings, SecuritySettings, TlsSettings
 from tests.support.cluster import ROOT, running
@@ -45,7 +45,7 @@ def start(cluster: FakeCluster) -> Iterator[Start]:
     """start(followers…): a pool of them, which have joined."""
     pools: list[FollowerPool] = []
 
-    def begin(*followers: Follower, joins: bool = True, **options: Any) -> FollowerPool:
+    def begin(*followers: ReportingFollower, joins: bool = True, **options: Any) -> FollowerPool:
         pool = FollowerPool(followers, [node.address for node in cluster.nodes], **options)
         pools.append(pool)
         pool.start()
@@ -64,7 +64,7 @@ def sent(cluster: FakeCluster, command: str) -> int:
 
 
 def test_every_follower_answers_every_turn_once(cluster: FakeCluster, start: Start) -> None:
-    start(*(Follower(f"f{n}") for n in range(200)))
+    start(*(ReportingFollower(f"f{n}") for n in range(200)))
     for _ in range(3):
         number = cluster.open()
         eventually(lambda number=number: len(cluster.reports) == 200 * number, f"all reports for {number}")
@@ -72,7 +72,7 @@ def test_every_follower_answers_every_turn_once(cluster: FakeCluster, start: Sta
 
 def test_a_follower_sleeps_until_its_turn(cluster: FakeCluster, start: Start) -> None:
     cluster.wait_ms = 1000
-    start(Follower("a"))
+    start(ReportingFollower("a"))
     cluster.open()
     eventually(lambda: cluster.reports == [("a", 1)], "the answer")
     assert [words[1] for words in cluster.received] == ["JOIN", "REPORT"]
@@ -80,7 +80,7 @@ def test_a_follower_sleeps_until_its_turn(cluster: FakeCluster, start: Start) ->
 
 def test_who_joins_during_an_interval_waits_for_the_next(cluster: FakeCluster, start: Start) -> None:
     cluster.open()
-    start(Follower("late"))
+    start(ReportingFollower("late"))
     cluster.open()
     eventually(lambda: cluster.reports == [("late", 2)], "the first answer")
 
@@ -90,14 +90,14 @@ def test_a_follower_started_anew_answers_the_interval_that_is_open(
 ) -> None:
     cluster.joined_at["old"] = 1
     cluster.open()
-    start(Follower("old"))
+    start(ReportingFollower("old"))
     eventually(lambda: cluster.reports == [("old", 1)], "the open turn answered")
 
 
 def test_each_answers_only_its_own_turns(cluster: FakeCluster, start: Start) -> None:
     cluster.turn_every = 3
     names = [f"worker-{number}" for number in range(1, 6)]
-    start(*map(Follower, names))
+    start(*map(ReportingFollower, names))
     for _ in range(9):
         number = cluster.open()
         turns = {name for name in names if cluster.has_turn(name, number)}
@@ -109,7 +109,7 @@ def test_each_answers_only_its_own_turns(cluster: FakeCluster, start: Start) -> 
 
 
 def test_goes_to_the_next_node_when_its_node_dies(cluster: FakeCluster, start: Start) -> None:
-    start(Follower("a"))
+    start(ReportingFollower("a"))
     cluster.nodes[0].kill()
     cluster.open()  # perhaps before it listens elsewhere
     eventually(lambda: cluster.reports == [("a", 1)], "the answer through another node")
@@ -121,7 +121,7 @@ def test_goes_on_when_the_first_nodes_are_dead_from_the_start(
     monkeypatch.setattr("super_node.follower.pool.REPLY_TIMEOUT_S", 0.2)
     cluster.nodes[0].kill()
     cluster.nodes[1].silent = True
-    start(Follower("a"))
+    start(ReportingFollower("a"))
     assert cluster.nodes[2].subscribers == 1
 
 
@@ -137,7 +137,7 @@ def test_gives_up_only_when_every_node_has_refused_it(
 
     cluster.script = script
     security = SecuritySettings(login=LoginSettings(user="a", secret="secret"))
-    pool = start(Follower("a"), joins=False, security=security, shut_out="ask for a new file")
+    pool = start(ReportingFollower("a"), joins=False, security=security, shut_out="ask for a new file")
     eventually(lambda: asked[1] > 6 or pool.refused, "several rounds")
     assert not pool.refused
     refusing.update((2, 3))
@@ -149,7 +149,7 @@ def test_goes_on_while_a_file_of_its_settings_is_away(
 ) -> None:
     ca = make_ca(tmp_path, "test")
     security = SecuritySettings(tls=TlsSettings(ca=str(ca)), client_tls=True)
-    pool = FollowerPool([Follower("a")], [cluster.nodes[0].address], security)
+    pool = FollowerPool([ReportingFollower("a")], [cluster.nodes[0].address], security)
     ca.unlink()
     pool.start()
     try:
@@ -167,7 +167,7 @@ def test_sends_again_after(error: str, command: str, cluster: FakeCluster, start
         return FakeError(refusals.pop()) if words[1] == command and refusals else ...
 
     cluster.script = script
-    start(Follower("a"))
+    start(ReportingFollower("a"))
     cluster.open()
     eventually(lambda: cluster.reports == [("a", 1)], "the answer")
     assert not refusals
@@ -191,7 +191,7 @@ def test_a_command_whose_answer_was_lost_is_sent_again(
         raise ConnectionResetError
 
     cluster.script = script
-    start(Follower("a"))
+    start(ReportingFollower("a"))
     for number in (1, 2):
         assert cluster.open() == number
         eventually(lambda number=number: ("a", number) in cluster.reports, "the answer")
@@ -199,7 +199,7 @@ def test_a_command_whose_answer_was_lost_is_sent_again(
 
 
 def test_joins_again_when_the_ban_is_over(cluster: FakeCluster, start: Start) -> None:
-    start(Follower("a"))
+    start(ReportingFollower("a"))
     bans = ["BANNED 1 seconds left of the ban of a, then JOIN again"] * 2
 
     def script(node: FakeNode, words: tuple[str, ...]) -> Any:
@@ -220,7 +220,7 @@ def test_asks_for_its_turn_at_once_when_its_machine_has_slept(
     cluster.wait_ms = 60_000
     bans = ["BANNED 600 seconds left of the ban of a, then JOIN again"] if banned else []
     cluster.script = lambda node, words: FakeError(bans.pop()) if bans else ...
-    start(Follower("a"), joins=not banned, time_of_day=lambda: time.time() + slept_s)
+    start(ReportingFollower("a"), joins=not banned, time_of_day=lambda: time.time() + slept_s)
     eventually(lambda: sent(cluster, "JOIN") == 1, "the first JOIN")
     cluster.joined_at.setdefault("a", 1)
     cluster.open()
@@ -235,7 +235,7 @@ def test_asks_for_its_turn_at_once_when_its_machine_has_slept(
 
 
 def test_a_follower_that_the_cluster_forgot_joins_again(cluster: FakeCluster, start: Start) -> None:
-    start(Follower("a"))
+    start(ReportingFollower("a"))
     cluster.joined_at.clear()
     cluster.open()
     eventually(lambda: "a" in cluster.joined_at, "the second JOIN")
@@ -244,20 +244,20 @@ def test_a_follower_that_the_cluster_forgot_joins_again(cluster: FakeCluster, st
 
 
 def test_the_wrong_version_ends_it(cluster: FakeCluster, start: Start) -> None:
-    pool = start(Follower("a", version="0.9"), joins=False)
+    pool = start(ReportingFollower("a", version="0.9"), joins=False)
     eventually(lambda: pool.refused, "the refusal")
     pool.stop()
     assert [words[1] for words in cluster.received if words[0] == "FOLLOWER"] == ["JOIN"]
 
 
 def test_leaves_at_the_end_if_asked_to(cluster: FakeCluster, start: Start) -> None:
-    pool = start(Follower("a"), leave=True)
+    pool = start(ReportingFollower("a"), leave=True)
     cluster.nodes[0].kill()
     pool.stop()
     assert cluster.left == ["a"]
 
 
-class Spammer(Follower):
+class Spammer(ReportingFollower):
     def answers(self, interval: int) -> list[list[str]]:
         strays = range(1001, 1006) if interval == 10 else ()
         return [self.report(each) for each in (interval, *strays)]
@@ -265,7 +265,7 @@ class Spammer(Follower):
 
 def test_the_flaky_miss_turns_and_the_spammers_answer_out_of_turn(cluster: FakeCluster, start: Start) -> None:
     start(
-        Follower("good"),
+        ReportingFollower("good"),
         Flaky("flaky", "1.0", missed=3, every=10),
         Spammer("spammer", "1.0"),
     )
@@ -339,7 +339,9 @@ def test_with_a_real_node_nobody_honest_is_banned(tmp_path: Path) -> None:
     names = [f"worker-{number}" for number in range(1, 6)]
     rules = {"interval_ms": 300, "turn_every": 3, "max_spam": 5, "ban_threshold": 3}
     with running(tmp_path, 1, rewards=rules) as cluster:
-        pool = FollowerPool([Follower(name) for name in names], [("127.0.0.1", cluster.client_ports[1])])
+        pool = FollowerPool(
+            [ReportingFollower(name) for name in names], [("127.0.0.1", cluster.client_ports[1])]
+        )
         pool.start()
         try:
             earned = lambda: [follower_info(cluster, 1, name)["earned"] for name in names]  # noqa: E731

@@ -5,23 +5,23 @@ from __future__ import annotations
 import msgspec
 
 from super_node.ledger.enrollment.terms import AwayRules
-from super_node.ledger.measurement.findings import Findings, Saw, join_status, pack
+from super_node.ledger.measurement.findings import FindingCode, Findings, join_status, pack
 from tests.ledger.ledger_driver import Driver
 
 # One letter for what each node saw, node 1 first.
 LETTERS = {
-    "+": (Saw.STATUS, 200),
-    "c": (Saw.STATUS, join_status(200, 13)),  # the certificate passes for 13 more days
-    "C": (Saw.STATUS, join_status(200, 2)),
-    "e": (Saw.CERTIFICATE_ENDS, 6),
-    "5": (Saw.WRONG_STATUS, 500),
-    "r": (Saw.REFUSED, 0),
-    "t": (Saw.TIMEOUT, 0),
-    "f": (Saw.FORBIDDEN, 0),
-    "b": (Saw.BUSY, 0),
-    "?": (Saw.NOTHING, 0),
-    "p": (Saw.PONG, 0),
-    "n": (Saw.NO_PONG, 0),
+    "+": (FindingCode.STATUS, 200),
+    "c": (FindingCode.STATUS, join_status(200, 13)),  # the certificate passes for 13 more days
+    "C": (FindingCode.STATUS, join_status(200, 2)),
+    "e": (FindingCode.CERTIFICATE_ENDS, 6),
+    "5": (FindingCode.WRONG_STATUS, 500),
+    "r": (FindingCode.REFUSED, 0),
+    "t": (FindingCode.TIMEOUT, 0),
+    "f": (FindingCode.FORBIDDEN, 0),
+    "b": (FindingCode.BUSY, 0),
+    "?": (FindingCode.NOTHING, 0),
+    "p": (FindingCode.PONG, 0),
+    "n": (FindingCode.NO_PONG, 0),
 }
 
 

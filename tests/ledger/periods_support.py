@@ -7,7 +7,7 @@ from typing import Any
 
 import msgspec
 
-from super_node.ledger.money.payments import Line, Page, Payment, Sums
+from super_node.ledger.money.payments import Line, Payment, ResultPage, Sums
 from super_node.runtime.rules import Rules
 from tests.ledger.ledger_driver import Driver
 
@@ -66,7 +66,7 @@ def page(amount: str = AMOUNT, weight_ms: int = 2**90) -> bytes:
         **money,
         held="no account",
     )
-    return msgspec.json.encode(Page(lines=(line,), payments=(payment,)))
+    return msgspec.json.encode(ResultPage(lines=(line,), payments=(payment,)))
 
 
 def claim_points(book: Driver, name: str, period: int) -> dict[str, int]:

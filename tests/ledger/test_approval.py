@@ -12,7 +12,7 @@ import pytest
 
 from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.notification.notice_kinds import NoticeKind, StaffNews
-from super_node.operations.payouts.old_books import read_payments, read_payout_state
+from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.plans import find_plan, set_plan
 from super_node.runtime.asking import ClusterError
@@ -43,7 +43,7 @@ class Books(FragileCluster):
 
     @property
     def state(self) -> BookedPayout:
-        found = read_payout_state(self, "p")
+        found = LedgerClient(self).money.payout("p")
         assert found is not None
         return found
 
@@ -54,7 +54,9 @@ class Books(FragileCluster):
 
     def export(self, user: str, token: str, role: str = "admin") -> None:
         run = f"run-{self.machine.applied_index}"
-        rows = msgspec.json.encode([each.recipient for each in read_payments(self)]).decode()
+        rows = msgspec.json.encode(
+            [each.recipient for each in LedgerClient(self).money.all_payments()]
+        ).decode()
         settings = json.dumps({"token": token})
         file = json.dumps({"format": "safe", "name": "f", "execute_on": "2027-01-01", "settings": settings})
         self.by(user, "MONEY", "PREPARE", "p", run, "0", rows)
@@ -132,7 +134,7 @@ def test_an_approval_under_rules_10_stays_valid() -> None:
 
 def test_a_return_is_no_way_to_confirm_an_unapproved_payment() -> None:
     books = Books()
-    payment = read_payments(books)[0].id
+    payment = LedgerClient(books).money.all_payments()[0].id
     books.by("tina", "MONEY", "RETURN", payment, "why")
     with pytest.raises(ClusterError, match="not approved"):
         books.by("tina", "MONEY", "CONFIRM", payment, "why")

@@ -105,7 +105,7 @@ def test_of_refused_claims_the_last_is_kept(rich: Driver) -> None:
 
 
 def test_refused_claims_do_not_pile_up_for_mongodb(rich: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.ledger.outbox.MOST_ROWS", 3)
+    monkeypatch.setattr("super_node.ledger.outbox.MAX_ROWS", 3)
     for number in range(5):
         assert str(rich.do("REWARD CLAIM", "bob", 1, number)).startswith("OVERCLAIM ")
     assert rich.do("REWARD CLAIM", "alice", 1, "good") == 29

@@ -7,7 +7,7 @@ from itertools import product
 import pytest
 
 from super_node.ledger.enrollment.followers import OUTCOME_NAMES
-from super_node.ledger.measurement.findings import FINDING, Findings, Saw, pack
+from super_node.ledger.measurement.findings import FINDING, FindingCode, Findings, pack
 from tests.ledger.findings_support import findings
 
 
@@ -71,4 +71,9 @@ def test_a_code_that_is_unknown_counts_as_no_test() -> None:
 
 
 def test_numbers_that_do_not_fit_are_cut() -> None:
-    assert FINDING.unpack(pack(Saw.SLOW, -1, 2**40, 1e9)) == (Saw.SLOW, 0, 2**31 - 1, 2**16 - 1)
+    assert FINDING.unpack(pack(FindingCode.SLOW, -1, 2**40, 1e9)) == (
+        FindingCode.SLOW,
+        0,
+        2**31 - 1,
+        2**16 - 1,
+    )

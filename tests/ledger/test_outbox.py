@@ -95,7 +95,7 @@ def test_each_day_ends_with_what_a_follower_had_however_long_mongodb_was_away(bo
 def test_past_their_bound_days_and_bans_are_dropped_and_the_totals_stay_right(
     book: Driver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("super_node.ledger.outbox.MOST_ROWS", 2)
+    monkeypatch.setattr("super_node.ledger.outbox.MAX_ROWS", 2)
     book.join("a", "b")
     first = book.at_ms // DAY_MS
     for _ in range(5):  # without MongoDB; the last is the day of b's ban
@@ -117,7 +117,7 @@ def test_past_their_bound_days_and_bans_are_dropped_and_the_totals_stay_right(
 def test_intervals_without_an_outcome_for_mongodb_have_a_bound_too(
     book: Driver, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("super_node.ledger.outbox.MOST_RECORDS", 3)
+    monkeypatch.setattr("super_node.ledger.outbox.MAX_RECORDS", 3)
     book.take_office(outcomes="exceptions")
     book.join("a")
     for _ in range(5):

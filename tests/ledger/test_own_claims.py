@@ -74,7 +74,7 @@ def test_mongodb_gets_a_mark_from_a_full_outbox_and_when_it_is_rewritten(
 ) -> None:
     fund(book, "a")
     book.do("REWARD CLAIM", "a", 1, "bill")
-    monkeypatch.setattr(outbox, "MOST_ROWS", 0)
+    monkeypatch.setattr(outbox, "MAX_ROWS", 0)
     book.do("REWARD SETTLE", "a", "bill")
     for batch in (next_batch(book.ledger, 1000), rewrite_batch(book.ledger, 1000, 0)):
         assert batch is not None

@@ -6,21 +6,21 @@ import msgspec
 import pytest
 
 from super_node.checks.result import Result, combine
-from super_node.ledger.measurement.findings import Findings, Saw, pack
+from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from super_node.operations.unmeasured import UnmeasuredServices
 from tests.ledger.ledger_driver import Driver
 
 RESULTS = {
-    "+": Result(Saw.STATUS, 200),
-    "c": Result(Saw.STATUS, 200, certificate_days=2),
-    "5": Result(Saw.WRONG_STATUS, 503),
-    "b": Result(Saw.BUSY),
-    "f": Result(Saw.FORBIDDEN),
-    "6": Result(Saw.UNDIALABLE),
-    "o": Result(Saw.OFFLINE),
-    "u": Result(Saw.UNUSABLE),
-    "m": Result(Saw.FORBIDDEN, has_moved=True),
-    "M": Result(Saw.OFFLINE, has_moved=True),
+    "+": Result(FindingCode.STATUS, 200),
+    "c": Result(FindingCode.STATUS, 200, certificate_days=2),
+    "5": Result(FindingCode.WRONG_STATUS, 503),
+    "b": Result(FindingCode.BUSY),
+    "f": Result(FindingCode.FORBIDDEN),
+    "6": Result(FindingCode.UNDIALABLE),
+    "o": Result(FindingCode.OFFLINE),
+    "u": Result(FindingCode.UNUSABLE),
+    "m": Result(FindingCode.FORBIDDEN, has_moved=True),
+    "M": Result(FindingCode.OFFLINE, has_moved=True),
 }
 
 

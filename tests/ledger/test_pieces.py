@@ -209,7 +209,7 @@ def test_an_interval_that_older_rules_have_opened_is_closed_in_pieces() -> None:
 
 
 def test_the_outbox_keeps_as_many_intervals_in_pieces_as_whole_ones(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.ledger.outbox.MOST_RECORDS", 3)
+    monkeypatch.setattr("super_node.ledger.outbox.MAX_RECORDS", 3)
     run = fleet()
     play(run, [(1, {*FLEET, *MEMBERS}, [])] * 5)
     assert [row.interval for row in outcomes(run.book.ledger)] == [3] * 14 + [4] * 14 + [5] * 14

@@ -16,7 +16,7 @@ from super_node.ledger.projection import next_batch
 from super_node.machine.machine import Machine
 from super_node.notify.events import Event
 from super_node.notify.messages import of_events
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 from super_node.restore.from_mongodb.history import apply_history
 from super_node.restore.from_mongodb.later import LaterRows
 from super_node.runtime.rules import NEWEST, Rules
@@ -101,7 +101,7 @@ def test_the_owner_is_advised_to_check_the_job() -> None:
     events = [Event.of(msgspec.convert(each, NoticeRow)) for each in fleet.read("NOTICE LIST 0")[1]]
     assert {"down", "ban"} <= {each.kind for each in events}
     for event in events:
-        body = of_events("c", "", [event], Network()).body
+        body = of_events("c", "", [event], NetworkFacts()).body
         assert "cron" in body and "JOIN" not in body
 
 

@@ -116,7 +116,7 @@ def test_the_next_turn_is_kept_when_turn_every_changes(book: Driver) -> None:
 
 def test_a_crowd_that_comes_at_once_is_spread(book: Driver, monkeypatch: pytest.MonkeyPatch) -> None:
     """As after turn_every was raised: all had their next turn in the same interval."""
-    monkeypatch.setattr("super_node.ledger.measurement.intervals.MOST_TURNS", 2)
+    monkeypatch.setattr("super_node.ledger.measurement.intervals.MAX_TURNS", 2)
     names = everyone(10)
     book.join(*names)
     sizes = []

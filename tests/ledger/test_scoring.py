@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.measurement import observations
-from super_node.ledger.measurement.findings import FINDING, Saw
+from super_node.ledger.measurement.findings import FINDING, FindingCode
 from super_node.ledger.measurement.why import Why
 from tests.ledger.findings_support import allow_maintenance, check, close
 from tests.ledger.ledger_driver import Driver
@@ -61,5 +61,5 @@ def test_the_shortcuts_change_no_state(seed: int, monkeypatch: pytest.MonkeyPatc
 
 @given(st.integers(0, 999), st.integers(-(2**31), 2**31 - 1), st.integers(0, 0xFFFF))
 def test_a_finding_is_read_as_it_was_packed(status: int, after_ms: int, took_ms: int) -> None:
-    (seen,) = Why(1, 0, None, {1: FINDING.pack(Saw.STATUS, status, after_ms, took_ms)}, []).seen()
+    (seen,) = Why(1, 0, None, {1: FINDING.pack(FindingCode.STATUS, status, after_ms, took_ms)}, []).seen()
     assert (seen["saw"], seen["at"], seen["ms"]) == (str(status), after_ms, took_ms)

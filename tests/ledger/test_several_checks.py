@@ -12,7 +12,7 @@ from super_node.commands import RefusedError
 from super_node.database import documents
 from super_node.ledger.measurement.check_parser import parse_check, words_keeping_secrets
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import Fault, Findings, Saw, join_condition, pack
+from super_node.ledger.measurement.findings import Fault, FindingCode, Findings, join_condition, pack
 from super_node.restore.from_mongodb import reading
 from tests.ledger.ledger_driver import Driver, under_rules
 from tests.ledger.test_check_types import parse
@@ -24,7 +24,7 @@ EVERYTHING = (
     f"FRESH h 0 PEERS Polkadot PIN {'AB' * 32} AND grpcs://c/a.B/C HEADER Key hunter2 "
     "AND dns://d/_x.e?type=srv AND icmp://[::1] AND tls://f CERT 7 AND starttls://g:587 AND tcp://h:1"
 )
-UP = Result(Saw.STATUS, 200)
+UP = Result(FindingCode.STATUS, 200)
 
 
 def set_check(book: Driver, line: str) -> object:
@@ -125,7 +125,7 @@ def test_a_service_is_paid_once_and_its_outage_names_the_check_as_it_was(book: D
     turn(book, *[UP] * 8)
     assert (book.info("svc")["earned"], book.info("svc")["seen"][0]["code"]) == (10, "passed")
     for _ in range(2):
-        turn(book, UP, Result(Saw.UNMET, join_condition(Fault.WRONG_VALUE, 1)), *[UP] * 6)
+        turn(book, UP, Result(FindingCode.UNMET, join_condition(Fault.WRONG_VALUE, 1)), *[UP] * 6)
     set_check(book, "CHECK icmp://z")
     name, info = "check 2 (wss://b/x), JSON peers >= 5: ", book.info("svc")
     assert (info["health"], info["outages"][0]["code"]) == ("down", "wrong_json")
@@ -137,10 +137,10 @@ def test_a_service_is_paid_once_and_its_outage_names_the_check_as_it_was(book: D
 
 def test_a_large_lag_is_not_taken_for_a_position(book: Driver) -> None:
     set_check(book, "CHECK http://a FRESH h 1")
-    turn(book, Result(Saw.STALE, 5000))
+    turn(book, Result(FindingCode.STALE, 5000))
     assert book.info("svc")["seen"][0]["saw"].startswith("stale: 5000 ")
     set_check(book, "CHECK http://a AND http://b FRESH h 1")
-    turn(book, UP, Result(Saw.STALE, 5000))
+    turn(book, UP, Result(FindingCode.STALE, 5000))
     assert book.info("svc")["seen"][0]["saw"].startswith("check 2 (http://b): stale: 4095 or more")
 
 

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from super_node.ledger.enrollment.services import to_test, upcoming
 from super_node.ledger.field_types import DAY_MS, day_of
 from super_node.ledger.measurement import health, uptime
-from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, Findings, Saw, pack
+from super_node.ledger.measurement.findings import REFERENCE_ANSWERED, FindingCode, Findings, pack
 from super_node.ledger.measurement.uptime import Totals, Untimed, percent
 from super_node.ledger.outbox import BanRow, DayRow, OutageRow
 from super_node.runtime.rules import NEWEST, Rules
@@ -337,7 +337,7 @@ def test_a_node_that_is_cut_off_does_not_confirm_an_address_that_is_not_dialed(b
 @pytest.mark.parametrize(("number", "wanted"), [(0, (0, 0, 0, 2)), (REFERENCE_ANSWERED, (0, 2, 0, 0))])
 def test_a_dark_fleet_is_down_if_the_nodes_reach_a_reference(book: Driver, number: int, wanted: Any) -> None:
     check(book, "a", "b")
-    silent = dict.fromkeys("ab", pack(Saw.TIMEOUT, number, 0, 1000))
+    silent = dict.fromkeys("ab", pack(FindingCode.TIMEOUT, number, 0, 1000))
     book.open()
     book.close(b"FOUND", msgspec.msgpack.encode(Findings.of("ab", dict.fromkeys((1, 2, 3), silent))))
     assert times(book, "a") == wanted

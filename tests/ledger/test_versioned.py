@@ -21,6 +21,7 @@ from super_node.ledger.outbox import DayRow
 from super_node.ledger.points.claims import PayoutRow
 from super_node.ledger.state import InvariantError
 from super_node.ledger.versioned import downgrade, fields, rules_needed, type_at, upgrade
+from super_node.ledger.views.follower_replies import FollowerStatus
 from super_node.runtime.rules import FIRST, NEWEST, Rules
 from tests.support.cluster import ROOT
 
@@ -79,6 +80,10 @@ def test_a_versioned_field_needs_a_default() -> None:
         fields(msgspec.defstruct("Wrong", [("field", Annotated[int, Rules.PIECES])]))
 
 
+def test_replies_have_each_field_of_a_followers_row() -> None:
+    assert set(FollowerRow.__struct_fields__) <= set(FollowerStatus.__struct_fields__)
+
+
 SCRIPT = """
 import sys
 from tests.support.documents import reward_document
@@ -133,14 +138,18 @@ def add_fields(directory: Path, *structs: type) -> None:
         "from typing import Annotated\nfrom super_node.ledger.field_types import Long\n"
         "from super_node.runtime.rules import Rules\n"
     )
-    for struct in structs:
+    queries = directory / "super_node/ledger/views/queries.py"
+    queries.write_text(
+        queries.read_text().replace("spam=follower.spam,", "spam=follower.spam, region=follower.region,")
+    )
+    for struct in (*structs, FollowerStatus):
         file, source = directory / f"{struct.__module__.replace('.', '/')}.py", inspect.getsource(struct)
         changed = f"{imports}{source}    region: Annotated[Long, Rules.NEW] = 0\n"
         file.write_text(file.read_text().replace(source, changed))
 
 
 @pytest.mark.proof
-def test_a_new_field_takes_one_line_and_leaves_older_versions_alone(tmp_path: Path) -> None:
+def test_a_new_field_leaves_older_versions_alone(tmp_path: Path) -> None:
     add_fields(tmp_path, FollowerRow, Check, PayoutRow, Notice, DayRow)
     assert output(tmp_path) == output(ROOT) + "added\n"
 

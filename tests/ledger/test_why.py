@@ -7,7 +7,7 @@ import re
 import pytest
 
 from super_node.ledger.measurement.descriptions import describe
-from super_node.ledger.measurement.findings import FAILED, Fault, Saw, pack
+from super_node.ledger.measurement.findings import FAILED, Fault, FindingCode, pack
 from super_node.ledger.measurement.observations import median_ms
 from super_node.ledger.measurement.response_times import last_day, with_turn
 from super_node.ledger.measurement.why import KEPT_TURNS, Trail, Why
@@ -17,7 +17,7 @@ from tests.ledger.ledger_driver import Driver
 DAY_MS = 86_400_000
 
 
-def why(*found: tuple[Saw, int, int], at_ms: int = 0) -> Why:
+def why(*found: tuple[FindingCode, int, int], at_ms: int = 0) -> Why:
     return Why(
         1, at_ms, None, {n: pack(saw, number, 0, ms) for n, (saw, number, ms) in enumerate(found, 1)}, []
     )
@@ -54,23 +54,34 @@ def test_the_last_miss_stays_however_long_ago(book: Driver) -> None:
 
 
 def test_every_code_has_words_of_its_own() -> None:
-    assert len({why((saw, 1, 1)).sentence() for saw in Saw}) == len(Saw)
-    assert why((Saw.BAD_CERTIFICATE, 10, 1)).sentence() == "node 1: the certificate has expired (TLS)"
-    assert why((Saw.STATUS, 200, 91), (Saw.STATUS, 200, 84)).sentence() == "nodes 1 and 2: 200 in 84 to 91 ms"
+    assert len({why((saw, 1, 1)).sentence() for saw in FindingCode}) == len(FindingCode)
+    assert why((FindingCode.BAD_CERTIFICATE, 10, 1)).sentence() == "node 1: the certificate has expired (TLS)"
+    assert (
+        why((FindingCode.STATUS, 200, 91), (FindingCode.STATUS, 200, 84)).sentence()
+        == "nodes 1 and 2: 200 in 84 to 91 ms"
+    )
 
 
 def test_every_failure_of_a_probe_names_its_layer() -> None:
-    for saw in FAILED - {Saw.NO_PONG, Saw.UNMET, Saw.BEHIND}:  # the last two are conditions of any type
+    for saw in FAILED - {
+        FindingCode.NO_PONG,
+        FindingCode.UNMET,
+        FindingCode.BEHIND,
+    }:  # the last two are conditions of any type
         for number in (0, *Fault, 62, 302, 500, 0xFFFF):
             assert re.search("DNS|connection|TLS|HTTP|WebSocket|gRPC", describe(saw, number)[1]), (
                 saw,
                 number,
             )
-    assert "REDIRECTS" in describe(Saw.WRONG_STATUS, 302)[1]
+    assert "REDIRECTS" in describe(FindingCode.WRONG_STATUS, 302)[1]
 
 
 def test_version_8_keeps_its_words_and_knows_no_new_code() -> None:
-    found = why((Saw.WRONG_STATUS, 302, 5), (Saw.BAD_CERTIFICATE, 10, 1), (Saw.WRONG_JSON, 1, 1))
+    found = why(
+        (FindingCode.WRONG_STATUS, 302, 5),
+        (FindingCode.BAD_CERTIFICATE, 10, 1),
+        (FindingCode.WRONG_JSON, 1, 1),
+    )
     assert (
         found.sentence(rules=8)
         == "node 1: wrong status 302 in 5 ms; 2: the certificate has expired; 3: no word"
@@ -78,14 +89,19 @@ def test_version_8_keeps_its_words_and_knows_no_new_code() -> None:
 
 
 def test_a_probe_in_the_previous_tail_has_its_own_time() -> None:
-    assert Why(1, 60_000, None, {1: pack(Saw.STATUS, 200, -3000, 1)}, []).seen()[0]["at"] == 57_000
+    assert Why(1, 60_000, None, {1: pack(FindingCode.STATUS, 200, -3000, 1)}, []).seen()[0]["at"] == 57_000
 
 
 def test_a_turn_s_time_is_the_median_of_the_right_answers() -> None:
     trail = Trail()
-    found = (Saw.STATUS, 200, 10), (Saw.SLOW, 200, 900), (Saw.STATUS, 200, 30), (Saw.TIMEOUT, 0, 5000)
+    found = (
+        (FindingCode.STATUS, 200, 10),
+        (FindingCode.SLOW, 200, 900),
+        (FindingCode.STATUS, 200, 30),
+        (FindingCode.TIMEOUT, 0, 5000),
+    )
     trail.points = with_turn(trail.points, 0, False, median_ms(why(*found).found))
-    trail.points = with_turn(trail.points, 60_000, True, median_ms(why((Saw.REFUSED, 0, 1)).found))
+    trail.points = with_turn(trail.points, 60_000, True, median_ms(why((FindingCode.REFUSED, 0, 1)).found))
     assert last_day(trail.points, 60_000) == [
         {"at": 0, "turns": 1, "missed": 0, "mean_ms": 30, "longest_ms": 30},
         {"at": 60_000, "turns": 1, "missed": 1, "mean_ms": None, "longest_ms": None},

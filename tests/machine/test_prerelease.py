@@ -41,7 +41,7 @@ def test_bans_have_a_reason_and_a_beginning(state: bytes) -> None:
 
 
 def test_no_interval_has_more_turns_than_it_can_judge(state: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(prerelease, "MOST_TURNS", 2)
+    monkeypatch.setattr(prerelease, "MAX_TURNS", 2)
     intervals = load(CLUSTER, [state]).ledger.intervals
     assert [len(ordinals) for ordinals in intervals.coming.values()] == [2, 2]
     assert min(intervals.coming) == intervals.last + 1

@@ -10,7 +10,7 @@ import pytest
 
 from super_node.ledger.lineage import IN_MONGODB, Lineage, Successor
 from super_node.ledger.measurement.unmeasured import DARK, Unmeasured
-from super_node.notify.addresses import OPERATOR, Addresses, Row
+from super_node.notify.addresses import OPERATOR, Addresses, AddressRow
 from super_node.notify.alerts import alerts_of
 from super_node.notify.delivery import MailRefused, MailServerDown
 from super_node.notify.mail_servers import CONNECTIONS, TEST_S
@@ -41,7 +41,7 @@ class Post(Office):
         self.not_relayed: set[str] = set()
         self.tests = 0
 
-    def run(self, server: str | None = SERVER, *rows: Row, embedded: bool = False) -> Notifier:
+    def run(self, server: str | None = SERVER, *rows: AddressRow, embedded: bool = False) -> Notifier:
         def prepare(run: Notifier) -> None:
             run.use(Addresses(rows).with_settings([HOOK], server))
             run.health.start_test = self._test
@@ -161,7 +161,7 @@ def test_a_server_that_refuses_only_other_domains_does_not_pass_the_test(post: P
 def test_a_refused_test_is_blamed_on_the_server_until_it_is_repaired(post: Post) -> None:
     ops = "ops@example.net"
     post.failing, post.not_relayed, post.error = {ops}, {ops}, MailRefused("454 4.7.1")
-    post.run(SERVER, Row(2, OPERATOR, ops, False))
+    post.run(SERVER, AddressRow(2, OPERATOR, ops, False))
     post.wait(10)
     for _ in range(100):
         assert (post.codes(), post.works(), post.request_link()) == (["mail_failing"], False, 0)
@@ -176,7 +176,7 @@ def test_a_refused_test_is_blamed_on_the_server_until_it_is_repaired(post: Post)
 
 
 def test_a_server_that_does_not_relay_still_alerts_an_operator_in_its_domain(post: Post) -> None:
-    post.run(SERVER, Row(2, OPERATOR, "ops@example.org", False))
+    post.run(SERVER, AddressRow(2, OPERATOR, "ops@example.org", False))
     post.failing, post.not_relayed, post.error = {ANN}, {ANN}, MailRefused("454 4.7.1")
     post.request_link()
     post.wait(15)
@@ -228,7 +228,7 @@ def test_a_notifier_that_loses_the_lease_while_it_alerts_reports_the_end(post: P
 def test_a_separate_notifier_precedes_the_nodes_and_its_file_is_missed(post: Post) -> None:
     post.settings = NotifySettings(embedded=True, mail_server=SERVER, alerts=(HOOK,))
     node = post.run(embedded=True)
-    separate = post.run(SERVER, Row(2, OPERATOR, "ops@example.org", False))
+    separate = post.run(SERVER, AddressRow(2, OPERATOR, "ops@example.org", False))
     assert separate.has_work and not node.has_work and post.codes() == []
     separate.health.follows_settings = False
     post.wait()
@@ -243,7 +243,7 @@ def test_a_separate_notifier_precedes_the_nodes_and_its_file_is_missed(post: Pos
 
 
 def test_a_failing_alert_address_is_reported_to_the_others(post: Post) -> None:
-    post.run(SERVER, Row(2, OPERATOR, "ops@example.org", False))
+    post.run(SERVER, AddressRow(2, OPERATOR, "ops@example.org", False))
     post.failing, post.troubles = {HOOK}, ["Disk: full"]
     post.wait(200)
     assert post.codes() == ["messages_failing"] and len(post.take()["ops@example.org"]) == 2

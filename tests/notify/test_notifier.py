@@ -11,7 +11,7 @@ import pytest
 from super_node.commands import Error
 from super_node.ledger.notification import notice_commands, notices
 from super_node.notify import notifier
-from super_node.notify.addresses import OPERATOR, Addresses, Row
+from super_node.notify.addresses import OPERATOR, Addresses, AddressRow
 from super_node.notify.alerts import SUPERSEDED, Alert, AlertTracker
 from super_node.notify.delivery import AddressError, Message
 from super_node.notify.mail_servers import CONNECTIONS
@@ -73,7 +73,7 @@ class World(Executor):
         return future
 
     def addresses(self) -> Addresses:
-        return Addresses([Row(line, *row) for line, row in enumerate(self.rows, 2)])
+        return Addresses([AddressRow(line, *row) for line, row in enumerate(self.rows, 2)])
 
     def start(self, prepare: Callable[[Notifier], None] = lambda _run: None) -> Notifier:
         alerts, marks = AlertTracker(60), Marks(self, self.now)

@@ -13,13 +13,13 @@ from hypothesis import strategies as st
 
 import super_node
 from super_node.ledger.notification.notice_kinds import NoticeKind, PardonNotice
-from super_node.notify.addresses import Addresses, Row, read_addresses
+from super_node.notify.addresses import Addresses, AddressRow, read_addresses
 from super_node.notify.alerts import Alert, alerts_of
 from super_node.notify.daemon import AddressFile
 from super_node.notify.delivery import AddressError, Message, send, service_for
 from super_node.notify.events import Event, PointsInPayout
 from super_node.notify.messages import of_events
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 from super_node.remote.reports import NodeReport, judge
 from super_node.runtime.asking import parse_info
 from super_node.settings import Member
@@ -128,7 +128,7 @@ def test_a_cell_can_hold_several_addresses(tmp_path: Path, addresses: list[str],
 
 @given(st.lists(st.text("ab*?", min_size=1, max_size=5), max_size=6), st.text("ab", min_size=1, max_size=5))
 def test_the_index_of_patterns_finds_every_matching_row(patterns: list[str], name: str) -> None:
-    rows = [Row(line, each, "json://h/", False) for line, each in enumerate(patterns)]
+    rows = [AddressRow(line, each, "json://h/", False) for line, each in enumerate(patterns)]
     assert sorted(Addresses(rows).rows_of(name)) == [row for row in rows if fnmatchcase(name, row.followers)]
 
 
@@ -140,7 +140,7 @@ def test_a_follower_is_compared_with_few_patterns(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(
         "super_node.notify.addresses.fnmatchcase", lambda *both: compared.append(both) or fnmatchcase(*both)
     )
-    addresses = Addresses([Row(n, pattern.format(n), f"json://h/{n}", False) for n in range(200)])
+    addresses = Addresses([AddressRow(n, pattern.format(n), f"json://h/{n}", False) for n in range(200)])
     for n in range(200):
         assert addresses.of(f"site-{n}-gateway", "") == {f"json://h/{n}": False}
     assert len(compared) <= 2 * 200
@@ -204,7 +204,7 @@ def test_a_url_cannot_follow_redirects_or_hide_a_failure() -> None:
 def test_what_people_wrote_is_no_markup_and_calls_nobody(kind: str) -> None:
     text = "@all `[x](http://x) <!here> a@b.org"
     content = PardonNotice("_w_", text) if kind == "pardon" else PointsInPayout(text, "_w_", 0)
-    message = of_events("c", "", [Event(1, 0, NoticeKind(kind), content, "_w_")], Network())
+    message = of_events("c", "", [Event(1, 0, NoticeKind(kind), content, "_w_")], NetworkFacts())
     assert "`@\u200ball '[x](http://x) <\u200b!here> a@b.org`" in message.body
     assert "`_w_`" in message.title and "@all" not in message.title
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.findings import FindingCode
 from super_node.ledger.measurement.uptime import reason_of
-from super_node.ledger.money.payments import Page, Sums
+from super_node.ledger.money.payments import ResultPage, Sums
 from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.ledger.notification.notice_replies import NoticeRow
 from super_node.notify import messages
 from super_node.notify.events import Event
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 from super_node.runtime.asking import NoPermissionError
 from super_node.settings import NotifySettings
 from tests.ledger import periods_support
@@ -258,16 +258,16 @@ def test_a_new_owner_is_notified_of_an_outage_and_a_certificate(world: World) ->
 @pytest.mark.parametrize(
     ("saw", "number", "expected"),
     [
-        (Saw.NO_TEXT, 200, "expected text"),
-        (Saw.WRONG_STATUS, 503, "503"),
-        (Saw.WRONG_STATUS, 301, "REDIRECTS"),
+        (FindingCode.NO_TEXT, 200, "expected text"),
+        (FindingCode.WRONG_STATUS, 503, "503"),
+        (FindingCode.WRONG_STATUS, 301, "REDIRECTS"),
     ],
 )
-def test_a_subject_describes_the_reason_from_its_code(saw: Saw, number: int, expected: str) -> None:
+def test_a_subject_describes_the_reason_from_its_code(saw: FindingCode, number: int, expected: str) -> None:
     event = Event.of(
         NoticeRow(1, 0, NoticeKind.DOWN, "shop", of=reason_of(saw, number), why="the ledger's words")
     )
-    title = messages.of_events("fleet", "http://n", [event], Network()).title
+    title = messages.of_events("fleet", "http://n", [event], NetworkFacts()).title
     assert expected in title and event.why not in title
 
 
@@ -306,7 +306,10 @@ def pay_period(world: World, owner_of_b: str = "bob") -> None:
         judge(book, a1="+++", a2="+++", b="+++")
     periods_support.finish(book)
     periods_support.claim_points(book, "dec/1", 0)
-    replace, example = msgspec.structs.replace, msgspec.json.decode(periods_support.page("12.50"), type=Page)
+    replace, example = (
+        msgspec.structs.replace,
+        msgspec.json.decode(periods_support.page("12.50"), type=ResultPage),
+    )
     (line,), (paid,) = example.lines, example.payments
     lines = (
         replace(line, follower="a1", amount="10.00"),
@@ -317,7 +320,7 @@ def pay_period(world: World, owner_of_b: str = "bob") -> None:
     paid = replace(
         paid, owner="ann", name="Ann", account="ann@example.org", amount="12.50", carried="0.00", held=""
     )
-    pages = Page(lines=lines), Page(payments=(paid, replace(held, amount="0.00")))
+    pages = ResultPage(lines=lines), ResultPage(payments=(paid, replace(held, amount="0.00")))
     for number, page in enumerate(pages):
         book.ok("PERIOD RECORD", "dec/1", periods_support.SHA256, number, msgspec.json.encode(page))
     zero = dict.fromkeys(("carried_in", "back_pay", "remainder"), "0.00")

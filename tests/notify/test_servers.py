@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from super_node.notify import mail, notifier
-from super_node.notify.addresses import Addresses, Row
+from super_node.notify.addresses import Addresses, AddressRow
 from super_node.notify.delivery import (
     AddressError,
     Greylisted,
@@ -159,7 +159,7 @@ def test_a_new_password_is_tried_at_once() -> None:
     world.wait(3600, 5)
     world.failing = set()
     (run,) = world.runs
-    run.use(Addresses([Row(2, *row) for row in world.rows], "mailtos://ops:new@example.org"))
+    run.use(Addresses([AddressRow(2, *row) for row in world.rows], "mailtos://ops:new@example.org"))
     world.wait(10)
     assert world.take().keys() >= set(OWNERS)
 

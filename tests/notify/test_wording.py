@@ -12,14 +12,14 @@ from super_node.fleet.calendar import due_plan
 from super_node.ledger.enrollment.logins import Login
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.descriptions import describe, name_part
-from super_node.ledger.measurement.findings import Fault, Saw, join_condition, join_position
+from super_node.ledger.measurement.findings import Fault, FindingCode, join_condition, join_position
 from super_node.ledger.measurement.uptime import reason_of
 from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.ledger.notification.notice_replies import NoticeRow
 from super_node.notify.addresses import OPERATOR
 from super_node.notify.events import Event
 from super_node.notify.messages import of_events
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 from super_node.pay.plan import file_of
 from super_node.settings import PayoutSettings
 from tests.ledger.findings_support import check, judge
@@ -77,7 +77,7 @@ def test_a_title_counts_services_and_not_their_events(services: str, title: str)
     events = [
         Event.of(NoticeRow(serial, 0, NoticeKind.CORRECTED, each)) for serial, each in enumerate(services)
     ]
-    assert title in of_events("club", "", events, Network()).title
+    assert title in of_events("club", "", events, NetworkFacts()).title
 
 
 @pytest.mark.parametrize(
@@ -94,10 +94,13 @@ def test_a_title_counts_services_and_not_their_events(services: str, title: str)
 )
 @pytest.mark.parametrize(
     ("saw", "number", "kept"),
-    [(Saw.WRONG_STATUS, 503, "503"), (Saw.UNMET, join_condition(Fault.NO_TEXT, 0), "TEXT (ok)")],
+    [
+        (FindingCode.WRONG_STATUS, 503, "503"),
+        (FindingCode.UNMET, join_condition(Fault.NO_TEXT, 0), "TEXT (ok)"),
+    ],
 )
 def test_a_message_names_a_failed_check_without_its_url(
-    kind: str, url: str, saw: Saw, number: int, kept: str
+    kind: str, url: str, saw: FindingCode, number: int, kept: str
 ) -> None:
     checks = parse_check(b"icmp://a", [b"AND", url.encode(), b"TEXT", b"(ok)", b"CONNECT", b"192.0.2.1"])
     number = join_position(2, number)
@@ -108,7 +111,7 @@ def test_a_message_names_a_failed_check_without_its_url(
             1, 0, NoticeKind(kind), "rpc", of=reason_of(saw, number), why=f"node 1: {why}; 2 and 3: {why}"
         )
     )
-    message = of_events("club", "", [event], Network())
+    message = of_events("club", "", [event], NetworkFacts())
     assert "hunter2" not in message.title + message.body
     assert "check 2 (https)" in message.body and kept in message.body
 

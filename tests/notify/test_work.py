@@ -10,11 +10,10 @@ import pytest
 
 from super_node.commands import COMMANDS
 from super_node.ledger.field_types import DAY_MS
-from super_node.notify.addresses import OPERATOR, Addresses, Row
+from super_node.ledger_client import LedgerClient
+from super_node.notify.addresses import OPERATOR, Addresses, AddressRow
 from super_node.operations import people
 from super_node.operations.payouts import runs
-from super_node.operations.payouts.lookups import list_periods
-from super_node.operations.payouts.old_books import read_payments, read_payout_state
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.plans import set_plan
 from super_node.runtime.rules import NEWEST, Rules
@@ -47,7 +46,7 @@ class Club(World):
 
     def addresses(self) -> Addresses:
         return Addresses(
-            [Row(2, OPERATOR, "ops@example.org", False)], "mailto://127.0.0.1?from=a@example.org"
+            [AddressRow(2, OPERATOR, "ops@example.org", False)], "mailto://127.0.0.1?from=a@example.org"
         )
 
     def wait(self, seconds: int = 5, step_s: int = 1) -> None:
@@ -62,7 +61,7 @@ class Club(World):
         return {address.partition("@")[0]: "; ".join(titles) for address, titles in self.take().items()}
 
     def close(self) -> str:
-        name = list_periods(self.cluster)[0].name
+        name = LedgerClient(self.cluster).period.all_periods()[0].name
         self.cluster.close_period()
         return name
 
@@ -74,12 +73,14 @@ class Club(World):
             self.cluster.user = ""
 
     def approve(self, user: str) -> None:
-        state = read_payout_state(self.cluster, "p")
+        state = LedgerClient(self.cluster).money.payout("p")
         assert state
         self.ask("~BY", user, "admin", "MONEY", "APPROVE", "p", state.fingerprint)
 
     def export(self, name: str = "p") -> None:
-        rows = msgspec.json.encode([each.recipient for each in read_payments(self.cluster, "PAYOUT", name)])
+        rows = msgspec.json.encode(
+            [each.recipient for each in LedgerClient(self.cluster).money.all_payments(payout=name)]
+        )
         file = {"format": "paypal", "name": "f", "execute_on": "2027-01-01", "settings": "{}"}
         self.ask("MONEY", "PREPARE", name, "run", "0", rows.decode())
         self.ask("MONEY", "EXPORT", name, "run", "1", "0", json.dumps(file))
@@ -102,7 +103,7 @@ def test_each_step_is_requested_once_from_those_who_can_take_it() -> None:
     assert club.mails() == to_both("Send the payments of p") | {"ann": "payout p will pay 10.00 EUR to ann"}
     club.export()
     assert club.mails() == to_both("Confirm the payments of p")
-    club.ask("MONEY", "RETURN", read_payments(club.cluster)[0].id, "closed")
+    club.ask("MONEY", "RETURN", LedgerClient(club.cluster).money.all_payments()[0].id, "closed")
     assert club.mails()["otto"] == "Check the account of ann"
     club.ask("OWNER", "SET", "ann", "ACCOUNT", "")
     assert club.mails()["otto"] == "Enter an account for ann"

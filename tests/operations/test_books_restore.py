@@ -10,9 +10,8 @@ from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.money.bank_lines import BankLine
 from super_node.ledger.money.journal import Booking
+from super_node.ledger_client import LedgerClient
 from super_node.operations.books import read_totals
-from super_node.operations.payouts.lookups import list_periods
-from super_node.operations.payouts.old_books import read_doubts
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.runtime.rules import NEWEST
@@ -28,7 +27,7 @@ def test_a_first_owner_gets_the_balance_of_its_service(server: EmbeddedServer, r
         cluster.ok("FOLLOWER", "SET", "a", "ENROLL")
         cluster.close_period()
         settings = PayoutSettings(period="day", currency="EUR", pool="300.00")
-        pay_period(cluster, settings, "first", list_periods(cluster)[1].name)
+        pay_period(cluster, settings, "first", LedgerClient(cluster).period.all_periods()[1].name)
         cluster.project()
         cluster.ok("FOLLOWER", "SET", "a", "OWNER", "ann")
         cluster.project(requests)
@@ -57,7 +56,7 @@ def test_the_owners_whose_entries_may_be_missing_are_named(
         cluster.ok("FOLLOWER", "SET", "a", "ENROLL", "OWNER", "ann")
         cluster.close_period()
         settings = PayoutSettings(period="day", currency="EUR", pool="300.00")
-        pay_period(cluster, settings, "first", list_periods(cluster)[1].name)
+        pay_period(cluster, settings, "first", LedgerClient(cluster).period.all_periods()[1].name)
         cluster.ok("MONEY", "ADJUST", "bob", "5", "EUR", "bonus", "id")
         cluster.project()
         lost = {"no adjustment": {"action": "adjust"}, "no journal": {}}
@@ -66,10 +65,10 @@ def test_the_owners_whose_entries_may_be_missing_are_named(
         if fault == "rewrite":
             LedgerWriter(client, "books_model", "test", 1).announce_rewrite(10_000)
         changes = cluster.restore("MongoDB is behind" if fault == "not current" else None)
-    assert changes.doubts == dict(read_doubts(cluster)) == doubts
+    assert changes.doubts == dict(LedgerClient(cluster).money.all_doubts()) == doubts
     assert (changes.money_adjustments, changes.open_payouts) == (fault not in lost, ("first",))
     cluster.ok("REWARD", "PAID", "first")
-    assert "maybe sent" not in dict(read_doubts(cluster))
+    assert "maybe sent" not in dict(LedgerClient(cluster).money.all_doubts())
 
 
 def test_payouts_without_claims_are_named(server: EmbeddedServer) -> None:

@@ -16,7 +16,7 @@ from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.enrollment.erasure import erase
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.money.corrections import Values
+from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger.state import Context
 from super_node.ledger_client import LedgerClient
 from super_node.operations import corrections, requests
@@ -24,14 +24,9 @@ from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.effects import Preview
 from super_node.operations.fleet import forecast
 from super_node.operations.fleet.forecast import NewTerms
-from super_node.operations.fleet.maintenance import (
-    announce_window,
-    excuse_downtime,
-    window_warnings,
-)
+from super_node.operations.fleet.maintenance import announce_window, excuse_downtime, window_warnings
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.payouts import recompute
-from super_node.operations.payouts.lookups import list_periods, read_shares
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.payouts.statement_facts import Facts
@@ -47,10 +42,10 @@ from tests.support.local_cluster import TURNS
 TURN_MS = DAY_MS // TURNS
 BUDGETS = {"pool": "300", "budgets": {"hill": {"pool": "600"}}}
 MISTAKES = {
-    "weight": ("FOLLOWER SET a WEIGHT 11", Values(weight=1)),
-    "group": ("FOLLOWER SET a GROUP upland", Values(group="hill")),
-    "owner": ("FOLLOWER SET a OWNER cy", Values(owner="ann")),
-    "retired": ("FOLLOWER RETIRE a", Values(enrolled=True)),
+    "weight": ("FOLLOWER SET a WEIGHT 11", CorrectedValues(weight=1)),
+    "group": ("FOLLOWER SET a GROUP upland", CorrectedValues(group="hill")),
+    "owner": ("FOLLOWER SET a OWNER cy", CorrectedValues(owner="ann")),
+    "retired": ("FOLLOWER RETIRE a", CorrectedValues(enrolled=True)),
 }
 
 
@@ -70,7 +65,7 @@ class Fleet(FragileCluster):
         self.user = "olaf"
 
     def period(self, number: int) -> Any:
-        return list_periods(self)[::-1][number]
+        return LedgerClient(self).period.all_periods()[::-1][number]
 
     def live(self, turns: int, *down: str) -> None:
         for _ in range(turns):
@@ -86,7 +81,9 @@ class Fleet(FragileCluster):
 
     def as_previewed(self, previews: list[Preview], change: Callable[[], object]) -> None:
         """Make a change, and compare its effect on each closed, unpaid period with the previews."""
-        periods = {n: it.name for n, it in enumerate(list_periods(self)[:0:-1]) if not it.payout}
+        periods = {
+            n: it.name for n, it in enumerate(LedgerClient(self).period.all_periods()[:0:-1]) if not it.payout
+        }
         before = {number: self.earned(number) for number in periods}
         change()
         for number, name in periods.items():
@@ -95,7 +92,7 @@ class Fleet(FragileCluster):
                 who: it for who, it in (before[number] | shown).items() if float(it)
             }
 
-    def correct(self, values: Values, number: int = 1, its_id: str = "fix", **options: Any) -> None:
+    def correct(self, values: CorrectedValues, number: int = 1, its_id: str = "fix", **options: Any) -> None:
         correction = CorrectionRequest(its_id, self.period(number).name, "a typo", **options)
         commands = [correction.command("a", values)]
         previews, self.warnings = corrections.preview_correction(self, correction, {"a": values})
@@ -114,7 +111,9 @@ class Fleet(FragileCluster):
         ledger = self.machine.ledger
         timesheet = ledger.timesheet_of(ledger.known("a"))
         shares = [
-            read_shares(self, each.name, full=True) for each in list_periods(self) if each.state == "closed"
+            LedgerClient(self).period.all_shares(each.name, full=True)
+            for each in LedgerClient(self).period.all_periods()
+            if each.state == "closed"
         ]
         return shares, timesheet.down_ms, timesheet.maintenance_ms, timesheet.past_outages()
 
@@ -166,7 +165,7 @@ def test_a_plan_by_points_is_corrected_too(kind: str) -> None:
 def test_a_later_change_is_not_overridden_by_a_correction_of_the_running_period() -> None:
     fleet = Fleet(rate="30")
     fleet.live(1)
-    fleet.correct(Values(weight=2))
+    fleet.correct(CorrectedValues(weight=2))
     fleet.live(1)
     fleet.ask("FOLLOWER", "WEIGHT", "a", "5")
     fleet.live(1)
@@ -177,7 +176,7 @@ def test_a_sale_that_was_entered_late_leaves_each_owner_their_own_downtime() -> 
     fleet = Fleet(rate="30")
     fleet.live(1, "a")
     fleet.live(2)
-    fleet.correct(Values(owner="cy"), begin=fleet.period(1).begins_at + 2 * TURN_MS)
+    fleet.correct(CorrectedValues(owner="cy"), begin=fleet.period(1).begins_at + 2 * TURN_MS)
     assert {who: round(float(it)) for who, it in fleet.earned(1).items()} == {"ann": 10, "bob": 30, "cy": 40}
     assert read_roster(fleet).followers["a"].owner == "ann"
 
@@ -191,11 +190,11 @@ def test_a_later_start_keeps_an_earlier_change_that_was_right(kind: str) -> None
     fleet.ask(*MISTAKES[kind][0].split())
     begin = fleet.now_ms - 60_000
     fleet.live(2)
-    fleet.correct(Values(4, "hill", "ann", enrolled=True), begin=begin, onward=True)
+    fleet.correct(CorrectedValues(4, "hill", "ann", enrolled=True), begin=begin, onward=True)
     assert float(fleet.earned(1)["ann"]) == pytest.approx(90, abs=0.011)
     assert "from 1 to 4" not in str(fleet.warnings)
     assert "weight 4" in corrections.find_correction(fleet, "fix").remains(read_roster(fleet))[0]
-    fleet.correct(Values(weight=4), its_id="whole")
+    fleet.correct(CorrectedValues(weight=4), its_id="whole")
     assert "from 1 to 4" in str(fleet.warnings)
 
 
@@ -208,7 +207,7 @@ def test_points_after_a_retirement_do_not_prevent_a_later_start(noticed_after: i
     fleet.now_ms += 1000
     fleet.ask("REWARD", "ADJUST", "a", "10", "like the reward of a turn that was open", "id")
     fleet.live(noticed_after)
-    fleet.correct(Values(enrolled=True), begin=begin, onward=True)
+    fleet.correct(CorrectedValues(enrolled=True), begin=begin, onward=True)
     fleet.live(1)
     assert fleet.earned(1)["ann"] == "30.00"
 
@@ -247,7 +246,7 @@ def test_the_right_owner_can_dispute_an_outage_from_the_time_of_a_wrong_transfer
     fleet.ask(*MISTAKES["owner"][0].split())
     fleet.live(1, "a")
     fleet.live(1)
-    fleet.correct(Values(owner="ann"), onward=True)
+    fleet.correct(CorrectedValues(owner="ann"), onward=True)
     (outage,) = LedgerClient(fleet).follower.outages("a")
     LedgerClient(fleet).request.dispute("d", "a", outage.begins_at, outage.until, "not my fault")
     assert requests.find_request(fleet, "d").owner == "ann"
@@ -279,7 +278,7 @@ def test_both_owners_are_notified_of_a_backdated_transfer() -> None:
     for owner in ("ann", "bob", "cy"):
         fleet.ask("OWNER", "SET", owner, "EMAIL", f"{owner}@example.org")
     fleet.live(3)
-    fleet.correct(Values(owner="cy"))
+    fleet.correct(CorrectedValues(owner="cy"))
     notices = fleet.machine.ledger.notices.kept
     assert [each.to for each in notices if each.kind == "corrected"] == ["ann@example.org", "cy@example.org"]
 
@@ -291,9 +290,9 @@ def test_an_old_period_with_a_changed_weight_is_first_corrected_as_a_whole() -> 
     fleet.live(11)
     begin = fleet.period(1).begins_at + TURN_MS
     with pytest.raises(ClusterError, match="whole period"):
-        fleet.correct(Values(weight=2), begin=begin)
-    fleet.correct(Values(weight=1))
-    fleet.correct(Values(weight=2), its_id="second", begin=begin)
+        fleet.correct(CorrectedValues(weight=2), begin=begin)
+    fleet.correct(CorrectedValues(weight=1))
+    fleet.correct(CorrectedValues(weight=2), its_id="second", begin=begin)
     assert fleet.earned(1)["ann"] == "50.00"
     with pytest.raises(ClusterError, match="builds on it"):
         fleet.withdraw("fix")
@@ -313,7 +312,7 @@ def test_the_time_before_a_service_was_added_is_not_paid() -> None:
 
 _STEPS = st.one_of(
     st.sampled_from([words for words, _ in MISTAKES.values()] + ["FOLLOWER SET a ENROLL", "up", "down"] * 2),
-    st.sampled_from([values for _, values in MISTAKES.values()] + [Values(weight=0), None, None]),
+    st.sampled_from([values for _, values in MISTAKES.values()] + [CorrectedValues(weight=0), None, None]),
 )
 
 
@@ -330,7 +329,7 @@ def test_withdrawing_everything_gives_the_measured_figures(steps: list[tuple[Any
     for number, (step, offset) in enumerate(steps):
         if step is None:
             fleet.excuse(start + offset, min(start + offset + 2 * TURN_MS, fleet.now_ms), str(number))
-        elif isinstance(step, Values):
+        elif isinstance(step, CorrectedValues):
             try:
                 fleet.correct(step, its_id=str(number), begin=start + offset if offset % 2 else 0)
             except ClusterError as error:
@@ -346,10 +345,10 @@ def test_withdrawing_everything_gives_the_measured_figures(steps: list[tuple[Any
 def test_a_payout_ends_the_draft_and_shows_the_correction() -> None:
     fleet = Fleet()
     fleet.live(3)
-    fleet.correct(Values(owner="cy"))
+    fleet.correct(CorrectedValues(owner="cy"))
     paid = fleet.pay(1)
     for change in (
-        lambda: fleet.correct(Values(weight=2), its_id="late"),
+        lambda: fleet.correct(CorrectedValues(weight=2), its_id="late"),
         lambda: fleet.ask("FLEET", "WITHDRAW", "fix", "a", "no"),
     ):
         with pytest.raises(ClusterError, match="payout"):
@@ -408,7 +407,7 @@ def test_a_restore_recovers_corrections_and_withdrawals(server: EmbeddedServer, 
             lambda: fleet.withdraw("storm"),
             lambda: fleet.excuse(start, start + TURN_MS // 2, "shorter"),
             lambda: fleet.excuse(start, start + 2 * TURN_MS // 3, "overlapping"),
-            lambda: fleet.correct(Values(weight=3), begin=start + TURN_MS),
+            lambda: fleet.correct(CorrectedValues(weight=3), begin=start + TURN_MS),
         )
         for number, step in enumerate(steps):
             if number == backup_at:
@@ -498,10 +497,12 @@ def test_the_commands_preview_correct_and_withdraw(tmp_path: Path) -> None:
 def test_giving_money_to_an_erased_owner_causes_a_warning() -> None:
     fleet = Fleet()
     wrong = CorrectionRequest("wrong", fleet.period(0).name, "typo")
-    fleet.ask(*wrong.command("a", Values(weight=0)))
+    fleet.ask(*wrong.command("a", CorrectedValues(weight=0)))
     machine = fleet.machine
     erase(machine.ledger, Context(machine.applied_index, 1, fleet.now_ms, NEWEST), "ann")
     listed = corrections.find_correction(fleet, "wrong")
     withdrawn = corrections.withdrawal_warnings(fleet, listed, corrections.preview_withdrawal(fleet, listed))
-    _, corrected = corrections.preview_correction(fleet, wrong._replace(id="right"), {"a": Values(weight=1)})
+    _, corrected = corrections.preview_correction(
+        fleet, wrong._replace(id="right"), {"a": CorrectedValues(weight=1)}
+    )
     assert "Erased owner 1" in withdrawn[0] and "Erased owner 1" in corrected[-1]

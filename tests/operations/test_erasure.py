@@ -18,8 +18,6 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations import books, people, work
 from super_node.operations.leaving import read_departure
 from super_node.operations.payouts import recompute
-from super_node.operations.payouts.lookups import list_periods
-from super_node.operations.payouts.old_books import read_payments
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.payouts.settlement import Settlement
@@ -62,7 +60,7 @@ class Network(FragileCluster):
         self.ok("~FORMDONE", "otto", "ab" * 32, '["private is saved", "/"]')
         LedgerClient(self).request.account("r", "o-1", PROPOSED, "private", "private")
         self.close_period()
-        self.period = list_periods(self)[1].name
+        self.period = LedgerClient(self).period.all_periods()[1].name
 
     def settle(self) -> None:
         self.refuses("enrolled")
@@ -71,7 +69,7 @@ class Network(FragileCluster):
         self.refuses("no payout")
         pay_period(self, SETTINGS, "last", self.period)
         self.close_period()
-        pay_period(self, SETTINGS, "next", list_periods(self)[1].name)
+        pay_period(self, SETTINGS, "next", LedgerClient(self).period.all_periods()[1].name)
         self.refuses("100.00 EUR")
         tasks = work.pending_work(LedgerClient(self).notice.work())
         assert [each.path for each in tasks if each.step == "leaving"] == ["/owners/o-1/leave"]
@@ -156,7 +154,7 @@ def test_an_erased_owner_gets_no_new_balance(net: Network) -> None:
     for line in ("ADJUST o-1 5", "MOVE o-2 o-1 5"):
         with pytest.raises(ClusterError, match="has left"):
             net.ask("MONEY", *line.split(), "EUR", "a bonus", "second")
-    net.ask("MONEY", "RETURN", read_payments(net)[-1].id, "closed")
+    net.ask("MONEY", "RETURN", LedgerClient(net).money.all_payments()[-1].id, "closed")
     assert net.ask("MONEY", "ADJUST", "o-1", "-100", "EUR", "waived", "third") == "0.00"
 
 
@@ -176,7 +174,7 @@ def test_a_former_service_a_dispute_and_back_pay_are_not_stranded(net: Network) 
     pay_period(net, SETTINGS, "first", net.period)
     begins_at = net.now_ms
     net.close_period({"s-1": 3})
-    period = list_periods(net)[1].name
+    period = LedgerClient(net).period.all_periods()[1].name
     LedgerClient(net).request.dispute("d", "s-1", begins_at, net.now_ms, "it was up")
     net.ok("FOLLOWER", "SET", "s-1", "OWNER", "o-2")
     left = read_departure(net, "o-1").unsettled
@@ -189,7 +187,7 @@ def test_a_former_service_a_dispute_and_back_pay_are_not_stranded(net: Network) 
 def test_a_share_from_a_correction_is_not_stranded(net: Network) -> None:
     net.ok("OWNER", "SET", "o-3")
     assert read_departure(net, "o-3").is_settled
-    period = list_periods(net)[1]
+    period = LedgerClient(net).period.all_periods()[1]
     net.ok("FLEET", "CORRECT", "c", "s-2", period.name, "sold", "OWNER", "o-3")
     assert read_departure(net, "o-3").periods[0].name == period.name
 

@@ -8,11 +8,11 @@ from typing import Any
 
 import pytest
 
-from super_node.ledger.money.corrections import Values
+from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations.fleet import forecast
 from super_node.operations.fleet.maintenance import announce_window, excuse_downtime
 from super_node.operations.fleet.roster import read_roster
-from super_node.pay.calculation import Calculation
+from super_node.pay.explanation import Calculation
 from tests.operations.test_corrections import TURN_MS, Fleet
 
 
@@ -48,12 +48,12 @@ def test_a_corrected_group_names_that_groups_excuse(wrong: str, right: str, warn
     excuse_downtime(
         fleet, "cut", str(fleet.period(1).begins_at), str(fleet.period(1).until), "power", group="hill"
     )
-    fleet.correct(Values(group=right))
+    fleet.correct(CorrectedValues(group=right))
     assert warning in str(fleet.warnings)
-    fleet.correct(Values(group=right), 2, "next-period")
+    fleet.correct(CorrectedValues(group=right), 2, "next-period")
     assert "power" not in str(fleet.warnings)
     fleet.withdraw("cut")
-    fleet.correct(Values(group=right), its_id="again")
+    fleet.correct(CorrectedValues(group=right), its_id="again")
     assert "power" not in str(fleet.warnings)
 
 

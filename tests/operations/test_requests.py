@@ -15,8 +15,6 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger_client import LedgerClient
 from super_node.operations import requests
 from super_node.operations.books import read_totals
-from super_node.operations.payouts.lookups import list_periods
-from super_node.operations.payouts.old_books import read_payments
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.request_costs import dispute_costs
@@ -31,7 +29,12 @@ def disputed(uri: str = "", client: Any = None, **plan: Any) -> tuple[FragileClu
     """Ann's service was down for a third of the closed period, and Ann disputes that."""
     cluster = FragileCluster(NEWEST, uri, client)
     settings = PayoutSettings(period="day", currency="EUR", **plan)
-    cluster.ok("PLAN", "SET", list_periods(cluster)[0].name, msgspec.json.encode(file_of(settings)))
+    cluster.ok(
+        "PLAN",
+        "SET",
+        LedgerClient(cluster).period.all_periods()[0].name,
+        msgspec.json.encode(file_of(settings)),
+    )
     for owner in ("ann", "bob"):
         cluster.ok("OWNER", "SET", owner, "ACCOUNT", f"{owner}@example.org")
         cluster.ok("FOLLOWER", "SET", owner[0], "ENROLL", "OWNER", owner)
@@ -52,7 +55,7 @@ def disputed(uri: str = "", client: Any = None, **plan: Any) -> tuple[FragileClu
 )
 def test_the_cost_is_what_the_payout_then_pays(plan: Any, expected: tuple[int, ...], is_paid: bool) -> None:
     cluster, settings = disputed(**plan)
-    running, period = list_periods(cluster)[:2]
+    running, period = LedgerClient(cluster).period.all_periods()[:2]
 
     def anns() -> Decimal:
         settlement = Settlement(cluster, running if is_paid else period)
@@ -88,10 +91,10 @@ def test_a_restore_recovers_later_requests_and_decisions(server: EmbeddedServer)
 def test_the_yearly_statement_has_the_totals_of_the_books() -> None:
     cluster, settings = disputed(pool="300")
     first = datetime.fromtimestamp(cluster.now_ms / 1000, UTC).year
-    pay_period(cluster, settings, "first", list_periods(cluster)[1].name)
+    pay_period(cluster, settings, "first", LedgerClient(cluster).period.all_periods()[1].name)
     for number in range(120):
         cluster.ok("MONEY", "ADJUST", "bob", "0.01", "EUR", "bonus", f"b{number}")
-    payment = read_payments(cluster, "OWNER", "bob")[0].id
+    payment = LedgerClient(cluster).money.all_payments(owner="bob")[0].id
     cluster.ok("MONEY", "CONFIRM", payment, "cash")
     cluster.now_ms += 365 * DAY_MS
     cluster.ok("MONEY", "RETURN", payment, "closed")

@@ -13,8 +13,8 @@ import pytest
 from msgspec.structs import astuple, replace
 
 from super_node.pay import bank_archives, bank_replies, sepa
-from super_node.pay.bank_replies import BankReplyError, Report, parse
-from super_node.pay.transfers import Order, Transfer
+from super_node.pay.bank_replies import BankReplyError, BankReport, parse
+from super_node.pay.transfers import PaymentOrder, Transfer
 from tests.pay.payments import BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN
 
 OWN = "NL91ABNA0417164300"
@@ -85,7 +85,7 @@ def zipped(files: dict[str, bytes], method: int = zipfile.ZIP_DEFLATED) -> bytes
     return packed.getvalue()
 
 
-def only(content: bytes) -> Report:
+def only(content: bytes) -> BankReport:
     (report,) = parse(content).reports
     return report
 
@@ -97,7 +97,7 @@ def outcomes(content: bytes) -> dict[str, str]:
 FILE_REJECTED, BATCH_REJECTED = at("GrpSts", "RJCT"), at("PmtInfSts", "RJCT")
 CLOSED = why("AC04", "Konto erloschen", "RtrInf")
 DEBIT = statement(entry("DBIT", single(at("RltdPties", party("Cdtr", "Zoë", IBAN)))))
-DEBITED = Report(
+DEBITED = BankReport(
     outcome="debited",
     payment_id="a",
     amount="30.00",
@@ -111,7 +111,7 @@ DEBITED = Report(
 def test_a_rejected_payment_has_its_details() -> None:
     original = at("OrgnlTxRef", at("Amt/InstdAmt", "12.50"), party("Cdtr", "Ann", IBAN))
     content = status_report(at("GrpSts", "PART"), listed("a", "RJCT", why("AC04", "gone"), original))
-    expected = Report(
+    expected = BankReport(
         outcome="rejected",
         payment_id="a",
         file_id="batch",
@@ -284,7 +284,7 @@ def test_a_statement_of_several_megabytes_is_read_whole() -> None:
 
 
 WITH_ENTITY = '<!DOCTYPE Document [<!ENTITY e "a">]>' + DEBIT.decode().replace(">a<", ">&e;<")
-ORDER = Order("December", "2026-12", "EUR", BEGUN_AT_MS, date(2027, 1, 4), SETTINGS)
+ORDER = PaymentOrder("December", "2026-12", "EUR", BEGUN_AT_MS, date(2027, 1, 4), SETTINGS)
 REFUSED = {
     "DTD": [WITH_ENTITY.encode(each) for each in ("utf-8", "utf-16", "utf-16-le", "utf-16-be")],
     "empty": [b""],
@@ -342,14 +342,14 @@ REFUSED_ARCHIVES = {
 
 @pytest.mark.parametrize("cause", REFUSED_ARCHIVES)
 def test_an_archive_is_refused_whole(cause: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(bank_archives, "MOST_FILES", 3)
-    monkeypatch.setattr(bank_archives, "MOST_REPORTS", 2)
+    monkeypatch.setattr(bank_archives, "MAX_FILES", 3)
+    monkeypatch.setattr(bank_archives, "MAX_REPORTS", 2)
     with pytest.raises(BankReplyError, match=cause):
         bank_archives.read_replies(REFUSED_ARCHIVES[cause], 1 << 20)
 
 
 def test_an_oversized_file_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(bank_replies, "MOST_BYTES", len(DEBIT))
+    monkeypatch.setattr(bank_replies, "MAX_BYTES", len(DEBIT))
     assert parse(DEBIT).reports
     with pytest.raises(BankReplyError, match="larger"):
         parse(DEBIT + b" ")

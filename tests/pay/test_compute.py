@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from super_node.ledger.money.payments import BackPay, Share
 from super_node.pay import record
 from super_node.pay.back_pay import back_pay_of
-from super_node.pay.compute import Payee, PlanError, Result, compute
-from super_node.pay.money import to_money, trimmed
+from super_node.pay.compute import Payee, PayoutResult, PlanError, compute
+from super_node.pay.currency_units import to_money, trimmed
 from super_node.pay.plan import Plan, Step
 from super_node.pay.record import PeriodInfo, encode, sha256_of, verify
 from tests.pay.figures import DAY_MS, MONTH_MS, plan, share, with_accounts
@@ -26,7 +26,7 @@ from tests.support.examples import examples
 PAYEES = with_accounts("ann", "bob", "cat")
 
 
-def paid(result: Result) -> dict[str, str]:
+def paid(result: PayoutResult) -> dict[str, str]:
     return {payment.owner: payment.amount for payment in result.payments}
 
 

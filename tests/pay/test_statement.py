@@ -14,10 +14,10 @@ from msgspec.structs import replace
 
 from super_node.ledger.money.payments import BackPay, Share
 from super_node.pay.compute import Payee, compute
-from super_node.pay.history import completed
 from super_node.pay.plan import Plan, Step
 from super_node.pay.record import PeriodInfo, anonymous
-from super_node.pay.statement import Change, Downtime, Payout, Renderer, Statement
+from super_node.pay.statement import Change, Downtime, PayoutFacts, Renderer, Statement
+from super_node.pay.statement_history import completed
 from tests.pay.payments import IBAN
 from tests.support.examples import examples
 
@@ -59,7 +59,7 @@ def page(text: str = "Ann", *, account: str = IBAN, is_preview: bool = False, **
     outages = {"roof": [Downtime(PERIOD.begins_at, PERIOD.begins_at + HOUR_MS, text)]}
     changes = [Change(PERIOD.begins_at, "roof", text)]
     renderer = Renderer(
-        Payout(
+        PayoutFacts(
             text,
             text,
             PERIOD,

@@ -17,11 +17,11 @@ from msgspec.structs import replace
 
 from super_node.ledger.enrollment.owners import Address
 from super_node.pay import paypal, safe, sepa
-from super_node.pay.transfers import Order, identifier, parts
+from super_node.pay.transfers import PaymentOrder, identifier, parts
 from tests.pay.payments import ADDRESS, BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN, TOKEN, payment
 from tests.support.examples import examples
 
-ORDER = Order("December", "2026-12", "EUR", BEGUN_AT_MS, date(2027, 1, 4), SETTINGS)
+ORDER = PaymentOrder("December", "2026-12", "EUR", BEGUN_AT_MS, date(2027, 1, 4), SETTINGS)
 LATIN = re.compile(r"[A-Za-z0-9/?:().,'+ -]+")
 
 

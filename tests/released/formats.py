@@ -23,9 +23,9 @@ from typing import Annotated, Any, Literal, Union, get_args, get_origin
 import msgspec
 import yaml
 
-from super_node.cli.setup.installation import Progress
+from super_node.cli.setup.installation import SetupProgress
 from super_node.database import documents
-from super_node.ledger.enrollment.admission import Member
+from super_node.ledger.enrollment.admission import LoggedMember
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.followers import FollowerRow
 from super_node.ledger.enrollment.owners import Owner
@@ -38,8 +38,8 @@ from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.measurement.uptime import Timesheet
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money.bank_lines import BankLine
-from super_node.ledger.money.journal import Entry
-from super_node.ledger.money.payments import Page
+from super_node.ledger.money.journal import JournalEntry
+from super_node.ledger.money.payments import ResultPage
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import Cut, Part, Tally
@@ -49,7 +49,7 @@ from super_node.ledger.points.policy import Policy
 from super_node.ledger.settings_commands import Update
 from super_node.ledger.versioned import split, type_at
 from super_node.machine import snapshot
-from super_node.machine.sessions import CommandBatch, Transaction
+from super_node.machine.sessions import CommandBatch, MultiTransaction
 from super_node.operations import joining
 from super_node.operations.sender import Sender
 from super_node.raft.core.configuration import Configuration
@@ -68,6 +68,17 @@ RECORDED_AS = {
     "Excuse": "Correction",
     "ExcuseRow": "CorrectionRow",
     "Correction": "Amendment",
+    "CorrectedValues": "Values",
+    "JournalEntry": "Entry",
+    "MultiTransaction": "Transaction",
+    "OwnerRequest": "Request",
+    "LoggedMember": "Member",
+    "PeriodFigures": "Figures",
+    "ResultPage": "Page",
+    "PayoutProgress": "Payout",
+    "SetupProgress": "Progress",
+    "JoinApplication": "Application",
+    "DeliveryFailure": "Failure",
 }
 # Structs and paths that came with a version of the rules.
 SINCE = {
@@ -136,8 +147,8 @@ def stored() -> dict[str, Fields]:
                         Why,
                         Timesheet,
                         Tally,
-                        Page,
-                        Entry,
+                        ResultPage,
+                        JournalEntry,
                         DailyTotals,
                     )
                 ),
@@ -202,14 +213,14 @@ def grows() -> dict[str, Fields]:
         },
         f"messages between nodes {handshake.PROTOCOL_VERSION}": structs([PeerMessage, *hello], defaults=True),
         confirmed.NAME: structs([confirmed.Confirmed], defaults=True),
-        "setup.json and site.json": structs([Progress, CaddySite], defaults=True),
+        "setup.json and site.json": structs([SetupProgress, CaddySite], defaults=True),
         f"token and messages of join {joining.PREFIX}": structs(
-            [joining.Token, joining.Greeting, joining.Application, joining.Offer, joining.Grant],
+            [joining.Token, joining.Greeting, joining.JoinApplication, joining.Offer, joining.Grant],
             defaults=True,
         ),
         "JSON in logged commands": structs([Update, BankLine, Sender], defaults=True),
         "entries of the log": structs(
-            [CommandBatch, Transaction, Policy, Member, Configuration], defaults=True
+            [CommandBatch, MultiTransaction, Policy, LoggedMember, Configuration], defaults=True
         ),
     }
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from super_node.cli.setup.installation import Installation, Progress
+from super_node.cli.setup.installation import Installation, SetupProgress
 from super_node.operations.joining import Token, invitation_key, parse_token, pin_of
 from super_node.raft.storage.retention import DAILY, EXTRA, new_name
 from super_node.security.renewal import ADMIN_FILE
@@ -39,7 +39,7 @@ def test_the_files_of_a_joined_machine_are_read(tmp_path: Path) -> None:
     for name, text in FILES.items():
         (tmp_path / name).write_text(text)
     machine = Installation(tmp_path)
-    assert machine.progress() == Progress(node_id=2, is_finished=True, token="ab", claim="cd")
+    assert machine.progress() == SetupProgress(node_id=2, is_finished=True, token="ab", claim="cd")
     settings = machine.settings()
     assert [each.id for each in settings.cluster.nodes] == [1, 2]
     assert settings.security.tls.ca == str(machine.certs / "ca.pem")

@@ -27,7 +27,7 @@ from super_node.fleet.calendar import due_plan, period_at
 from super_node.fleet.shared_settings import calendar_of
 from super_node.ledger.enrollment.services import to_test
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.measurement.findings import Findings, Saw, pack
+from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.turns.interval_commands import FOUND
 from super_node.machine.machine import Machine
@@ -47,8 +47,8 @@ TURNS = 3  # of a day, under SLOW_POLICY
 SLOW_POLICY = {"interval_ms": DAY_MS // TURNS, "ban_threshold": 1000}
 DAILY = PayoutSettings(period="day")
 
-_PASSED = pack(Saw.STATUS, 200, 0, 20)
-_FAILED = pack(Saw.REFUSED, 0, 0, 5)
+_PASSED = pack(FindingCode.STATUS, 200, 0, 20)
+_FAILED = pack(FindingCode.REFUSED, 0, 0, 5)
 
 
 class Result(NamedTuple):

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from openpyxl import Workbook
 
 from super_node.tables.numbers import number_reader
-from super_node.tables.reader import Limits, Table, TableError, parse_table, protect, read_table
+from super_node.tables.reader import Table, TableError, TableLimits, parse_table, protect, read_table
 from tests.support.examples import examples
 from tests.support.workbooks import text_cell, text_row, workbook_parts, zipped
 
@@ -264,9 +264,9 @@ def test_western_letters_in_foreign_places_make_a_guess_doubtful(encoding: str, 
 def test_too_many_cells_are_refused_before_they_are_parsed() -> None:
     rows = HEAD + text_row("a", "u") * 5000 + "</not-xml>"
     with pytest.raises(TableError, match="9,999 cells"):
-        read(zipped(workbook_parts(rows)), limits=Limits(cells=9999))
+        read(zipped(workbook_parts(rows)), limits=TableLimits(cells=9999))
     empty = HEAD + text_row("a", "u", "", " ") * 5
-    assert len(read(zipped(workbook_parts(empty)), limits=Limits(cells=13)).rows) == 5
+    assert len(read(zipped(workbook_parts(empty)), limits=TableLimits(cells=13)).rows) == 5
 
 
 def _hostile() -> dict[str, bytes]:
@@ -299,12 +299,12 @@ def test_a_damaged_or_inflated_xlsx_is_refused_with_little_memory(name: str, con
 
 @pytest.mark.parametrize(
     ("limits", "said"),
-    [(Limits(rows=2), "2 rows"), (Limits(cells=5), "5 cells"), (Limits(file_bytes=10), "MB")],
+    [(TableLimits(rows=2), "2 rows"), (TableLimits(cells=5), "5 cells"), (TableLimits(file_bytes=10), "MB")],
 )
-def test_a_limit_is_named(tmp_path: Path, limits: Limits, said: str) -> None:
+def test_a_limit_is_named(tmp_path: Path, limits: TableLimits, said: str) -> None:
     for content in (b"name,url\n" + b"a,u\n" * 3, zipped(workbook_parts(HEAD + text_row("a", "u") * 3))):
         (tmp_path / "f").write_bytes(content)
-        assert len(read_table(tmp_path / "f", COLUMNS, ["name"], limits=Limits(rows=3)).rows) == 3
+        assert len(read_table(tmp_path / "f", COLUMNS, ["name"], limits=TableLimits(rows=3)).rows) == 3
         with pytest.raises(TableError, match=said):
             read_table(tmp_path / "f", COLUMNS, ["name"], limits=limits)
 

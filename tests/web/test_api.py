@@ -21,7 +21,7 @@ from msgspec.structs import replace
 from schemathesis.generation import GenerationMode
 
 from super_node.ledger.measurement.descriptions import describe
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.findings import FindingCode
 from super_node.raft import RaftNode
 from super_node.security.tls import node_name
 from super_node.settings import SecuritySettings, TlsSettings, load_settings
@@ -138,7 +138,7 @@ def test_a_checked_follower_is_as_described(node: RaftNode) -> None:
         for path in ("/followers/{id}", "/turns/{id}"):
             schema[path]["GET"].Case(path_parameters={"id": "web"}).call_and_validate(base_url=address)
         codes = described["Seen"]["items"]["properties"]["code"]["description"]
-        assert {describe(each, 0)[0] for each in Saw} <= set(re.findall(r"\w+", codes))
+        assert {describe(each, 0)[0] for each in FindingCode} <= set(re.findall(r"\w+", codes))
     finally:
         through(node, ("FOLLOWER", "LEAVE", "web"))
 

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 from playwright.sync_api import Page
 
+from super_node.ledger_client import LedgerClient
 from super_node.operations import books
 from super_node.operations.payouts import runs
-from super_node.operations.payouts.old_books import read_payments
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.settings import PayoutSettings
 from tests.support.visitors import Network, Visitor
@@ -29,8 +29,8 @@ def busy(club: Club, tess: Visitor) -> Club:
     runs.undo(club, club.period)
     pay_period(club, PayoutSettings(), "again", club.period)
     club.ask("REWARD", "PAID", "again")
-    books.reopen(club, read_payments(club)[-1].id, "wrong row")
-    club.ask("MONEY", "RETURN", read_payments(club)[-2].id, "closed")
+    books.reopen(club, LedgerClient(club).money.all_payments()[-1].id, "wrong row")
+    club.ask("MONEY", "RETURN", LedgerClient(club).money.all_payments()[-2].id, "closed")
     club.set_plan(minimum="90")
     for name in ("small", "lost"):
         club.ok("OWNER", "SET", name, "ACCOUNT", "other:cash" if name == "small" else "")

@@ -17,10 +17,10 @@ from super_node.ledger.enrollment import audit
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.unmeasured import Unmeasured
 from super_node.ledger.money import doubts
-from super_node.ledger.money.journal_kinds import EntryKind
+from super_node.ledger.money.journal_kinds import JournalEntryKind
 from super_node.ledger.state import Context
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.concern import Code
+from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.payouts.concerns import payees
 from super_node.operations.reconcile import reconcile
 from super_node.runtime.asking import NoPermissionError
@@ -132,7 +132,9 @@ def skip_checks(desk: Desk) -> None:
 def restore_with_doubt(desk: Desk) -> None:
     machine = desk.club.machine
     context = Context(machine.applied_index, 1, desk.club.now_ms, NEWEST)
-    doubts.record_doubt(machine.ledger, context, EntryKind.OTHER_BALANCE, ["o-2"], currency="EUR", decimals=2)
+    doubts.record_doubt(
+        machine.ledger, context, JournalEntryKind.OTHER_BALANCE, ["o-2"], currency="EUR", decimals=2
+    )
 
 
 def debit(amount: str, times: int) -> Step:
@@ -164,44 +166,44 @@ PROPOSAL = f"REQUEST ACCOUNT id o-2 {NEW_IBAN}  moved"
 SEND = make("--sepa", "sent.xml", name="sent")
 
 # For each code: the facts that its text must have, and the steps that cause it.
-Causes = dict[Code, tuple[str, Sequence[Step]]]
+Causes = dict[ConcernCode, tuple[str, Sequence[Step]]]
 BEFORE_THE_PAYOUT: Causes = {
-    Code.UNKNOWN: ("audit trail begins", [overflow_audit_trail, day()]),
-    Code.RESTORED: ("another balance", [day(), restore_with_doubt]),
-    Code.ADJUSTMENT: ("bonus of 77.31 EUR.* eve .*travel", [day(), BONUS]),
-    Code.MOVE: ("7.00 EUR.* eve .*heir", [day(), BONUS, "MONEY MOVE o-2 o-1 7 EUR heir move"]),
-    Code.CHANGED_PLAN: (" eve .*900.00 EUR instead of 300.00", [plan(pool="900"), day()]),
-    Code.EXCUSE: ("s-2.* eve .*storm", [day(s_2=2), EXCUSE]),
-    Code.POINTS: (
+    ConcernCode.UNKNOWN: ("audit trail begins", [overflow_audit_trail, day()]),
+    ConcernCode.RESTORED: ("another balance", [day(), restore_with_doubt]),
+    ConcernCode.ADJUSTMENT: ("bonus of 77.31 EUR.* eve .*travel", [day(), BONUS]),
+    ConcernCode.MOVE: ("7.00 EUR.* eve .*heir", [day(), BONUS, "MONEY MOVE o-2 o-1 7 EUR heir move"]),
+    ConcernCode.CHANGED_PLAN: (" eve .*900.00 EUR instead of 300.00", [plan(pool="900"), day()]),
+    ConcernCode.EXCUSE: ("s-2.* eve .*storm", [day(s_2=2), EXCUSE]),
+    ConcernCode.POINTS: (
         r"\+500 points.* eve .*gift",
         [plan(basis="points"), "REWARD ADJUST s-2 500 gift id", day()],
     ),
-    Code.WEIGHT: ("s-2.* 2 to 11 by eve", ["FOLLOWER SET s-2 WEIGHT 11", day()]),
-    Code.GROUP: ("s-2.* gold by eve", ["FOLLOWER SET s-2 GROUP gold", day()]),
-    Code.TRANSFER: ("s-2.*transferred.* eve", ["FOLLOWER SET s-2 OWNER o-1", day()]),
-    Code.ENROLLMENT: ("s-3.*weight 9 by eve", ["FOLLOWER SET s-3 ENROLL OWNER o-2 WEIGHT 9", day()]),
-    Code.PAYEE: ("holder.*Mallory by eve", [day(), "OWNER SET o-2 HOLDER Mallory"]),
-    Code.SETTLED_BY_HAND: ("200.00 EUR.* eve .*closed", [RETURN, day()]),
-    Code.FAILED_ACCOUNT: (f"{BOB} .closed", [RETURN, day()]),
-    Code.CHANGED_ACCOUNT: (f"confirm {NEW_IBAN}", [NEW_ACCOUNT, day(s_2=3), SEND, day()]),
-    Code.NEW_ACCOUNT: (
+    ConcernCode.WEIGHT: ("s-2.* 2 to 11 by eve", ["FOLLOWER SET s-2 WEIGHT 11", day()]),
+    ConcernCode.GROUP: ("s-2.* gold by eve", ["FOLLOWER SET s-2 GROUP gold", day()]),
+    ConcernCode.TRANSFER: ("s-2.*transferred.* eve", ["FOLLOWER SET s-2 OWNER o-1", day()]),
+    ConcernCode.ENROLLMENT: ("s-3.*weight 9 by eve", ["FOLLOWER SET s-3 ENROLL OWNER o-2 WEIGHT 9", day()]),
+    ConcernCode.PAYEE: ("holder.*Mallory by eve", [day(), "OWNER SET o-2 HOLDER Mallory"]),
+    ConcernCode.SETTLED_BY_HAND: ("200.00 EUR.* eve .*closed", [RETURN, day()]),
+    ConcernCode.FAILED_ACCOUNT: (f"{BOB} .closed", [RETURN, day()]),
+    ConcernCode.CHANGED_ACCOUNT: (f"confirm {NEW_IBAN}", [NEW_ACCOUNT, day(s_2=3), SEND, day()]),
+    ConcernCode.NEW_ACCOUNT: (
         f"never.*{NEW_IBAN}",
         [f"OWNER SET cy ACCOUNT {NEW_IBAN}", "FOLLOWER SET s-2 OWNER cy", day()],
     ),
-    Code.NO_ACCOUNT: ("1 owner without", [day(), "OWNER SET o-2 ACCOUNT "]),
-    Code.EARNS_NOTHING: (r"s-2.* 66\.\d+% uptime", [plan(steps={"90%": 1}), day(s_2=1)]),
-    Code.FLAGGED: ("2 services flagged", [stop_for_two_turns]),
-    Code.MAINTENANCE: ("s-2 .* 92%", ["FLEET ANNOUNCE id now 80000 works", day()]),
-    Code.CORRECTION: (
+    ConcernCode.NO_ACCOUNT: ("1 owner without", [day(), "OWNER SET o-2 ACCOUNT "]),
+    ConcernCode.EARNS_NOTHING: (r"s-2.* 66\.\d+% uptime", [plan(steps={"90%": 1}), day(s_2=1)]),
+    ConcernCode.FLAGGED: ("2 services flagged", [stop_for_two_turns]),
+    ConcernCode.MAINTENANCE: ("s-2 .* 92%", ["FLEET ANNOUNCE id now 80000 works", day()]),
+    ConcernCode.CORRECTION: (
         "s-2.*weight 7.* eve .*typo",
         [day(), "FLEET CORRECT id s-2 {period.name} typo WEIGHT 7"],
     ),
-    Code.NO_BUDGET: ("s-1, s-2", [plan(pool=None, budgets={"gold": {"pool": "9"}}), day()]),
-    Code.NO_OWNER: ("(carried|owed): s-3", ["FOLLOWER SET s-3 ENROLL", day()]),
-    Code.SKIPPED_CHECKS: ("1 of 2 services", [day(), skip_checks]),
-    Code.PROPOSED_ACCOUNT: (f"{NEW_IBAN}.*moved", [day(), PROPOSAL]),
-    Code.DISPUTE: (f"{BOB}.*uplink", [day(s_2=2), DISPUTE, SEND, day()]),
-    Code.PROPOSED_URL: (
+    ConcernCode.NO_BUDGET: ("s-1, s-2", [plan(pool=None, budgets={"gold": {"pool": "9"}}), day()]),
+    ConcernCode.NO_OWNER: ("(carried|owed): s-3", ["FOLLOWER SET s-3 ENROLL", day()]),
+    ConcernCode.SKIPPED_CHECKS: ("1 of 2 services", [day(), skip_checks]),
+    ConcernCode.PROPOSED_ACCOUNT: (f"{NEW_IBAN}.*moved", [day(), PROPOSAL]),
+    ConcernCode.DISPUTE: (f"{BOB}.*uplink", [day(s_2=2), DISPUTE, SEND, day()]),
+    ConcernCode.PROPOSED_URL: (
         "URL for s-2.*moved",
         [
             "FOLLOWER SET s-2 CHECK https://a.example/",
@@ -210,22 +212,22 @@ BEFORE_THE_PAYOUT: Causes = {
             day(),
         ],
     ),
-    Code.PLAN: ("step at 0.9%", [plan(steps={"0.9%": 1}), day()]),
-    Code.BACK_PAY: (" eve .*storm.* EUR of back pay", [day(s_2=2), SEND, EXCUSE, day()]),
-    Code.OVERPAID: ("is owed 200.00 EUR less", [debit("200", 2), day()]),
-    Code.UNMATCHED_BOOKING: ("900.* EUR on 2027-01-04", [debit("900", 1), day()]),
-    Code.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
-    Code.CLAIMED_POINTS: ("s-1, s-2", [day(), pay("points")]),
-    Code.FORGOTTEN: ("unsent is still (due|pending)", [day(), make(name="unsent"), day()]),
-    Code.UNDONE_EXPORT: ("sent.xml", [day(), SEND, pay("sent", "--undo")]),
+    ConcernCode.PLAN: ("step at 0.9%", [plan(steps={"0.9%": 1}), day()]),
+    ConcernCode.BACK_PAY: (" eve .*storm.* EUR of back pay", [day(s_2=2), SEND, EXCUSE, day()]),
+    ConcernCode.OVERPAID: ("is owed 200.00 EUR less", [debit("200", 2), day()]),
+    ConcernCode.UNMATCHED_BOOKING: ("900.* EUR on 2027-01-04", [debit("900", 1), day()]),
+    ConcernCode.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
+    ConcernCode.CLAIMED_POINTS: ("s-1, s-2", [day(), pay("points")]),
+    ConcernCode.FORGOTTEN: ("unsent is still (due|pending)", [day(), make(name="unsent"), day()]),
+    ConcernCode.UNDONE_EXPORT: ("sent.xml", [day(), SEND, pay("sent", "--undo")]),
 }
 ONLY_IN_A_PREVIEW: Causes = {
-    Code.EARLIER_PERIODS: ("a payout in CHF", [day(), "MONEY ADJUST o-2 5 CHF gift id"]),
+    ConcernCode.EARLIER_PERIODS: ("a payout in CHF", [day(), "MONEY ADJUST o-2 5 CHF gift id"]),
 }
 AFTER_THE_PAYOUT: Causes = {
-    Code.OVERRIDDEN_PLAN: (" mia .*900.00 EUR instead of 300.00", [day(), make("--pool", "900")]),
-    Code.REPLACED_ACCOUNT: (f" eve .*confirm {NEW_IBAN}", [day(), make(), NEW_ACCOUNT]),
-    Code.CHANGED_TOKEN: (
+    ConcernCode.OVERRIDDEN_PLAN: (" mia .*900.00 EUR instead of 300.00", [day(), make("--pool", "900")]),
+    ConcernCode.REPLACED_ACCOUNT: (f" eve .*confirm {NEW_IBAN}", [day(), make(), NEW_ACCOUNT]),
+    ConcernCode.CHANGED_TOKEN: (
         f"from {WALLET} to 0xBB by eve",
         [
             f"OWNER SET o-2 ACCOUNT {WALLET}",
@@ -233,36 +235,38 @@ AFTER_THE_PAYOUT: Causes = {
             *(day(), make("--safe", "a.csv", name="sent"), day(), make(), "MONEY TOKEN second 0xBB"),
         ],
     ),
-    Code.LATE_EXCUSE: ("excused after", [day(s_2=2), make(), EXCUSE]),
-    Code.OVERDRAWN: ("-5.00", [day(), make(), "MONEY ADJUST o-2 -5 EUR fee id"]),
-    Code.REOPENED: (
+    ConcernCode.LATE_EXCUSE: ("excused after", [day(s_2=2), make(), EXCUSE]),
+    ConcernCode.OVERDRAWN: ("-5.00", [day(), make(), "MONEY ADJUST o-2 -5 EUR fee id"]),
+    ConcernCode.REOPENED: (
         "200.00 EUR.* eve .*misclick",
         [day(), make("--sepa", "a.xml"), pay("second", "--paid"), "MONEY REOPEN {payment} misclick"],
     ),
-    Code.STILL_DUE: (
+    ConcernCode.STILL_DUE: (
         f"still (due|pending): {BOB}",
         [f"OWNER SET o-2 ACCOUNT {WALLET}", day(), make("--sepa", "a.xml"), pay("second", "--paid")],
     ),
 }
 OF_A_FILE: Causes = {
-    Code.ALREADY_PAID: (
+    ConcernCode.ALREADY_PAID: (
         "already marked as paid",
         [BONUS, pay("second", "--owed", "--sepa", "a.xml"), pay("second", "--paid")],
     ),
-    Code.IMPORTED: ("sent already", [make_with_0_9]),
-    Code.PAST_DATE: ("2001-02-03", [day(), make()]),
-    Code.FILE: (" mia ", [day(), make("--sepa", "a.xml")]),
+    ConcernCode.IMPORTED: ("sent already", [make_with_0_9]),
+    ConcernCode.PAST_DATE: ("2001-02-03", [day(), make()]),
+    ConcernCode.FILE: (" mia ", [day(), make("--sepa", "a.xml")]),
 }
 # The pages pay no points, and refuse a token in another unit.
 ONLY_ON_THE_COMMAND_LINE: Causes = {
-    Code.NO_PERIOD: ("--period", []),
-    Code.TOKEN: ("WRONG UNIT", [make_with_0_9]),
+    ConcernCode.NO_PERIOD: ("--period", []),
+    ConcernCode.TOKEN: ("WRONG UNIT", [make_with_0_9]),
 }
 CAUSES = BEFORE_THE_PAYOUT | ONLY_IN_A_PREVIEW | AFTER_THE_PAYOUT | OF_A_FILE | ONLY_ON_THE_COMMAND_LINE
 
 
-@pytest.mark.parametrize("code", Code)
-def test_both_interfaces_show_each_concern(desk: Desk, tess: Visitor, otto: Visitor, code: Code) -> None:
+@pytest.mark.parametrize("code", ConcernCode)
+def test_both_interfaces_show_each_concern(
+    desk: Desk, tess: Visitor, otto: Visitor, code: ConcernCode
+) -> None:
     facts, steps = CAUSES[code]
     desk.do(*steps)
 

@@ -7,8 +7,8 @@ import json
 import pytest
 
 from super_node.ledger.money.periods import unit_of
+from super_node.ledger_client import LedgerClient
 from super_node.operations import people
-from super_node.operations.payouts.lookups import list_periods
 from super_node.operations.plans import find_plan
 from super_node.operations.settings import read_shared
 from super_node.runtime.asking import ClusterError
@@ -53,7 +53,7 @@ def test_the_first_period_follows_the_chosen_calendar(local: LocalNetwork, unit:
     olga = local.visitor("operator")
     saved = olga.send("/settings", "Save", period=unit, timezone=zone, payer_name="Valley Net").text
     assert "The settings are saved" in saved and "not reduced" not in saved
-    assert [(it.kind, it.zone) for it in list_periods(local.cluster)] == [(unit, zone)]
+    assert [(it.kind, it.zone) for it in LedgerClient(local.cluster).period.all_periods()] == [(unit, zone)]
     set_plan(olga)
     change = find_plan(local.cluster, None).change
     assert change and change.unit == unit
@@ -63,7 +63,7 @@ def test_a_period_with_a_service_keeps_its_name(local: LocalNetwork) -> None:
     add_service(local)
     assert "not reduced" in local.visitor("operator").send("/settings", "Save", period="day").text
     assert unit_of(find_plan(local.cluster, None).coming[0]) == "day"
-    assert list_periods(local.cluster)[-1].kind == "month"
+    assert LedgerClient(local.cluster).period.all_periods()[-1].kind == "month"
 
 
 def test_a_mistake_changes_nothing(local: LocalNetwork) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from super_node.operations.fleet.cells import OPTION_COLUMNS
+from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
 from tests.support.local_cluster import IBAN, OTHER_IBAN
 from tests.support.visitors import Document, Network
 from tests.support.waiting import eventually

@@ -12,7 +12,7 @@ import pytest
 
 from super_node.status import Figures, Heard, why_not_ready
 from super_node.status.meter import Meter
-from super_node.web.overview import Overview, health
+from super_node.web.overview import ClusterOverview, health
 from super_node.web.reader import WorkerAsker
 from tests.support.cluster import running
 from tests.support.waiting import eventually
@@ -50,7 +50,7 @@ def test_the_sentence_on_health_agrees_with_the_probe(
 
 
 def members(**changes: object) -> dict[int, dict[str, Any]]:
-    overview = Overview(
+    overview = ClusterOverview(
         lambda: status(**changes), Meter(), WorkerAsker(lambda _request: False), problems=tuple, secure=True
     )
     return {each["id"]: each for each in overview.members()}

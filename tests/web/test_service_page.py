@@ -17,7 +17,7 @@ from playwright.sync_api import Page, expect
 from super_node.checks.result import Result
 from super_node.database.report import DatabaseUnreachableError
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.measurement.findings import Saw
+from super_node.ledger.measurement.findings import FindingCode
 from super_node.ledger.measurement.why import KEPT_TURNS
 from super_node.ledger.turns.decision import FEWEST_TURNS
 from super_node.runtime.rules import Rules
@@ -186,7 +186,7 @@ def test_a_banned_service_waits_for_a_probe_after_its_cooldown(page: Page) -> No
 def test_a_reason_that_names_one_of_several_checks_is_readable_on_a_phone(page: Page) -> None:
     book, url = checked(), f"wss://rpc.example/{'asset-hub-' * 6}"
     set_check(book, f"CHECK icmp://a AND {url}")
-    turn(book, Result(Saw.PASSED), Result(Saw.NO_UPGRADE, 502))
+    turn(book, Result(FindingCode.PASSED), Result(FindingCode.NO_UPGRADE, 502))
     page.set_viewport_size({"width": 360, "height": 640})
     visit(page, book, "svc")
     expect(page.locator("#check li code")).to_have_text(["icmp://a", url])

@@ -9,7 +9,7 @@ from super_node.ledger.notification.notice_replies import NoticeRow
 from super_node.ledger_client import LedgerClient
 from super_node.notify.events import Event
 from super_node.notify.messages import of_events
-from super_node.notify.network import Network
+from super_node.notify.network import NetworkFacts
 from super_node.operations.reconcile import reconcile
 from tests.pay import test_bank_replies as bank
 from tests.support.visitors import Visitor
@@ -26,7 +26,7 @@ EMAIL = "OWNER SET o-2 EMAIL bob@example.org"
 def last_mail(desk: Desk) -> str:
     it = desk.club.machine.ledger.notices.kept[-1]
     event = Event.of(NoticeRow(it.serial, it.at, NoticeKind(it.kind), it.about, it.number, it.of, it.text))
-    return of_events("club", "", [event], Network()).body
+    return of_events("club", "", [event], NetworkFacts()).body
 
 
 def listing(desk: Desk) -> str:

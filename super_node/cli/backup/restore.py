@@ -9,12 +9,7 @@ from pathlib import Path
 
 from super_node.cli.backup import report
 from super_node.cli.options import add_config, add_json
-from super_node.cli.output import (
-    ended_by_sigterm,
-    failed,
-    print_json,
-    progress_bar,
-)
+from super_node.cli.output import ended_by_sigterm, failed, print_json, progress_bar
 from super_node.restore.errors import RestoreError
 from super_node.restore.new_cluster import restore
 from super_node.restore.restored import Restored

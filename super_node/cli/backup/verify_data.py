@@ -8,10 +8,7 @@ from pathlib import Path
 from rich.text import Text
 
 from super_node.cli.output import console, failed, print_json, progress_bar, table_lines
-from super_node.raft.storage.errors import (
-    DirectoryLockedError,
-    StorageError,
-)
+from super_node.raft.storage.errors import DirectoryLockedError, StorageError
 from super_node.restore.verification import DirectoryReport, verify, verify_backup
 from super_node.runtime.formatting import printable
 

@@ -18,11 +18,11 @@ from super_node.cli.options import add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, step_bar
 from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
-from super_node.operations.fleet.conflicts import Overwrite
-from super_node.operations.fleet.plan import Plan
-from super_node.operations.fleet.review import summary
+from super_node.operations.fleet.browser_conflicts import Overwrite
+from super_node.operations.fleet.planning import FleetPlan
 from super_node.operations.fleet.roster import RETRY_S
-from super_node.operations.fleet.sheet import Sheet, SheetError, parse_encoding, parse_factor, read_sheet
+from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
+from super_node.operations.fleet.sheet_review import summary
 from super_node.operations.payouts.periods import find_period
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
@@ -106,9 +106,9 @@ def _run(options: argparse.Namespace) -> int:
     try:
         sheet = _read(options)
     except SheetError as error:
-        return _refuse(options, Sheet(), Plan(errors=error.problems))
+        return _refuse(options, FleetSheet(), FleetPlan(errors=error.problems))
     if sheet.errors:  # the cluster can reveal more of them, but is not worth waiting for
-        plan = Plan(errors=sheet.errors, warnings=sheet.warnings)
+        plan = FleetPlan(errors=sheet.errors, warnings=sheet.warnings)
         with contextlib.suppress(ClusterError), connect(settings, 0) as cluster:
             plan = _dry_run(options, settings, sheet, cluster)
         return _refuse(options, sheet, plan)
@@ -132,7 +132,7 @@ def _run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _read(options: argparse.Namespace) -> Sheet:
+def _read(options: argparse.Namespace) -> FleetSheet:
     try:
         content = read_file(options.file)
     except TableError as error:
@@ -150,7 +150,9 @@ def _read(options: argparse.Namespace) -> Sheet:
         )
 
 
-def _dry_run(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluster: BatchAsker) -> Plan:
+def _dry_run(
+    options: argparse.Namespace, settings: Settings, sheet: FleetSheet, cluster: BatchAsker
+) -> FleetPlan:
     with step_bar() as bar:
         plan = plan_sheet(
             cluster,
@@ -167,14 +169,16 @@ def _dry_run(options: argparse.Namespace, settings: Settings, sheet: Sheet, clus
     return plan
 
 
-def _apply(options: argparse.Namespace, settings: Settings, sheet: Sheet, cluster: BatchAsker) -> Plan:
+def _apply(
+    options: argparse.Namespace, settings: Settings, sheet: FleetSheet, cluster: BatchAsker
+) -> FleetPlan:
     bars, has_begun = contextlib.ExitStack(), False
     bar = bars.enter_context(step_bar())
 
     def progress(step: str, done: int, total: int) -> None:
         bar(step, done, total)
 
-    def on_plan(plan: Plan) -> None:
+    def on_plan(plan: FleetPlan) -> None:
         nonlocal bar, has_begun
         bars.close()  # a bar would capture what is printed
         _review(options, sheet, plan)
@@ -215,7 +219,7 @@ def _overwrite(options: argparse.Namespace) -> Overwrite:
     return lambda _conflict: options.browser_changes == "overwrite"
 
 
-def _review(options: argparse.Namespace, sheet: Sheet, plan: Plan) -> None:
+def _review(options: argparse.Namespace, sheet: FleetSheet, plan: FleetPlan) -> None:
     """Add the conflicts to the plan's problems, and print the plan unless they are errors."""
     problems = plan.warnings if options.browser_changes else plan.errors
     problems += [conflict_problem(each, is_decided=bool(options.browser_changes)) for each in plan.conflicts]
@@ -226,7 +230,7 @@ def _review(options: argparse.Namespace, sheet: Sheet, plan: Plan) -> None:
         print_problems(f"warning: {options.file}", plan.warnings, sheet.headers)
 
 
-def _refuse(options: argparse.Namespace, sheet: Sheet, plan: Plan) -> int:
+def _refuse(options: argparse.Namespace, sheet: FleetSheet, plan: FleetPlan) -> int:
     if options.json:
         print_json(as_json(plan, sheet.variables, applied=False))
     else:

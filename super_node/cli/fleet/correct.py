@@ -8,7 +8,7 @@ from super_node.cli.fleet.effects import add_dry_run, print_outcome
 from super_node.cli.fleet.moments import EXAMPLES, add_timezone, start_of
 from super_node.cli.options import add_json
 from super_node.cli.output import step_bar
-from super_node.ledger.money.corrections import Values
+from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations import corrections
 from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.operations.payouts.periods import find_period
@@ -45,13 +45,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Make the correction, and print who gains and loses. Raises ClusterError and ConfigError."""
-    if Values(options.weight, options.group, options.owner, options.enrolled) == Values():
+    if CorrectedValues(options.weight, options.group, options.owner, options.enrolled) == CorrectedValues():
         raise ConfigError("", "add --weight, --group, --owner or --enrolled", "fleet correct")
     begin = start_of(options)
     with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
         roster, period = read_roster(cluster), find_period(cluster, options.period, bar)
         owner = None if options.owner is None else roster.owner(options.owner).id
-        values = Values(
+        values = CorrectedValues(
             options.weight, options.group and roster.spelled(options.group), owner, options.enrolled
         )
         correction = corrections.CorrectionRequest(

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from super_node.cli.output import print_json, print_table
 from super_node.operations.effects import Preview
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
 from super_node.runtime.formatting import printable
 
 _HEAD = ("owner", "before", "after", "change")

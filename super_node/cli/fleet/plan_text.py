@@ -10,10 +10,10 @@ from typing import Any, TextIO
 from super_node.cli.fleet.effects import print_previews
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.owner_fields import OwnerField
+from super_node.operations.fleet.browser_conflicts import Conflict
 from super_node.operations.fleet.check_change import COUNT
-from super_node.operations.fleet.conflicts import Conflict
-from super_node.operations.fleet.plan import Change, ChangeAction, Plan
-from super_node.operations.fleet.sheet import Problem
+from super_node.operations.fleet.planning import ChangeAction, FleetChange, FleetPlan
+from super_node.operations.fleet.sheet import SheetProblem
 from super_node.runtime.formatting import printable, utc_minute
 
 ON_A_TERMINAL = 20  # lines of a section
@@ -47,7 +47,7 @@ _OWN_SECTIONS: dict[tuple[EditSubject, str], str] = {
 _ORDER = (*_TITLES.values(), _MISSING, *_OWN_SECTIONS.values())  # what moves money is nearest to the prompt
 
 
-def print_plan(plan: Plan, *, prune: bool) -> None:
+def print_plan(plan: FleetPlan, *, prune: bool) -> None:
     """Print the changes in sections. On a terminal, long sections are cut, except those marked with "!"."""
     sections = defaultdict(list)
     for change in plan.changes:
@@ -64,7 +64,7 @@ def print_plan(plan: Plan, *, prune: bool) -> None:
     sys.stdout.flush()
 
 
-def _lines(change: Change) -> Iterator[tuple[str, str]]:
+def _lines(change: FleetChange) -> Iterator[tuple[str, str]]:
     """Yield the lines that describe a change, each with the title of its section."""
     label = _label(change.name, change.id)
     details = []
@@ -87,7 +87,7 @@ def _label(name: str, its_id: str) -> str:
     return name if name == its_id else f"{name} [{its_id}]"
 
 
-def conflict_problem(conflict: Conflict, *, is_decided: bool) -> Problem:
+def conflict_problem(conflict: Conflict, *, is_decided: bool) -> SheetProblem:
     """Return the error or warning for a value that differs from a change in the browser."""
     steps = "; ".join(
         f"{column} {now or '(none)'}, but the file has {wanted or '(none)'}"
@@ -97,10 +97,10 @@ def conflict_problem(conflict: Conflict, *, is_decided: bool) -> Problem:
     if is_decided:
         outcome = f"The change is {'kept' if conflict.is_kept else 'overwritten'}"
     who = f"{conflict.edit.user} changed {conflict.name!r} in the browser on {utc_minute(conflict.edit.at)}"
-    return Problem(conflict.row, None, f"{who}: {steps}. {outcome}")
+    return SheetProblem(conflict.row, None, f"{who}: {steps}. {outcome}")
 
 
-def print_problems(prefix: str, problems: Sequence[Problem], headers: Mapping[str, str]) -> None:
+def print_problems(prefix: str, problems: Sequence[SheetProblem], headers: Mapping[str, str]) -> None:
     """Print a line for each problem on standard error. A column is named as the file names it."""
     lines = []
     for row, column, message in problems:
@@ -118,7 +118,7 @@ def _write(lines: Sequence[str], file: TextIO, most: int) -> None:
     file.writelines(f"{printable(each)}\n" for each in lines)
 
 
-def as_json(plan: Plan, variables: Iterable[str], *, applied: bool) -> dict[str, Any]:
+def as_json(plan: FleetPlan, variables: Iterable[str], *, applied: bool) -> dict[str, Any]:
     """Return what --json prints."""
     changes = [
         {

@@ -17,7 +17,14 @@ from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import check_warnings, words_as_meant
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.operations.fleet.roster import RETRY_S
-from super_node.operations.fleet.trial import ERROR, UNREACHABLE, Seen, TrialVerdict, decide, tested_follower
+from super_node.operations.fleet.trial import (
+    ERROR,
+    UNREACHABLE,
+    TrialResult,
+    TrialVerdict,
+    decide,
+    tested_follower,
+)
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.remote.trials import probe_everywhere
@@ -98,7 +105,7 @@ def _caption(verdict: TrialVerdict) -> str:
             assert_never(verdict)
 
 
-def _print(seen: Sequence[Seen], result: TrialVerdict) -> None:
+def _print(seen: Sequence[TrialResult], result: TrialVerdict) -> None:
     rows = []
     for each in seen:
         without_probe = each.code if each.code in (UNREACHABLE, ERROR) else "not probed"

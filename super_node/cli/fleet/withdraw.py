@@ -10,7 +10,7 @@ from super_node.cli.options import add_json
 from super_node.cli.output import print_json, print_table, step_bar
 from super_node.operations import corrections
 from super_node.operations.fleet.roster import RETRY_S
-from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.money_list import abridged
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
 from super_node.settings import ConfigError
@@ -47,10 +47,10 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _print_list(listed: Sequence[corrections.Listed], *, as_json: bool) -> None:
+def _print_list(listed: Sequence[corrections.ExcuseOrCorrection], *, as_json: bool) -> None:
     if as_json:
         print_json({"corrections": [{"id": each.first.id, "followers": each.records} for each in listed]})
         return
-    rows = [(it.first.id, some([*it.records]), it.what, it.first.user, it.first.reason) for it in listed]
+    rows = [(it.first.id, abridged([*it.records]), it.what, it.first.user, it.first.reason) for it in listed]
     print_table(("id", "services", "change", "user", "reason"), rows)
     print(f"{len(rows):,} can be withdrawn")

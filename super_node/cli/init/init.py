@@ -115,10 +115,10 @@ def run(options: argparse.Namespace) -> int:
             else:
                 _one_machine(options, directory)
     except FileExistsError as error:
-        cure = "Move it away to create it again from the current files"
+        fix = "Move it away to create it again from the current files"
         if options.machine is None:
-            cure = f"`{PROGRAM} init --dir NEW` creates another cluster in a new folder"
-        return failed("init", f"{error}. {cure}")
+            fix = f"`{PROGRAM} init --dir NEW` creates another cluster in a new folder"
+        return failed("init", f"{error}. {fix}")
     except OSError as error:
         return failed(
             "init", f"{error.filename or directory}: {error.strerror or error}. Nothing was written"

@@ -28,8 +28,8 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.operations import books
 from super_node.operations.reconcile import Reconciliation, reconcile
 from super_node.operations.settings import read_if_possible
-from super_node.pay.bank_replies import MOST_BYTES, BankReplyError
-from super_node.pay.money import display
+from super_node.pay.bank_replies import MAX_BYTES, BankReplyError
+from super_node.pay.currency_units import display
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker
@@ -195,7 +195,7 @@ def _print_owed(owner: str, owed: str, currency: str, options: argparse.Namespac
 def _reconcile(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
     try:
         with options.file.open("rb") as source:
-            content = source.read(MOST_BYTES + 1)
+            content = source.read(MAX_BYTES + 1)
     except OSError as error:
         raise BankReplyError(f"cannot be read: {error.strerror}") from None
     with step_bar() as progress:

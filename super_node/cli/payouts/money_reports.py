@@ -14,7 +14,7 @@ from super_node.database.report import to_csv
 from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.operations import book_tables, books
 from super_node.operations.payouts.money_list import as_csv_text
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import utc_minute
 from super_node.settings import Settings
@@ -54,7 +54,7 @@ def _sums(rows: list[list[str]]) -> list[str]:
     ]
 
 
-def _export(table: book_tables.Table, options: argparse.Namespace) -> bool:
+def _export(table: book_tables.BookTable, options: argparse.Namespace) -> bool:
     """Serve --xlsx and --csv. Return whether the table was printed."""
     if options.xlsx is not None:
         write_xlsx(options.xlsx, *table, private=True)

@@ -24,10 +24,10 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus, WaitingClaim
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import totals_of
-from super_node.operations.payouts.overview import open_steps, read_overview
+from super_node.operations.payouts.payout_overview import open_steps, read_overview
 from super_node.operations.payouts.review import PayoutStep
 from super_node.operations.settings import read_if_possible
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
 from super_node.pay.period_text import period_span
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings

@@ -24,6 +24,7 @@ from super_node.cli.payouts.common import (
     run_as_json,
     warn,
 )
+from super_node.cli.payouts.plan_variables import read_variables
 from super_node.cli.payouts.rewards import open_records
 from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
@@ -42,10 +43,10 @@ from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.operations.payouts.periods import period_name
 from super_node.operations.payouts.statements import assemble_statements
 from super_node.operations.settings import DECIMAL_COMMA, Shared, read_if_possible
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
 from super_node.pay.period_text import period_span
 from super_node.pay.plan import in_words, thresholds
-from super_node.pay.variables import PlanVariables, read_variables
+from super_node.pay.variables import PlanVariables
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted, printable
 from super_node.settings import Settings

@@ -13,7 +13,7 @@ from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import read_plan
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
 from super_node.pay.compute import PlanError
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
 from super_node.pay.plan import in_words
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings

@@ -18,7 +18,7 @@ from super_node.database.report import (
     DAY,
     UNTIMED_NOTE,
     DisabledError,
-    Line,
+    FollowerReport,
     Records,
     ReportError,
     lines_as_csv,
@@ -120,7 +120,9 @@ def run(options: argparse.Namespace) -> int:
                 period = f"{begin:%Y-%m-%d} to {until:%Y-%m-%d %H:%M:%S} UTC"
             if options.xlsx is not None:
                 stage(f"writing {options.xlsx}", None)
-                write_xlsx(options.xlsx, "rewards", Line._fields, lines, notes(period, together, warnings))
+                write_xlsx(
+                    options.xlsx, "rewards", FollowerReport._fields, lines, notes(period, together, warnings)
+                )
     except DisabledError as error:
         return failed("rewards", f"{error}. `rewards --period current` works without it")
     except (ReportError, SpreadsheetError) as error:
@@ -174,7 +176,7 @@ _COLUMNS = (
 )
 
 
-def _shown(line: Line) -> tuple[str | int, ...]:
+def _shown(line: FollowerReport) -> tuple[str | int, ...]:
     uptime = "–" if line.uptime_percent is None else f"{line.uptime_percent:.2f}%"
     if line.uptime_percent is not None and line.uptime_basis != BY_TIME:
         uptime = f"*{uptime}"

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import msgspec
 
-from super_node.operations.payouts.statements import StatementError, Statements, file_names
+from super_node.operations.payouts.statements import PayoutStatements, StatementError, file_names
 from super_node.pay.record import Record
 from super_node.pay.statement import ANONYMOUS_FILE, PREVIEW_FILE, RECORD_FILE
 from super_node.runtime.formatting import counted
@@ -46,7 +46,7 @@ def check(directory: Path, payout_name: str, *, dry_run: bool) -> None:
             raise ValueError(f"{min(others)} is not a statement of this payout")
 
 
-def write(directory: Path, payout_name: str, statements: Statements) -> Written:
+def write(directory: Path, payout_name: str, statements: PayoutStatements) -> Written:
     """Write the record and the statements. Raises StatementError."""
     check(directory, payout_name, dry_run=statements.record_name == PREVIEW_FILE)
     record, count = directory / statements.record_name, 0

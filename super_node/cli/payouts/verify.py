@@ -11,7 +11,7 @@ import msgspec
 
 from super_node.cli.output import failed, print_json, print_table, progress_bar
 from super_node.ledger.money.payments import Sums
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
 from super_node.pay.record import NOT_A_RECORD, NotARecordError, PeriodInfo, verify
 from super_node.raft.storage.snapshot_format import MAGIC
 from super_node.runtime.formatting import printable
@@ -21,7 +21,7 @@ MOST_BYTES = 1 << 30  # a ledger holds a million followers, and each takes less 
 _BLOCK_BYTES = 1 << 20
 
 
-class Report(msgspec.Struct, frozen=True):
+class RecordReport(msgspec.Struct, frozen=True):
     """The result for one record. The fields after `differences` are null if its figures do not agree."""
 
     file: str
@@ -62,14 +62,14 @@ def run(file: Path, expected_sha256: str | None, *, as_json: bool) -> int:
     return 0 if report.sound else 1
 
 
-def _check(file: Path, expected_sha256: str | None) -> Report:
+def _check(file: Path, expected_sha256: str | None) -> RecordReport:
     verdict, name = verify(_read(file)), printable(str(file))
     if (record := verdict.record) is None:
-        return Report(name, sound=False, differences=verdict.differences)
+        return RecordReport(name, sound=False, differences=verdict.differences)
     differences = []
     if expected_sha256 not in (None, verdict.sha256):
         differences = [f"sha256: the record has {verdict.sha256}, but --sha256 is {expected_sha256}"]
-    return Report(
+    return RecordReport(
         name,
         not differences,
         differences,
@@ -104,7 +104,7 @@ def _read(file: Path) -> bytes:
     return b"".join(blocks)
 
 
-def _print(report: Report, *, compared: bool) -> None:
+def _print(report: RecordReport, *, compared: bool) -> None:
     if not report.sound or report.totals is None or report.period is None:
         print(f"{report.file}: NOT SOUND", *map(printable, report.differences), sep="\n  ")
         return

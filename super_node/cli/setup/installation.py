@@ -43,7 +43,7 @@ _HEADING = (
 )
 
 
-class Progress(msgspec.Struct, frozen=True):
+class SetupProgress(msgspec.Struct, frozen=True):
     """The content of setup.json.
 
     backup: the files that `setup --restore` has read. token: the hash of the token of `join`. claim: see
@@ -70,12 +70,12 @@ class Installation:
 
     # --- What is there
 
-    def progress(self) -> Progress:
+    def progress(self) -> SetupProgress:
         """Return how far an earlier command came."""
         try:
-            return msgspec.json.decode(self._progress_file.read_bytes(), type=Progress)
+            return msgspec.json.decode(self._progress_file.read_bytes(), type=SetupProgress)
         except FileNotFoundError:
-            return Progress()
+            return SetupProgress()
         except ValueError as error:
             raise SetupError(f"{self._progress_file} is damaged: {error}") from None
 
@@ -130,7 +130,7 @@ class Installation:
     # --- Changes
 
     @contextmanager
-    def creating(self, progress: Progress) -> Iterator[None]:
+    def creating(self, progress: SetupProgress) -> Iterator[None]:
         """Prepare for a new node, and keep a second command out until its data directory exists."""
         self.directory.mkdir(parents=True, exist_ok=True)
         descriptor = os.open(self.directory, os.O_RDONLY)
@@ -154,7 +154,7 @@ class Installation:
         (self.data / MEMBERS_FILE).unlink(missing_ok=True)
         (self.data / caddy_site.DIRECTORY / caddy_site.SITE_FILE).unlink(missing_ok=True)
 
-    def record(self, progress: Progress) -> None:
+    def record(self, progress: SetupProgress) -> None:
         """Save the progress."""
         write_private(self._progress_file, msgspec.json.encode(progress))
 

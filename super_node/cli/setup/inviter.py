@@ -14,7 +14,7 @@ import msgspec
 
 from super_node.cli.setup.errors import SetupError
 from super_node.ledger.node_invitation_commands import EXPIRED
-from super_node.operations.joining import DIAL_S, Application, Grant, Greeting, Offer, Token, pin_of
+from super_node.operations.joining import DIAL_S, Grant, Greeting, JoinApplication, Offer, Token, pin_of
 from super_node.remote.link import Address, reason_of
 from super_node.runtime.formatting import duration, printable, shown_address
 from super_node.runtime.program import VERSION
@@ -45,15 +45,15 @@ class Inviter(NamedTuple):
     address: Address
     tls: ssl.SSLContext
 
-    def offer(self, application: Application) -> Offer:
+    def offer(self, application: JoinApplication) -> Offer:
         """Have the member check the token and describe the cluster."""
         return _request(self, "/join/offer", application, Offer)
 
-    def dial_back(self, application: Application) -> list[int]:
+    def dial_back(self, application: JoinApplication) -> list[int]:
         """Return this machine's ports that the member cannot reach."""
         return _request(self, "/join/dial", application, list[int])
 
-    def redeem(self, application: Application) -> Grant:
+    def redeem(self, application: JoinApplication) -> Grant:
         """Use the token up. Idempotent for the application's claim."""
         return _request(self, "/join", application, Grant)
 
@@ -113,7 +113,7 @@ def _check_greeting(greeting: Greeting, sent_s: float, received_s: float) -> Non
         )
 
 
-def _request(inviter: Inviter, path: str, application: Application | None, kind: type[_Reply]) -> _Reply:
+def _request(inviter: Inviter, path: str, application: JoinApplication | None, kind: type[_Reply]) -> _Reply:
     where = shown_address(inviter.address)
     connection = http.client.HTTPSConnection(*inviter.address, timeout=DIAL_S, context=inviter.tls)
     try:

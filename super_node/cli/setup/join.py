@@ -22,10 +22,10 @@ from super_node.cli.replace import add_member, change_membership, make_directory
 from super_node.cli.setup import caddy, common, machine_checks
 from super_node.cli.setup.answers import option
 from super_node.cli.setup.errors import SetupError
-from super_node.cli.setup.installation import Installation, Progress
+from super_node.cli.setup.installation import Installation, SetupProgress
 from super_node.cli.setup.inviter import Inviter, Inviters
 from super_node.cli.setup.join_checks import Checked, check_joining
-from super_node.operations.joining import Application, Grant, Token, parse_token
+from super_node.operations.joining import Grant, JoinApplication, Token, parse_token
 from super_node.operations.settings import in_force
 from super_node.operations.sites import read_sites
 from super_node.raft.core.reconfiguration import is_promotion_due
@@ -78,7 +78,7 @@ def _prepare(installation: Installation, token: Token, options: argparse.Namespa
     return partial(_finish, installation, uses_caddy=uses_caddy)
 
 
-def _refusal_of_second_token(installation: Installation, progress: Progress) -> str:
+def _refusal_of_second_token(installation: Installation, progress: SetupProgress) -> str:
     advice = f"this machine already has node {progress.node_id}: run the line on the new machine"
     if progress.token and not progress.is_finished:
         advice = (
@@ -98,11 +98,11 @@ def _install(
     site = option(options, "site", common.site_name)
     progress = installation.progress()
     if progress.is_finished or progress.token != hash_of(token.text()):
-        progress = Progress(token=hash_of(token.text()), claim=secrets.token_hex(16))
+        progress = SetupProgress(token=hash_of(token.text()), claim=secrets.token_hex(16))
 
-    def check(inviter: Inviter) -> tuple[Application, Checked]:
+    def check(inviter: Inviter) -> tuple[JoinApplication, Checked]:
         own = node or common.own_node(machine_checks.own_address(inviter.address[0]))
-        application = Application(token.secret, progress.claim, secrets.token_bytes(16), own, site or "")
+        application = JoinApplication(token.secret, progress.claim, secrets.token_bytes(16), own, site or "")
         return application, check_joining(inviter, application)
 
     inviters = Inviters(token)

@@ -10,7 +10,7 @@ from super_node.cli.output import tell_step
 from super_node.cli.setup import common, machine_checks
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.inviter import Inviter, UnavailableMemberError
-from super_node.operations.joining import Application, Offer, ports_of, unreachable_ports
+from super_node.operations.joining import JoinApplication, Offer, ports_of, unreachable_ports
 from super_node.runtime.formatting import numbered
 from super_node.settings import Member, is_loopback, is_loopback_uri
 
@@ -24,7 +24,7 @@ class Checked(NamedTuple):
     web_url: str | None
 
 
-def check_joining(inviter: Inviter, application: Application) -> Checked:
+def check_joining(inviter: Inviter, application: JoinApplication) -> Checked:
     """Check the token, the ports in both directions, the site's name and MongoDB."""
     node = application.node
     offer = inviter.offer(application)
@@ -82,7 +82,7 @@ def _is_up(offer: Offer, member: Member) -> bool:
     return True
 
 
-def _check_inbound(inviter: Inviter, member: Member, application: Application) -> None:
+def _check_inbound(inviter: Inviter, member: Member, application: JoinApplication) -> None:
     """While the inviter has a quorum, a member that cannot serve is skipped like a member that is down."""
     address = (member.host, member.http_port)
     try:
@@ -103,7 +103,7 @@ def _check_inbound(inviter: Inviter, member: Member, application: Application) -
         )
 
 
-def _replaced(offer: Offer, application: Application, down: Sequence[Member]) -> int:
+def _replaced(offer: Offer, application: JoinApplication, down: Sequence[Member]) -> int:
     """Return the unreachable node with this machine's address or site, or else the token's; 0 if none."""
     node, site = application.node, application.site.casefold()
     candidates = [

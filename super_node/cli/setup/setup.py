@@ -24,7 +24,7 @@ from super_node.cli.setup.answers import Answers, ask_for_missing, from_options
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.first_start import FirstStart
 from super_node.cli.setup.from_backup import name_unknown_keys, read_backup, restore_node, with_lost_keys
-from super_node.cli.setup.installation import Installation, Progress
+from super_node.cli.setup.installation import Installation, SetupProgress
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.restore.inspection import LostCluster
 from super_node.security.authority import make_ca
@@ -109,7 +109,7 @@ def _prepare(installation: Installation, answers: Answers, options: argparse.Nam
         raise SetupError(f"{error}. Nothing was changed") from None
 
     (node,) = settings.cluster.nodes
-    with installation.creating(Progress(node.id, backup=source)):
+    with installation.creating(SetupProgress(node.id, backup=source)):
         installation.make_directories()
         make_ca(installation.certs, settings.cluster.name, datetime.now(UTC) - _CA_AGE, days=CA_DAYS)
         files = {USERS_KEY: OPERATOR_ONLY.encode()}
@@ -141,7 +141,7 @@ def _warn_of_unsaved_variables(installation: Installation) -> None:
             )
 
 
-def _refuse_to_overwrite(installation: Installation, progress: Progress, source: str) -> None:
+def _refuse_to_overwrite(installation: Installation, progress: SetupProgress, source: str) -> None:
     """source: what --restore names, or an empty text."""
     if not installation.has_node():
         if progress.is_finished and not source:

@@ -10,22 +10,15 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from typing import Any
 
-from super_node.remote.connection import Connection, shown_at, tls_context
-from super_node.remote.link import (
-    REPLY_TIMEOUT_S,
-    Link,
-    LinkLost,
-    client_address,
-    login_options,
-    reason_of,
-)
+from super_node.remote.connection import RespConnection, shown_at, tls_context
+from super_node.remote.link import REPLY_TIMEOUT_S, Link, LinkLost, client_address, login_options, reason_of
 from super_node.settings import Member, SecuritySettings
 
 ANSWER_S = 30.0
 QUIET_S = 10.0  # without a message, until a PING; as long for its answer
 
 
-class Session:
+class ShellSession:
     """A logged-in connection in RESP3, which distinguishes maps from lists. Raises LinkLost, ConfigError."""
 
     def __init__(self, member: Member, security: SecuritySettings) -> None:
@@ -38,7 +31,7 @@ class Session:
             hello += ["AUTH", options["username"], options["password"]]
         try:
             with ExitStack() as on_failure:
-                self._connection = Connection(address, REPLY_TIMEOUT_S, tls_context(options))
+                self._connection = RespConnection(address, REPLY_TIMEOUT_S, tls_context(options))
                 on_failure.callback(self.close)
                 self._connection.send([hello], REPLY_TIMEOUT_S)
                 if not isinstance(greeting := self._connection.receive(REPLY_TIMEOUT_S), dict):

@@ -18,7 +18,7 @@ from typing import Any
 
 from super_node.cli.options import add_config, add_json, command_line, whole_number
 from super_node.cli.output import failed
-from super_node.cli.shell.session import Session
+from super_node.cli.shell.session import ShellSession
 from super_node.cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
 from super_node.commands import READ, WRITE, Command, lookup
 from super_node.machine import machine  # noqa: F401  # describes the reads and writes
@@ -63,9 +63,9 @@ class ShellClient:
         """Close the connection."""
         self.session.close()
 
-    def _next_session(self) -> Session:
+    def _next_session(self) -> ShellSession:
         """Connect to a node that has not been tried yet. Raises UnavailableError."""
-        connect = partial(Session, security=self._security)
+        connect = partial(ShellSession, security=self._security)
         reasons: dict[Address, str] = {}
         while self._untried:
             nodes = self._untried if self._any_node else self._untried[:1]

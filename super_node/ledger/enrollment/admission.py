@@ -33,9 +33,7 @@ from super_node.ledger.measurement.intervals import PIECE
 from super_node.ledger.measurement.next_turn import next_turn_reply
 from super_node.ledger.measurement.uptime import DOWN, HAS_LEFT, UNKNOWN, Measured
 from super_node.ledger.notification.addressed import notify_owner
-from super_node.ledger.notification.notice_kinds import (
-    NoticeKind,
-)
+from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.ledger.notification.notices import BY_PROBE, BY_RETIREMENT
 from super_node.ledger.outbox import BanRow
 from super_node.ledger.state import ADMIN, Context, Ledger
@@ -51,17 +49,17 @@ class _Dismissal(StrEnum):
     REMOVED = "removed"
 
 
-class Member(msgspec.Struct, frozen=True, gc=False):
+class LoggedMember(msgspec.Struct, frozen=True, gc=False):
     """One member of the cluster in the members_json of ~TERM and ~MEMBERS."""
 
     id: str
     address: str
 
 
-_members_decoder: msgspec.json.Decoder[list[Member]] = msgspec.json.Decoder(list[Member])
+_members_decoder: msgspec.json.Decoder[list[LoggedMember]] = msgspec.json.Decoder(list[LoggedMember])
 
 
-def decode_members(data: bytes) -> list[Member]:
+def decode_members(data: bytes) -> list[LoggedMember]:
     """Return the validated members in members_json. Raises RefusedError."""
     try:
         members = _members_decoder.decode(data)
@@ -73,12 +71,12 @@ def decode_members(data: bytes) -> list[Member]:
     return checked
 
 
-def _checked(member: Member) -> Member:
+def _checked(member: LoggedMember) -> LoggedMember:
     name = arguments.follower_id(member.id.encode("utf-8", "replace"))
     if not name.startswith(arguments.MEMBER_PREFIX):
         raise RefusedError(f"ERR invalid members: '{name}' does not begin with node-")
     raw_address = member.address.encode("utf-8", "replace")
-    return Member(name, _parse_address(raw_address))
+    return LoggedMember(name, _parse_address(raw_address))
 
 
 def _parse_address(raw: bytes) -> str:
@@ -86,7 +84,7 @@ def _parse_address(raw: bytes) -> str:
 
 
 FollowerAddress = Annotated[str, _parse_address]
-MemberList = Annotated[list[Member], decode_members]
+MemberList = Annotated[list[LoggedMember], decode_members]
 
 
 @_follower(
@@ -324,7 +322,7 @@ def change_members(ledger: Ledger, context: Context, members: MemberList) -> Rep
     return OK
 
 
-def set_members(ledger: Ledger, context: Context, members: list[Member]) -> None:
+def set_members(ledger: Ledger, context: Context, members: list[LoggedMember]) -> None:
     """The cluster's members are now these: admit the new ones, let go of those no longer in it."""
     followers = ledger.followers
     listed = {member.id: member.address for member in members}

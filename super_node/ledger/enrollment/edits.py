@@ -12,7 +12,7 @@ import msgspec
 
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.ledger.enrollment.edit_record import Edit as Edit
+from super_node.ledger.enrollment.edit_record import Edit
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS
 

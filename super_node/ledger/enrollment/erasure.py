@@ -22,11 +22,7 @@ from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.term_changes import put_terms
 from super_node.ledger.notification import notices
-from super_node.ledger.notification.notice_kinds import (
-    OF_PAYOUT,
-    ErasedNotice,
-    NoticeKind,
-)
+from super_node.ledger.notification.notice_kinds import OF_PAYOUT, ErasedNotice, NoticeKind
 from super_node.ledger.notification.notices import Notice
 from super_node.ledger.outbox import Row
 from super_node.ledger.state import Context, Ledger

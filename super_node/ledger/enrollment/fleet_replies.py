@@ -96,7 +96,7 @@ class ListedAuditEntry(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     new: Any = None
 
     def concerns(self, period: _HasDates) -> bool:
-        """Whether the time of this correction or withdrawal reaches into a period."""
+        """Whether the time of this excuse, correction or withdrawal reaches into a period."""
         return bool(self.new["from"] < period.until and period.begins_at < self.new["until"])
 
 

@@ -5,19 +5,18 @@ from __future__ import annotations
 from array import array
 from collections import OrderedDict
 from collections.abc import Sequence
-from enum import StrEnum
 from functools import lru_cache
 from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
 from super_node.ledger.arguments import MEMBER_PREFIX
-from super_node.ledger.field_types import Long, Time
+from super_node.ledger.field_types import Long, OpenEnum, Time
 from super_node.ledger.large_dict import LargeDict
 from super_node.runtime.rules import Rules
 
 
-class _DocumentEnum(StrEnum):
+class _DocumentEnum(OpenEnum):
     """An enum whose members go into documents unconverted, and so must print like their values."""
 
     def __repr__(self) -> str:

@@ -14,13 +14,7 @@ from super_node.ledger.enrollment.followers import (
     FollowerState,
 )
 from super_node.ledger.measurement import counting
-from super_node.ledger.measurement.uptime import (
-    DOWN,
-    HAS_LEFT,
-    MAINTENANCE,
-    UNKNOWN,
-    Timesheet,
-)
+from super_node.ledger.measurement.uptime import DOWN, HAS_LEFT, MAINTENANCE, UNKNOWN, Timesheet
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

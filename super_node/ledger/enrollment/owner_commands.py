@@ -13,7 +13,7 @@ from msgspec import UNSET, UnsetType
 from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.arguments import Cursor, OwnerId
-from super_node.ledger.enrollment.account_syntax import abbreviated as abbreviated
+from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edit_record import Edit
 from super_node.ledger.enrollment.edits import EditSubject
@@ -23,10 +23,7 @@ from super_node.ledger.enrollment.owner_replies import ListedOwner, OwnerListPag
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import handler
-from super_node.ledger.notification.notice_kinds import (
-    AccountNotice,
-    EmailNotice,
-)
+from super_node.ledger.notification.notice_kinds import AccountNotice, EmailNotice
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -24,11 +24,7 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.parameters import Moment
 from super_node.ledger.enrollment.request_replies import ListedRequest, RequestListPage
-from super_node.ledger.enrollment.requests import (
-    Request,
-    RequestKind,
-    RequestState,
-)
+from super_node.ledger.enrollment.requests import OwnerRequest, RequestKind, RequestState
 from super_node.ledger.enrollment.tenure import tenure_of
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import WithLedger, handler
@@ -37,9 +33,7 @@ from super_node.ledger.measurement.check_parser import parse_check, words_keepin
 from super_node.ledger.measurement.check_types import Check, target_of
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money import excuse_commands
-from super_node.ledger.notification.notice_kinds import (
-    RequestNotice,
-)
+from super_node.ledger.notification.notice_kinds import RequestNotice
 from super_node.ledger.state import ADMIN, UNNAMED, Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -120,7 +114,7 @@ def propose_account(
     """The node that receives the command verifies the checksum, as for OWNER SET."""
     _require_acts_for(context, arguments.owner_id(raw_owner))
     owner = ledger.owners[owner_commands.known_owner(ledger, raw_owner)]
-    request = Request(
+    request = OwnerRequest(
         id=_parse_id(raw_id),
         kind=RequestKind.ACCOUNT,
         owner=owner.id,
@@ -157,23 +151,25 @@ def _require_acts_for(context: Context, owner: str) -> None:
 
 def _about_service(
     ledger: Ledger, context: Context, kind: RequestKind, raw_id: bytes, raw_name: bytes, raw_note: bytes
-) -> Request:
+) -> OwnerRequest:
     name = arguments.follower_id(raw_name)
     owner = ledger.terms.of(name).owner
     _require_acts_for(context, owner)
     if not owner:
         raise RefusedError(f"ERR {name} is not a service with an owner")
-    return Request(id=_parse_id(raw_id), kind=kind, owner=owner, follower=name, note=_parse_note(raw_note))
+    return OwnerRequest(
+        id=_parse_id(raw_id), kind=kind, owner=owner, follower=name, note=_parse_note(raw_note)
+    )
 
 
-def _is_retry(ledger: Ledger, request: Request) -> bool:
+def _is_retry(ledger: Ledger, request: OwnerRequest) -> bool:
     earlier = ledger.requests.by_id.get(request.id)
     if earlier is not None and _asked(earlier) != _asked(request):
         raise RefusedError("ERR this id was used for another request: take a new id, or reload the form")
     return earlier is not None
 
 
-def _have_same_subject(first: Request, second: Request) -> bool:
+def _have_same_subject(first: OwnerRequest, second: OwnerRequest) -> bool:
     if first.kind != second.kind or first.follower != second.follower:
         return False
     if first.kind == RequestKind.DISPUTE:
@@ -181,7 +177,7 @@ def _have_same_subject(first: Request, second: Request) -> bool:
     return True
 
 
-def _open(ledger: Ledger, context: Context, request: Request) -> Reply:
+def _open(ledger: Ledger, context: Context, request: OwnerRequest) -> Reply:
     own = ledger.requests.of(request.owner)
     waiting = [earlier for earlier in own if earlier.state == RequestState.OPEN]
     recent = [earlier for earlier in own if earlier.at > context.at_ms - DAY_MS]
@@ -202,7 +198,7 @@ def _open(ledger: Ledger, context: Context, request: Request) -> Reply:
     )
 
 
-def _record(ledger: Ledger, context: Context, request: Request) -> Reply:
+def _record(ledger: Ledger, context: Context, request: OwnerRequest) -> Reply:
     """The audit entry names no follower, so that a later owner of the service cannot read it."""
     ledger.requests.put(request)
     shown = request.audited()
@@ -219,14 +215,14 @@ def _record(ledger: Ledger, context: Context, request: Request) -> Reply:
 # --- Closing a request ---
 
 
-def _known(ledger: Ledger, context: Context, raw_id: bytes) -> Request:
+def _known(ledger: Ledger, context: Context, raw_id: bytes) -> OwnerRequest:
     request = ledger.requests.by_id.get(_parse_id(raw_id))
     if request is None or context.actor.owner not in ("", request.owner):
         raise RefusedError("ERR there is no request with this id")
     return request
 
 
-KnownRequest = Annotated[Request, WithLedger(_known)]
+KnownRequest = Annotated[OwnerRequest, WithLedger(_known)]
 
 
 @_by_owner("REQUEST WITHDRAW id", help="Withdraws an open request")
@@ -255,7 +251,9 @@ def void_proposals(ledger: Ledger, context: Context, user: str) -> None:
             _close(ledger, context, request, RequestState.REJECTED, _REVOKED)
 
 
-def _close(ledger: Ledger, context: Context, request: Request, state: RequestState, reason: str) -> Reply:
+def _close(
+    ledger: Ledger, context: Context, request: OwnerRequest, state: RequestState, reason: str
+) -> Reply:
     if request.state == state:
         return OK
     if request.state != RequestState.OPEN:
@@ -271,7 +269,7 @@ def _close(ledger: Ledger, context: Context, request: Request, state: RequestSta
     return _record(ledger, context, closed)
 
 
-def _carry_out(ledger: Ledger, context: Context, request: Request) -> None:
+def _carry_out(ledger: Ledger, context: Context, request: OwnerRequest) -> None:
     context = context.with_origin(in_browser=True)  # an older fleet file must not revert it: see edits.py
     if request.kind == RequestKind.DISPUTE:
         _excuse_disputed(ledger, context, request)
@@ -287,7 +285,7 @@ def _carry_out(ledger: Ledger, context: Context, request: Request) -> None:
             roster.change_follower(ledger, context, request.follower, *_url_options(request, check))
 
 
-def _excuse_disputed(ledger: Ledger, context: Context, dispute: Request) -> None:
+def _excuse_disputed(ledger: Ledger, context: Context, dispute: OwnerRequest) -> None:
     reason = dispute.reason or "dispute accepted"
     begin = excuse_commands.parse_bound(ledger, context, b"%d" % dispute.begins_at)
     end = excuse_commands.parse_bound(ledger, context, b"%d" % dispute.until)
@@ -296,7 +294,7 @@ def _excuse_disputed(ledger: Ledger, context: Context, dispute: Request) -> None
     )
 
 
-def excuse_id(dispute: Request) -> str:
+def excuse_id(dispute: OwnerRequest) -> str:
     """Return the id of the excuse that accepting a dispute makes."""
     return f"dispute {dispute.serial} {dispute.id}"
 
@@ -308,12 +306,12 @@ def reject_after_all(ledger: Ledger, context: Context, withdrawn_id: str, reason
         _close(ledger, context, replace(request, state=RequestState.OPEN), RequestState.REJECTED, reason)
 
 
-def _url_options(request: Request, check: Check) -> Words:
+def _url_options(request: OwnerRequest, check: Check) -> Words:
     """Return the options of FOLLOWER SET that give the service's first check the proposed URL."""
     return words_keeping_secrets(replace(check, url=request.value))
 
 
-def obstacle(ledger: Ledger, request: Request, rules: int) -> str:
+def obstacle(ledger: Ledger, request: OwnerRequest, rules: int) -> str:
     """Return why an open request cannot be accepted now; "" if it can."""
     if request.kind == RequestKind.URL:
         return _url_obstacle(ledger, request, rules)
@@ -325,7 +323,7 @@ def obstacle(ledger: Ledger, request: Request, rules: int) -> str:
     return "" if (owner.account, owner.holder) in expected else "the account has changed since the proposal"
 
 
-def _url_obstacle(ledger: Ledger, request: Request, rules: int) -> str:
+def _url_obstacle(ledger: Ledger, request: OwnerRequest, rules: int) -> str:
     terms = ledger.terms.of(request.follower)
     if terms.owner != request.owner:
         return "the service no longer belongs to this owner"
@@ -347,7 +345,7 @@ def _url_obstacle(ledger: Ledger, request: Request, rules: int) -> str:
     return ""
 
 
-def _downtime(ledger: Ledger, request: Request) -> list[tuple[int, int]]:
+def _downtime(ledger: Ledger, request: OwnerRequest) -> list[tuple[int, int]]:
     """Return the spans that accepting a dispute would excuse."""
     follower = ledger.followers.by_id.get(request.follower)
     outages = evidence.outages(ledger, follower, ((request.begins_at, request.until),)) if follower else []
@@ -397,7 +395,7 @@ def list_requests(
     )
 
 
-def _selected(ledger: Ledger, owner: str, request_id: str | None) -> list[Request]:
+def _selected(ledger: Ledger, owner: str, request_id: str | None) -> list[OwnerRequest]:
     """Return the matching requests, oldest first. owner: "" for all owners."""
     if request_id is not None:
         request = ledger.requests.by_id.get(request_id)
@@ -409,13 +407,13 @@ def _selected(ledger: Ledger, owner: str, request_id: str | None) -> list[Reques
     return list(ledger.requests.by_id.values())
 
 
-def _may_be_from_former_address(ledger: Ledger, request: Request) -> bool:
+def _may_be_from_former_address(ledger: Ledger, request: OwnerRequest) -> bool:
     """The owner's record dates only the first of the changes within EARLIER_EMAIL_MS."""
     changed_at = ledger.owners[request.owner].email_changed_at
     return changed_at is not None and request.at < changed_at + owner_commands.EARLIER_EMAIL_MS
 
 
-def _listed(ledger: Ledger, context: Context, request: Request) -> ListedRequest:
+def _listed(ledger: Ledger, context: Context, request: OwnerRequest) -> ListedRequest:
     terms = ledger.terms.of(request.follower)
     name = terms.name if context.actor.owner in ("", terms.owner) else ""  # a new owner may have renamed it
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import msgspec
 
-from super_node.ledger.enrollment.requests import Request, RequestState
+from super_node.ledger.enrollment.requests import OwnerRequest, RequestState
 from super_node.ledger.measurement.evidence_replies import ProbedTurn
 
 
-class ListedRequest(Request, frozen=True, kw_only=True):
+class ListedRequest(OwnerRequest, frozen=True, kw_only=True):
     """A row of REQUEST LIST. A field that has its default is left out."""
 
     state: RequestState

@@ -37,7 +37,7 @@ class RequestState(OpenEnum):
     WITHDRAWN = "withdrawn"
 
 
-class Request(msgspec.Struct, frozen=True, gc=False, kw_only=True, omit_defaults=True):
+class OwnerRequest(msgspec.Struct, frozen=True, gc=False, kw_only=True, omit_defaults=True):
     """One request. serial: that of its first entry in the audit trail. note: the owner's explanation.
 
     value, holder: the proposed account or URL. old, old_holder: what was set at the time of the proposal.
@@ -77,22 +77,22 @@ class Request(msgspec.Struct, frozen=True, gc=False, kw_only=True, omit_defaults
         return fields
 
 
-class Requests:
+class OwnerRequests:
     """by_id: the open requests and the latest closed ones, oldest first. The rest is derived."""
 
     def __init__(self) -> None:
-        self.by_id: dict[str, Request] = {}
+        self.by_id: dict[str, OwnerRequest] = {}
         self.restored()
 
     def restored(self) -> None:
         """Derive what a snapshot leaves out."""
-        self.open: dict[str, Request] = {}
-        self._by_owner: dict[str, dict[str, Request]] = {}
+        self.open: dict[str, OwnerRequest] = {}
+        self._by_owner: dict[str, dict[str, OwnerRequest]] = {}
         self._disputed: set[str] | None = None  # followers; derived when it is needed
         for request in self.by_id.values():
             self._index(request)
 
-    def _index(self, request: Request) -> None:
+    def _index(self, request: OwnerRequest) -> None:
         self._by_owner.setdefault(request.owner, {})[request.id] = request
         self._disputed = None
         if request.state == RequestState.OPEN:
@@ -108,11 +108,11 @@ class Requests:
             }
         return follower in self._disputed
 
-    def of(self, owner: str) -> list[Request]:
+    def of(self, owner: str) -> list[OwnerRequest]:
         """Return an owner's requests, oldest first."""
         return [*self._by_owner.get(owner, {}).values()]
 
-    def put(self, request: Request) -> None:
+    def put(self, request: OwnerRequest) -> None:
         """Add or replace a request. Beyond a bound, forget the oldest closed request."""
         self.by_id[request.id] = request
         self._index(request)
@@ -122,7 +122,7 @@ class Requests:
         if len(self.by_id) > MAX_KEPT:
             self._forget_oldest_closed(self.by_id)
 
-    def _forget_oldest_closed(self, candidates: dict[str, Request]) -> None:
+    def _forget_oldest_closed(self, candidates: dict[str, OwnerRequest]) -> None:
         oldest = next((request for request in candidates.values() if request.id not in self.open), None)
         if oldest is not None:
             del self.by_id[oldest.id]
@@ -137,7 +137,7 @@ class Requests:
 
     def recover(self, entry: AuditEntry) -> None:
         """Take over a request from an audit entry that is newer than the backup."""
-        request = msgspec.json.decode(entry.new, type=Request)
+        request = msgspec.json.decode(entry.new, type=OwnerRequest)
         if earlier := self.by_id.get(request.id):
             request = msgspec.structs.replace(request, evidence=earlier.evidence)
         elif (

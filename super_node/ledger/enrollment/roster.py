@@ -35,20 +35,13 @@ from super_node.ledger.measurement import push_commands
 from super_node.ledger.measurement.check_parser import parse_change
 from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.interruptions import health_since
-from super_node.ledger.measurement.uptime import (
-    HEALTH_BY_NUMBER,
-    MAINTENANCE,
-    UNKNOWN,
-    Timesheet,
-)
+from super_node.ledger.measurement.uptime import HEALTH_BY_NUMBER, MAINTENANCE, UNKNOWN, Timesheet
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money import booking
 from super_node.ledger.notification.addressed import notify_owner
 from super_node.ledger.notification.leases import Lease, LeaseLength, acquire_lease
 from super_node.ledger.notification.notice_commands import remove_address
-from super_node.ledger.notification.notice_kinds import (
-    NoticeKind,
-)
+from super_node.ledger.notification.notice_kinds import NoticeKind
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import NEWEST, Rules
 

@@ -16,7 +16,7 @@ from super_node.ledger.enrollment.term_changes import set_terms
 from super_node.ledger.enrollment.terms import MAX_CHECKS, MAX_POINTS, Terms
 from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.measurement.check_options import SYNTAX
-from super_node.ledger.measurement.check_parser import MOST_WORDS_8, USE_8, parse_check, parse_check_8
+from super_node.ledger.measurement.check_parser import MAX_WORDS_8, USE_8, parse_check, parse_check_8
 from super_node.ledger.measurement.check_spelling import words_as_meant
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.intervals import OpenInterval
@@ -25,7 +25,7 @@ from super_node.runtime.rules import Rules
 
 MAX_WEIGHT = 10**18
 MAX_WEIGHT_9 = 1_000_000  # before Rules.LARGE_WEIGHTS
-_MAX_OPTIONS_8 = MOST_WORDS_8 - 4  # without FOLLOWER CHECK name url
+_MAX_OPTIONS_8 = MAX_WORDS_8 - 4  # without FOLLOWER CHECK name url
 
 _admin = partial(
     handler,

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from super_node.ledger.enrollment.tenure_spans import ALWAYS as ALWAYS
-from super_node.ledger.enrollment.tenure_spans import Tenure as Tenure
+from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

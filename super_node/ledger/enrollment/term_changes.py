@@ -8,9 +8,7 @@ import msgspec
 
 from super_node.ledger import timekeeping
 from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.ledger.enrollment.followers import (
-    Follower,
-)
+from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.terms import audited
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules

@@ -212,7 +212,7 @@ _OPTIONS_8 = {
     "https": ("CERT", "STATUS", "TEXT", "WITHIN"),
 }
 _RANGES_8 = {"STATUS": (200, 599), "WITHIN": (1, 30_000), "CERT": (1, 3650)}
-MOST_WORDS_8 = 12
+MAX_WORDS_8 = 12
 USE_8 = "ERR use FOLLOWER CHECK name url [STATUS n] [TEXT text] [WITHIN ms] [CERT days]"
 
 

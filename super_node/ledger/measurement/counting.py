@@ -5,13 +5,7 @@ Nothing here depends on points or money. The caller notes the change of the foll
 
 from __future__ import annotations
 
-from super_node.ledger.enrollment.followers import (
-    ACTIVE,
-    BANNED,
-    LEFT,
-    MEMBER,
-    Follower,
-)
+from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT, MEMBER, Follower
 from super_node.ledger.measurement.interruptions import note_interruption
 from super_node.ledger.measurement.uptime import (
     DOWN,
@@ -23,9 +17,7 @@ from super_node.ledger.measurement.uptime import (
     Outage,
     Timesheet,
 )
-from super_node.ledger.outbox import (
-    OutageRow,
-)
+from super_node.ledger.outbox import OutageRow
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -9,7 +9,7 @@ from super_node.ledger.measurement.findings import (
     LARGEST_NUMBER,
     MOVED,
     Fault,
-    Saw,
+    FindingCode,
     split_condition,
     split_position,
     split_skipped,
@@ -22,57 +22,61 @@ MAX_PART = 100  # characters of a URL or a condition in a description
 
 # Before Rules.CURL_PROBES.
 _WORDS_8: dict[int, str] = {
-    Saw.NOTHING: "no word",
-    Saw.FORBIDDEN: "not tested, as checks.networks does not allow the address",
-    Saw.BUSY: "too busy to test",
-    Saw.STATUS: "{}",
-    Saw.CONNECTED: "connected",
-    Saw.PONG: "ping answered",
-    Saw.WRONG_STATUS: "wrong status {}",
-    Saw.NO_TEXT: "{} without the text",
-    Saw.SLOW: "answered too slowly",
-    Saw.CERTIFICATE_ENDS: "the certificate ends in {} days",
-    Saw.BAD_CERTIFICATE: "the certificate is not trusted (OpenSSL's error {})",
-    Saw.GARBLED: "connected, but no proper answer",
-    Saw.STALLED: "connected, but no answer",
-    Saw.REFUSED: "connection refused",
-    Saw.TIMEOUT: "no answer",
-    Saw.NO_ROUTE: "no route to it",
-    Saw.NO_ADDRESS: "its name has no address",
-    Saw.NO_PONG: "no answer to pings",
+    FindingCode.NOTHING: "no word",
+    FindingCode.FORBIDDEN: "not tested, as checks.networks does not allow the address",
+    FindingCode.BUSY: "too busy to test",
+    FindingCode.STATUS: "{}",
+    FindingCode.CONNECTED: "connected",
+    FindingCode.PONG: "ping answered",
+    FindingCode.WRONG_STATUS: "wrong status {}",
+    FindingCode.NO_TEXT: "{} without the text",
+    FindingCode.SLOW: "answered too slowly",
+    FindingCode.CERTIFICATE_ENDS: "the certificate ends in {} days",
+    FindingCode.BAD_CERTIFICATE: "the certificate is not trusted (OpenSSL's error {})",
+    FindingCode.GARBLED: "connected, but no proper answer",
+    FindingCode.STALLED: "connected, but no answer",
+    FindingCode.REFUSED: "connection refused",
+    FindingCode.TIMEOUT: "no answer",
+    FindingCode.NO_ROUTE: "no route to it",
+    FindingCode.NO_ADDRESS: "its name has no address",
+    FindingCode.NO_PONG: "no answer to pings",
 }
 # Every failure of a probe names its layer or its condition.
 _WORDS_9 = _WORDS_8 | {
-    Saw.FORBIDDEN: "not probed, as checks.networks does not allow the address",
-    Saw.BUSY: "too busy to probe",
-    Saw.UNDIALABLE: "not probed, as this node cannot dial the address (no IPv6, or no route)",
-    Saw.OFFLINE: "not probed, as this node's own network or resolver is down",
-    Saw.UNUSABLE: "not probed, as this node cannot use the check (see its log)",
-    Saw.WRONG_STATUS: "wrong status {} (HTTP)",
-    Saw.NO_TEXT: "{} without the text (HTTP)",
-    Saw.SLOW: "answered too slowly (HTTP)",
-    Saw.CERTIFICATE_ENDS: "the certificate ends in {} days (TLS)",
-    Saw.GARBLED: "connection accepted, but no proper answer",
-    Saw.STALLED: "connection accepted, but no answer",
-    Saw.WRONG_JSON: "wrong JSON (HTTP)",
-    Saw.STALE: "stale: {} behind the median of its peers (HTTP)",
-    Saw.TIMEOUT: "no answer to the connection attempt",
-    Saw.NO_ROUTE: "no route to it (connection)",
-    Saw.NO_ADDRESS: "its name has no address (DNS)",
+    FindingCode.FORBIDDEN: "not probed, as checks.networks does not allow the address",
+    FindingCode.BUSY: "too busy to probe",
+    FindingCode.UNDIALABLE: "not probed, as this node cannot dial the address (no IPv6, or no route)",
+    FindingCode.OFFLINE: "not probed, as this node's own network or resolver is down",
+    FindingCode.UNUSABLE: "not probed, as this node cannot use the check (see its log)",
+    FindingCode.WRONG_STATUS: "wrong status {} (HTTP)",
+    FindingCode.NO_TEXT: "{} without the text (HTTP)",
+    FindingCode.SLOW: "answered too slowly (HTTP)",
+    FindingCode.CERTIFICATE_ENDS: "the certificate ends in {} days (TLS)",
+    FindingCode.GARBLED: "connection accepted, but no proper answer",
+    FindingCode.STALLED: "connection accepted, but no answer",
+    FindingCode.WRONG_JSON: "wrong JSON (HTTP)",
+    FindingCode.STALE: "stale: {} behind the median of its peers (HTTP)",
+    FindingCode.TIMEOUT: "no answer to the connection attempt",
+    FindingCode.NO_ROUTE: "no route to it (connection)",
+    FindingCode.NO_ADDRESS: "its name has no address (DNS)",
 }
 _WORDS = _WORDS_9 | {
-    Saw.PASSED: "all {} checks passed",
-    Saw.NO_REPLY: "no reply to the ping or DNS query",
-    Saw.UNMET: "a condition is not met",
-    Saw.BEHIND: "stale: {} behind the median of its peers",
-    Saw.GRPC_STATUS: "gRPC status {}",
-    Saw.NOT_SERVING: "the health service does not report SERVING (gRPC)",
-    Saw.DNS_ERROR: "response code {} (DNS)",
-    Saw.NO_UPGRADE: "status {} instead of an upgrade to WebSocket (HTTP)",
-    Saw.WRONG_PIN: "the certificate does not match PIN (TLS)",
+    FindingCode.PASSED: "all {} checks passed",
+    FindingCode.NO_REPLY: "no reply to the ping or DNS query",
+    FindingCode.UNMET: "a condition is not met",
+    FindingCode.BEHIND: "stale: {} behind the median of its peers",
+    FindingCode.GRPC_STATUS: "gRPC status {}",
+    FindingCode.NOT_SERVING: "the health service does not report SERVING (gRPC)",
+    FindingCode.DNS_ERROR: "response code {} (DNS)",
+    FindingCode.NO_UPGRADE: "status {} instead of an upgrade to WebSocket (HTTP)",
+    FindingCode.WRONG_PIN: "the certificate does not match PIN (TLS)",
 }
 # Findings that share a public code.
-_SAME_AS = {Saw.NO_UPGRADE: Saw.WRONG_STATUS, Saw.BEHIND: Saw.STALE, Saw.WRONG_PIN: Saw.BAD_CERTIFICATE}
+_SAME_AS = {
+    FindingCode.NO_UPGRADE: FindingCode.WRONG_STATUS,
+    FindingCode.BEHIND: FindingCode.STALE,
+    FindingCode.WRONG_PIN: FindingCode.BAD_CERTIFICATE,
+}
 _GRPC_STATUSES = (
     *("CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS"),
     *("PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE"),
@@ -80,67 +84,83 @@ _GRPC_STATUSES = (
     *("INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED"),
 )
 _DNS_ERRORS = ("FORMERR", "SERVFAIL", "NXDOMAIN", "NOTIMP", "REFUSED")
-# By the Fault of Saw.UNMET: the finding whose public code it has, and the words.
-_UNMET: dict[int, tuple[Saw, str]] = {
-    Fault.NO_TEXT: (Saw.NO_TEXT, "the reply does not have the text"),
-    Fault.NOT_JSON: (Saw.WRONG_JSON, "the reply is not JSON"),
-    Fault.TOO_LARGE: (Saw.WRONG_JSON, "the reply is too large or too complex to evaluate"),
-    Fault.NO_PATH: (Saw.WRONG_JSON, "the JSON has nothing at the path"),
-    Fault.WRONG_VALUE: (Saw.WRONG_JSON, "the JSON has a wrong value at the path"),
-    Fault.NO_NUMBER: (Saw.WRONG_JSON, "the JSON has no number at the path of FRESH"),
-    Fault.NO_TIME: (Saw.WRONG_JSON, "the JSON has no timestamp at the path of AGE"),
-    Fault.TOO_OLD: (Saw.STALE, "the timestamp is too old"),
-    Fault.IN_FUTURE: (Saw.WRONG_JSON, "the timestamp is in the future"),
+# By the Fault of FindingCode.UNMET: the finding whose public code it has, and the words.
+_UNMET: dict[int, tuple[FindingCode, str]] = {
+    Fault.NO_TEXT: (FindingCode.NO_TEXT, "the reply does not have the text"),
+    Fault.NOT_JSON: (FindingCode.WRONG_JSON, "the reply is not JSON"),
+    Fault.TOO_LARGE: (FindingCode.WRONG_JSON, "the reply is too large or too complex to evaluate"),
+    Fault.NO_PATH: (FindingCode.WRONG_JSON, "the JSON has nothing at the path"),
+    Fault.WRONG_VALUE: (FindingCode.WRONG_JSON, "the JSON has a wrong value at the path"),
+    Fault.NO_NUMBER: (FindingCode.WRONG_JSON, "the JSON has no number at the path of FRESH"),
+    Fault.NO_TIME: (FindingCode.WRONG_JSON, "the JSON has no timestamp at the path of AGE"),
+    Fault.TOO_OLD: (FindingCode.STALE, "the timestamp is too old"),
+    Fault.IN_FUTURE: (FindingCode.WRONG_JSON, "the timestamp is in the future"),
 }
 # By code and number.
 _DETAILS: dict[tuple[int, int], str] = {
     **{
-        (Saw.WRONG_STATUS, status): f"wrong status {status} (HTTP; set or raise REDIRECTS to follow it)"
+        (
+            FindingCode.WRONG_STATUS,
+            status,
+        ): f"wrong status {status} (HTTP; set or raise REDIRECTS to follow it)"
         for status in REDIRECT_STATUSES
     },
-    (Saw.NO_TEXT, 0): "connection ended without the text",
-    (Saw.SLOW, 0): "answered too slowly (connection)",
-    (Saw.GARBLED, Fault.TCP): "connection accepted, but then reset",
-    (Saw.GARBLED, Fault.TLS): "the TLS handshake failed",
-    (Saw.GARBLED, Fault.NO_RESPONSE): "connection closed without an HTTP response",
-    (Saw.GARBLED, Fault.HTTP): "the response is not valid HTTP",
-    (Saw.GARBLED, Fault.INCOMPLETE): "the HTTP response broke off",
-    (Saw.GARBLED, Fault.ENCODING): "the HTTP response cannot be decompressed",
-    (Saw.GARBLED, Fault.REDIRECT): "an HTTP redirect to an invalid URL",
-    (Saw.STALLED, Fault.TCP): "connection accepted, but the text did not arrive",
-    (Saw.STALLED, Fault.TLS): "connected, but no answer to the TLS handshake",
-    (Saw.STALLED, Fault.NO_RESPONSE): "connected, but no answer to the HTTP request",
-    (Saw.STALLED, Fault.INCOMPLETE): "the HTTP response did not end",
-    (Saw.WRONG_JSON, Fault.NOT_JSON): "the HTTP response is not JSON",
-    (Saw.WRONG_JSON, Fault.TOO_LARGE): "the JSON is too large or too complex to evaluate (HTTP)",
-    (Saw.WRONG_JSON, Fault.NO_PATH): "the JSON has nothing at the path (HTTP)",
-    (Saw.WRONG_JSON, Fault.WRONG_VALUE): "the JSON has a wrong value at the path (HTTP)",
-    (Saw.WRONG_JSON, Fault.NO_NUMBER): "the JSON has no number at the path of FRESH (HTTP)",
-    (Saw.STALE, 0xFFFF): "stale: 65535 or more behind the median of its peers (HTTP)",
-    (Saw.BEHIND, LARGEST_NUMBER): f"stale: {LARGEST_NUMBER} or more behind the median of its peers",
-    (Saw.PASSED, 0): "passed",
-    (Saw.GARBLED, Fault.NO_MESSAGE): "the WebSocket was closed without a reply",
-    (Saw.GARBLED, Fault.WEBSOCKET): "the reply is not valid WebSocket",
-    (Saw.GARBLED, Fault.GRPC): "the reply is not valid gRPC",
-    (Saw.GARBLED, Fault.DNS): "the reply is not valid DNS",
-    (Saw.GARBLED, Fault.STARTTLS): "the server did not accept STARTTLS",
-    (Saw.STALLED, Fault.NO_MESSAGE): "the WebSocket opened, but no reply arrived",
-    (Saw.STALLED, Fault.GRPC): "connected, but the gRPC call did not end",
-    (Saw.STALLED, Fault.DNS): "connected, but no reply to the DNS query",
-    (Saw.STALLED, Fault.STARTTLS): "connected, but no greeting or no reply to STARTTLS",
-    (Saw.DNS_ERROR, 0): "the name has no record of this type (DNS)",
-    **{(Saw.DNS_ERROR, code): f"response code {name} (DNS)" for code, name in enumerate(_DNS_ERRORS, 1)},
+    (FindingCode.NO_TEXT, 0): "connection ended without the text",
+    (FindingCode.SLOW, 0): "answered too slowly (connection)",
+    (FindingCode.GARBLED, Fault.TCP): "connection accepted, but then reset",
+    (FindingCode.GARBLED, Fault.TLS): "the TLS handshake failed",
+    (FindingCode.GARBLED, Fault.NO_RESPONSE): "connection closed without an HTTP response",
+    (FindingCode.GARBLED, Fault.HTTP): "the response is not valid HTTP",
+    (FindingCode.GARBLED, Fault.INCOMPLETE): "the HTTP response broke off",
+    (FindingCode.GARBLED, Fault.ENCODING): "the HTTP response cannot be decompressed",
+    (FindingCode.GARBLED, Fault.REDIRECT): "an HTTP redirect to an invalid URL",
+    (FindingCode.STALLED, Fault.TCP): "connection accepted, but the text did not arrive",
+    (FindingCode.STALLED, Fault.TLS): "connected, but no answer to the TLS handshake",
+    (FindingCode.STALLED, Fault.NO_RESPONSE): "connected, but no answer to the HTTP request",
+    (FindingCode.STALLED, Fault.INCOMPLETE): "the HTTP response did not end",
+    (FindingCode.WRONG_JSON, Fault.NOT_JSON): "the HTTP response is not JSON",
+    (FindingCode.WRONG_JSON, Fault.TOO_LARGE): "the JSON is too large or too complex to evaluate (HTTP)",
+    (FindingCode.WRONG_JSON, Fault.NO_PATH): "the JSON has nothing at the path (HTTP)",
+    (FindingCode.WRONG_JSON, Fault.WRONG_VALUE): "the JSON has a wrong value at the path (HTTP)",
+    (FindingCode.WRONG_JSON, Fault.NO_NUMBER): "the JSON has no number at the path of FRESH (HTTP)",
+    (FindingCode.STALE, 0xFFFF): "stale: 65535 or more behind the median of its peers (HTTP)",
+    (FindingCode.BEHIND, LARGEST_NUMBER): f"stale: {LARGEST_NUMBER} or more behind the median of its peers",
+    (FindingCode.PASSED, 0): "passed",
+    (FindingCode.GARBLED, Fault.NO_MESSAGE): "the WebSocket was closed without a reply",
+    (FindingCode.GARBLED, Fault.WEBSOCKET): "the reply is not valid WebSocket",
+    (FindingCode.GARBLED, Fault.GRPC): "the reply is not valid gRPC",
+    (FindingCode.GARBLED, Fault.DNS): "the reply is not valid DNS",
+    (FindingCode.GARBLED, Fault.STARTTLS): "the server did not accept STARTTLS",
+    (FindingCode.STALLED, Fault.NO_MESSAGE): "the WebSocket opened, but no reply arrived",
+    (FindingCode.STALLED, Fault.GRPC): "connected, but the gRPC call did not end",
+    (FindingCode.STALLED, Fault.DNS): "connected, but no reply to the DNS query",
+    (FindingCode.STALLED, Fault.STARTTLS): "connected, but no greeting or no reply to STARTTLS",
+    (FindingCode.DNS_ERROR, 0): "the name has no record of this type (DNS)",
     **{
-        (Saw.GRPC_STATUS, code): f"gRPC status {code} ({name})" for code, name in enumerate(_GRPC_STATUSES, 1)
+        (FindingCode.DNS_ERROR, code): f"response code {name} (DNS)"
+        for code, name in enumerate(_DNS_ERRORS, 1)
+    },
+    **{
+        (FindingCode.GRPC_STATUS, code): f"gRPC status {code} ({name})"
+        for code, name in enumerate(_GRPC_STATUSES, 1)
     },
 }
 # Since Rules.PARTIAL_CHECKS.
 _DETAILS_11 = _DETAILS | {
-    (Saw.FORBIDDEN, MOVED): "moved to an address that checks.networks does not allow (DNS or redirect)",
-    (Saw.UNDIALABLE, MOVED): "moved to an address that this node cannot dial (DNS or redirect)",
-    (Saw.GARBLED, Fault.CLOSED_AT_ONCE): "the WebSocket opened, but broke off or closed with a server error",
-    (Saw.GARBLED, Fault.RPC_ERROR): "the reply is a JSON-RPC error (WebSocket)",
-    (Saw.STALLED, Fault.STARTTLS): "connected, but no greeting or no reply to STARTTLS (WITHIN waits longer)",
+    (
+        FindingCode.FORBIDDEN,
+        MOVED,
+    ): "moved to an address that checks.networks does not allow (DNS or redirect)",
+    (FindingCode.UNDIALABLE, MOVED): "moved to an address that this node cannot dial (DNS or redirect)",
+    (
+        FindingCode.GARBLED,
+        Fault.CLOSED_AT_ONCE,
+    ): "the WebSocket opened, but broke off or closed with a server error",
+    (FindingCode.GARBLED, Fault.RPC_ERROR): "the reply is a JSON-RPC error (WebSocket)",
+    (
+        FindingCode.STALLED,
+        Fault.STARTTLS,
+    ): "connected, but no greeting or no reply to STARTTLS (WITHIN waits longer)",
 }
 # By X509_V_ERR of OpenSSL's x509_vfy.h.
 _CERTIFICATES = {
@@ -155,22 +175,22 @@ _CERTIFICATES = {
 @lru_cache(maxsize=1000)  # most findings are alike
 def describe(code: int, number: int, part: str = "", rules: int = NEWEST) -> tuple[str, str]:
     """Return a finding's public code and its description. part: from name_part, if it is known."""
-    if code == Saw.PARTLY_PASSED and rules >= Rules.PARTIAL_CHECKS:
+    if code == FindingCode.PARTLY_PASSED and rules >= Rules.PARTIAL_CHECKS:
         return "passed", _partly_passed(number, part)
     details = _DETAILS_11 if rules >= Rules.PARTIAL_CHECKS else _DETAILS
     is_new = rules >= Rules.CURL_PROBES
     table = _WORDS if rules >= Rules.CHECK_TYPES else _WORDS_9 if is_new else _WORDS_8
-    saw = Saw(code) if code in table else Saw.NOTHING
+    saw = FindingCode(code) if code in table else FindingCode.NOTHING
     position, number = split_position(code, number) if table is _WORDS else (0, number)
     words = table[saw].format(number)
-    if saw is Saw.BAD_CERTIFICATE:
+    if saw is FindingCode.BAD_CERTIFICATE:
         words = _CERTIFICATES.get(number, words) + " (TLS)" * is_new
-    elif is_new and saw in (Saw.STATUS, Saw.PASSED):
+    elif is_new and saw in (FindingCode.STATUS, FindingCode.PASSED):
         number, days = split_status(number)
         words = _DETAILS.get((saw, number), table[saw].format(number))
         words += " (certificate expires soon)" * (days is not None)
-    elif saw is Saw.UNMET:
-        saw, words = _UNMET.get(split_condition(number)[0], (Saw.WRONG_JSON, words))
+    elif saw is FindingCode.UNMET:
+        saw, words = _UNMET.get(split_condition(number)[0], (FindingCode.WRONG_JSON, words))
     elif is_new:
         words = details.get((saw, number), words)
     if part or position:
@@ -189,7 +209,7 @@ def _partly_passed(number: int, part: str) -> str:
 def name_part(check: Check, code: int, number: int) -> str:
     """Return which of several checks, and which condition, a finding is about; "" if that is evident."""
     position, number = split_position(code, number)
-    if code == Saw.PARTLY_PASSED:
+    if code == FindingCode.PARTLY_PASSED:
         position = min(split_skipped(number)[1], default=0)
     if position > len(check.endpoints):
         return ""
@@ -197,7 +217,9 @@ def name_part(check: Check, code: int, number: int) -> str:
     place = _shortened(endpoint.url.partition("?")[0]) + (
         f" at {endpoint.connect}" if endpoint.connect else ""
     )
-    condition = _shortened(_condition(endpoint, *split_condition(number))) if code == Saw.UNMET else ""
+    condition = (
+        _shortened(_condition(endpoint, *split_condition(number))) if code == FindingCode.UNMET else ""
+    )
     return ", ".join(filter(None, (f"check {position} ({place})" if position else "", condition)))
 
 

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from super_node.ledger.measurement.findings import FAILED, PASSED, Saw
+from super_node.ledger.measurement.findings import FAILED, PASSED, FindingCode
 
 
 class NodeFinding(msgspec.Struct, frozen=True, gc=False, kw_only=True):
@@ -28,12 +28,12 @@ class NodeFinding(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     @property
     def failed(self) -> bool:
         """Whether the node found the service down."""
-        return Saw.__members__.get(self.code.upper()) in FAILED
+        return FindingCode.__members__.get(self.code.upper()) in FAILED
 
     @property
     def passed(self) -> bool:
         """Whether the node found the service up. A node that could not probe has done neither."""
-        return Saw.__members__.get(self.code.upper()) in PASSED
+        return FindingCode.__members__.get(self.code.upper()) in PASSED
 
 
 def node_findings(rows: list[dict[str, Any]]) -> list[NodeFinding]:

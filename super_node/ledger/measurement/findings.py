@@ -17,12 +17,12 @@ import msgspec
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 
-# Saw; its number; ms from the interval's opening to the probe, negative if the probe ran in the tail of the
-# interval before; the service's response time in ms, or without a response how long the probe took.
+# A code; its number; ms from the interval's opening to the probe, negative if the probe ran in the tail of
+# the interval before; the service's response time in ms, or without a response how long the probe took.
 FINDING = struct.Struct("<BHiH")
 
 
-class Saw(IntEnum):
+class FindingCode(IntEnum):
     """What one node saw in one test. The values stand in the log."""
 
     # The node could not test.
@@ -96,7 +96,12 @@ class Fault(IntEnum):
 REFERENCE_ANSWERED = 1  # the node reached one of its checks.reference at that time, so its network works
 # The number of FORBIDDEN and UNDIALABLE since Rules.PARTIAL_CHECKS: see checks/last_addresses.py.
 NOT_MOVED, MOVED = 1, 2
-SKIPPED = (Saw.FORBIDDEN, Saw.UNDIALABLE, Saw.OFFLINE, Saw.UNUSABLE)  # the log has indexes into this
+SKIPPED = (
+    FindingCode.FORBIDDEN,
+    FindingCode.UNDIALABLE,
+    FindingCode.OFFLINE,
+    FindingCode.UNUSABLE,
+)  # the log has indexes into this
 CERTIFICATE_NOTICE_DAYS = 14  # how long before a certificate fails the check its owner is notified
 _STATUS_BITS, _FAULT_BITS, _NUMBER_BITS = 10, 6, 12
 _POSITION_BITS = 8  # one for each check of a service
@@ -104,7 +109,9 @@ LARGEST_NUMBER = (1 << _NUMBER_BITS) - 1  # beside a position
 
 
 def join_status(status: int, certificate_days: int | None) -> int:
-    """Return the number of Saw.STATUS. certificate_days: for how many more whole days the certificate passes
+    """Return the number of FindingCode.STATUS.
+
+    certificate_days: for how many more whole days the certificate passes
     the check. It is included if it is below CERTIFICATE_NOTICE_DAYS, since Rules.OUTAGE_NOTICES."""
     if certificate_days is None or certificate_days >= CERTIFICATE_NOTICE_DAYS:
         return status
@@ -117,19 +124,19 @@ def split_status(number: int) -> tuple[int, int | None]:
     return status, days - 1 if days else None
 
 
-def join_skipped(cause: Saw, positions: Iterable[int]) -> int:
+def join_skipped(cause: FindingCode, positions: Iterable[int]) -> int:
     """Return which checks a node could not run, counted from 1, and the cause for the first of them."""
     return SKIPPED.index(cause) << _POSITION_BITS | sum(1 << (each - 1) for each in positions)
 
 
-def split_skipped(number: int) -> tuple[Saw, list[int]]:
-    """Return the two values of join_skipped from the number of Saw.PARTLY_PASSED."""
+def split_skipped(number: int) -> tuple[FindingCode, list[int]]:
+    """Return the two values of join_skipped from the number of FindingCode.PARTLY_PASSED."""
     cause = SKIPPED[split_status(number)[0] >> _POSITION_BITS]
     return cause, [bit + 1 for bit in range(_POSITION_BITS) if number >> bit & 1]
 
 
 def join_condition(fault: Fault, use: int) -> int:
-    """Return the number of Saw.UNMET. use: which TEXT or JSON has failed, from 0."""
+    """Return the number of FindingCode.UNMET. use: which TEXT or JSON has failed, from 0."""
     return use << _FAULT_BITS | fault
 
 
@@ -145,23 +152,32 @@ def join_position(position: int, number: int) -> int:
 
 def split_position(code: int, number: int) -> tuple[int, int]:
     """Return the two values that join_position has included. The position of a service's only check is 0."""
-    return (0, number) if code in PASSED or code == Saw.STALE else divmod(number, 1 << _NUMBER_BITS)
+    return (0, number) if code in PASSED or code == FindingCode.STALE else divmod(number, 1 << _NUMBER_BITS)
 
 
-def pack(saw: Saw, number: int, after_ms: float, took_ms: float) -> bytes:
+def pack(saw: FindingCode, number: int, after_ms: float, took_ms: float) -> bytes:
     """One finding. A number that does not fit becomes the nearest that does."""
     number, after, took = max(number, 0), max(round(after_ms), -(2**31)), max(round(took_ms), 0)
     return FINDING.pack(saw, min(number, 0xFFFF), min(after, 2**31 - 1), min(took, 0xFFFF))
 
 
-PASSED = frozenset(each for each in Saw if Saw.STATUS <= each < Saw.WRONG_STATUS)
-FAILED = frozenset(each for each in Saw if each >= Saw.WRONG_STATUS)
-NOT_DIALED = frozenset((Saw.FORBIDDEN, Saw.UNDIALABLE))
-SILENT = frozenset((Saw.REFUSED, Saw.TIMEOUT, Saw.NO_ROUTE, Saw.NO_ADDRESS, Saw.NO_PONG, Saw.NO_REPLY))
+PASSED = frozenset(each for each in FindingCode if FindingCode.STATUS <= each < FindingCode.WRONG_STATUS)
+FAILED = frozenset(each for each in FindingCode if each >= FindingCode.WRONG_STATUS)
+NOT_DIALED = frozenset((FindingCode.FORBIDDEN, FindingCode.UNDIALABLE))
+SILENT = frozenset(
+    (
+        FindingCode.REFUSED,
+        FindingCode.TIMEOUT,
+        FindingCode.NO_ROUTE,
+        FindingCode.NO_ADDRESS,
+        FindingCode.NO_PONG,
+        FindingCode.NO_REPLY,
+    )
+)
 RESPONDED = (PASSED | FAILED) - SILENT
-_OF_SERVICES = (PASSED | FAILED) - {Saw.PONG, Saw.NO_PONG}
+_OF_SERVICES = (PASSED | FAILED) - {FindingCode.PONG, FindingCode.NO_PONG}
 _NO_SERVICE_TESTED = bytes(set(range(256)) - _OF_SERVICES)
-_NOTHING = pack(Saw.NOTHING, 0, 0, 0)
+_NOTHING = pack(FindingCode.NOTHING, 0, 0, 0)
 
 
 class Findings(msgspec.Struct, frozen=True, array_like=True, dict=True):
@@ -211,7 +227,7 @@ class Findings(msgspec.Struct, frozen=True, array_like=True, dict=True):
         in_vain = [node for node in in_vain if not self._reached_reference(node)]
         if any(codes and node not in in_vain for node, codes in tests.items()):
             return in_vain
-        return [node for node in in_vain if len(tests[node]) > 1 and Saw.REFUSED not in tests[node]]
+        return [node for node in in_vain if len(tests[node]) > 1 and FindingCode.REFUSED not in tests[node]]
 
     def _reached_reference(self, node: int) -> bool:
         findings = FINDING.iter_unpack(self.by_node[node])
@@ -234,7 +250,10 @@ def _majority(codes: Sequence[int], counts: Sequence[bool], *, of_member: bool) 
     A member that some node has reached has a voice too, its own: so one broken link costs nobody its pay.
     A tie is excused: so the word of one node alone never costs points."""
     if of_member:
-        passed, failed = codes.count(Saw.PONG) + (Saw.PONG in codes), codes.count(Saw.NO_PONG)
+        passed, failed = (
+            codes.count(FindingCode.PONG) + (FindingCode.PONG in codes),
+            codes.count(FindingCode.NO_PONG),
+        )
         if passed > failed:
             return HIT
     else:

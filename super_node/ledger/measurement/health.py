@@ -23,7 +23,7 @@ from super_node.ledger.measurement.findings import (
     NOT_DIALED,
     NOT_MOVED,
     PASSED,
-    Saw,
+    FindingCode,
     split_position,
     split_skipped,
 )
@@ -88,7 +88,9 @@ def of_probes(ledger: Ledger, follower: Follower, observed: int, findings: Mappi
     cut_off = decided.cut_off if decided and not is_member else ()
     results = [FINDING.unpack(finding)[:2] for node, finding in findings.items() if node not in cut_off]
     if not is_member:
-        results = [(code, number) for code, number in results if code not in (Saw.PONG, Saw.NO_PONG)]
+        results = [
+            (code, number) for code, number in results if code not in (FindingCode.PONG, FindingCode.NO_PONG)
+        ]
     failures = [(code, number) for code, number in results if code in FAILED]
 
     if observed != MISSED:
@@ -111,7 +113,9 @@ def _is_reached(not_dialed: list[tuple[int, int]], results: list[tuple[int, int]
     """Whether some node has passed the checks that others have not dialed. Both have codes and numbers."""
     positions = {split_position(code, number)[0] for code, number in not_dialed}
     return any(
-        positions.isdisjoint(split_skipped(number)[1]) if code == Saw.PARTLY_PASSED else code in PASSED
+        positions.isdisjoint(split_skipped(number)[1])
+        if code == FindingCode.PARTLY_PASSED
+        else code in PASSED
         for code, number in results
     )
 

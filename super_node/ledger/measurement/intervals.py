@@ -21,7 +21,7 @@ from super_node.ledger.points.policy import Policy
 from super_node.runtime.rules import Rules
 
 KEPT_CLOSED = 1000
-MOST_TURNS = 10_000  # in an interval, unless turn_every is too low for that
+MAX_TURNS = 10_000  # in an interval, unless turn_every is too low for that
 PIECE = 500  # turns that one entry deals or judges; part of the rules
 PIECE_MS = 10  # from one piece to the next, as followers are told
 
@@ -205,7 +205,7 @@ class Intervals:
         assert interval is not None
         self._emptiest_ones.clear()
         turn_every = interval.policy.turn_every
-        share = max(MOST_TURNS, -(-followers.counts[ACTIVE] // turn_every))
+        share = max(MAX_TURNS, -(-followers.counts[ACTIVE] // turn_every))
         while ordinals:
             full_shares, begun = divmod(len(interval.turns), share)
             next_turn = self.last + max(1, turn_every - full_shares)

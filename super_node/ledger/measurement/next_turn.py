@@ -3,13 +3,8 @@
 from __future__ import annotations
 
 from super_node.commands import Reply, Simple
-from super_node.ledger.enrollment.followers import (
-    Follower,
-)
-from super_node.ledger.measurement.intervals import (
-    PIECE,
-    PIECE_MS,
-)
+from super_node.ledger.enrollment.followers import Follower
+from super_node.ledger.measurement.intervals import PIECE, PIECE_MS
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -7,16 +7,23 @@ from functools import lru_cache
 from typing import Any, Final
 
 from super_node.ledger.measurement.descriptions import describe
-from super_node.ledger.measurement.findings import PASSED, SILENT, Saw, split_status
+from super_node.ledger.measurement.findings import PASSED, SILENT, FindingCode, split_status
 
 # A plain int is found faster than a member of an enum.
 _PASSED: Final = set(map(int, PASSED))
-_FULLY_PASSED: Final = _PASSED - {int(Saw.PARTLY_PASSED)}
-_TIMED: Final = _PASSED | {int(Saw.SLOW)}
+_FULLY_PASSED: Final = _PASSED - {int(FindingCode.PARTLY_PASSED)}
+_TIMED: Final = _PASSED | {int(FindingCode.SLOW)}
 _WITH_TIME: Final = _TIMED | {
-    *(Saw.WRONG_STATUS, Saw.NO_TEXT, Saw.WRONG_JSON, Saw.STALLED, Saw.TIMEOUT, Saw.NO_REPLY)
+    *(
+        FindingCode.WRONG_STATUS,
+        FindingCode.NO_TEXT,
+        FindingCode.WRONG_JSON,
+        FindingCode.STALLED,
+        FindingCode.TIMEOUT,
+        FindingCode.NO_REPLY,
+    )
 }
-_WITH_CERTIFICATE: Final = frozenset((Saw.STATUS, Saw.PASSED, Saw.PARTLY_PASSED))
+_WITH_CERTIFICATE: Final = frozenset((FindingCode.STATUS, FindingCode.PASSED, FindingCode.PARTLY_PASSED))
 _NOT_COUNTED: Final = " (not counted: it reached nothing)"
 _LARGEST_STATUS: Final = 999
 

@@ -20,9 +20,7 @@ from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.measurement import counting, pushes
 from super_node.ledger.measurement.push_urls import host_of, url_in
 from super_node.ledger.measurement.pushes import Job, TokenChange, default_grace_s
-from super_node.ledger.notification.notice_kinds import (
-    MovedNotice,
-)
+from super_node.ledger.notification.notice_kinds import MovedNotice
 from super_node.ledger.settings import WEB_URL
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules

@@ -40,7 +40,7 @@ UNTESTED_MS = 3_600_000  # where no test passes, a new web.url is announced once
 
 # These are read for every turn, and a global is faster than an enum's attribute.
 ON_TIME = PushState.ON_TIME
-OVERDUE: Any = PushState.OVERDUE
+OVERDUE = PushState.OVERDUE
 WAITING = PushState.WAITING
 INTERRUPTED = PushState.INTERRUPTED
 NO_TOKEN = PushState.NO_TOKEN
@@ -48,13 +48,13 @@ BLOCKED = PushState.BLOCKED
 FAILED = PushState.FAILED
 
 _SHOWN = {BLOCKED: INTERRUPTED, FAILED: OVERDUE}  # clients of 0.10.0 accept no further states
-EXCUSES: dict[str, str] = {
+EXCUSES = {
     BLOCKED: "pushes could not reach the cluster",
     WAITING: "waiting for the first push",
     INTERRUPTED: "waiting for the next push after maintenance or an interruption of the cluster",
     NO_TOKEN: "a transfer or a restore has ended its push token; the operator must create a new token",
 }
-OUTCOMES: dict[str, int] = {ON_TIME: HIT, OVERDUE: MISSED, FAILED: MISSED, **dict.fromkeys(EXCUSES, EXCUSED)}
+OUTCOMES = {ON_TIME: HIT, OVERDUE: MISSED, FAILED: MISSED, **dict.fromkeys(EXCUSES, EXCUSED)}
 
 
 class TokenChange(StrEnum):

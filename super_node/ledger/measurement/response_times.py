@@ -7,7 +7,7 @@ from typing import Final
 
 _DAY_MS: Final = 86_400_000
 _QUARTER_MS: Final = 900_000
-_MOST_TURNS: Final = 0xFFFF  # in a point
+_MAX_TURNS: Final = 0xFFFF  # in a point
 # A point has its start time, the counts of all, missed and timed turns, and the total and longest time in ms.
 _POINT: Final = struct.Struct("<qHHHIH")
 _SIZE: Final = _POINT.size
@@ -25,7 +25,7 @@ def with_turn(points: bytes, at_ms: int, missed: bool, took_ms: int | None) -> b
         age_ms: int = at_ms - _unpack_begin(points)[0]
         if age_ms < _DAY_MS:
             last: tuple[int, int, int, int, int, int] = _unpack(points, -_SIZE)
-            if at_ms - last[0] <= min(_QUARTER_MS, age_ms // 16) and last[1] < _MOST_TURNS:
+            if at_ms - last[0] <= min(_QUARTER_MS, age_ms // 16) and last[1] < _MAX_TURNS:
                 points = points[:-_SIZE]
                 begun, turns, misses, timed, sum_ms, longest_ms = last
             break

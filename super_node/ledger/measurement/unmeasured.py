@@ -9,7 +9,7 @@ from functools import cache
 import msgspec
 
 from super_node.ledger.enrollment.followers import EXCUSED, HIT
-from super_node.ledger.measurement.findings import FINDING, SILENT, Findings, Saw, split_skipped
+from super_node.ledger.measurement.findings import FINDING, SILENT, FindingCode, Findings, split_skipped
 
 FORBIDDEN, UNDIALABLE, UNUSABLE, SECRETS = "forbidden", "undialable", "unusable", "secrets"
 DARK, OVERLOADED, SPLIT = "dark", "overloaded", "split"
@@ -22,12 +22,12 @@ EXAMPLES = 5
 # A large fleet always has a few turns that are undecided by chance, so these causes need a share of it.
 _BY_CHANCE, _MIN_PERCENT = (DARK, OVERLOADED, SPLIT), 5
 _CAUSES: dict[int, str] = {
-    Saw.NOTHING: OVERLOADED,
-    Saw.BUSY: OVERLOADED,
-    Saw.FORBIDDEN: FORBIDDEN,
-    Saw.UNDIALABLE: UNDIALABLE,
-    Saw.UNUSABLE: UNUSABLE,
-    Saw.OFFLINE: DARK,
+    FindingCode.NOTHING: OVERLOADED,
+    FindingCode.BUSY: OVERLOADED,
+    FindingCode.FORBIDDEN: FORBIDDEN,
+    FindingCode.UNDIALABLE: UNDIALABLE,
+    FindingCode.UNUSABLE: UNUSABLE,
+    FindingCode.OFFLINE: DARK,
 }
 
 
@@ -86,16 +86,18 @@ def by_cause(findings: Findings, cut_off: Sequence[int], outcomes: Mapping[str, 
 
 def partly_by_cause(findings: Findings, outcomes: Mapping[str, int]) -> dict[str, list[str]]:
     """Return the services that have passed although no majority of the nodes could run all their checks."""
-    skipped: dict[str, list[Saw]] = {}
+    skipped: dict[str, list[FindingCode]] = {}
     for packed in findings.by_node.values():
-        if Saw.PARTLY_PASSED not in packed[:: FINDING.size]:
+        if FindingCode.PARTLY_PASSED not in packed[:: FINDING.size]:
             continue
         for name, (code, number, _, _) in zip(findings.names, FINDING.iter_unpack(packed), strict=True):
-            if code == Saw.PARTLY_PASSED:
+            if code == FindingCode.PARTLY_PASSED:
                 skipped.setdefault(name, []).append(split_skipped(number)[0])
     found: dict[str, list[str]] = {}
     for name, causes in skipped.items():
         if outcomes[name] == HIT and 2 * len(causes) >= len(findings.by_node):
             saw = max(causes, key=causes.count)
-            found.setdefault(PARTLY + (OFFLINE if saw is Saw.OFFLINE else _CAUSES[saw]), []).append(name)
+            found.setdefault(PARTLY + (OFFLINE if saw is FindingCode.OFFLINE else _CAUSES[saw]), []).append(
+                name
+            )
     return found

@@ -9,7 +9,7 @@ import msgspec
 from super_node.ledger.measurement import observations
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.descriptions import name_part
-from super_node.ledger.measurement.findings import FINDING, PASSED, Saw, split_position
+from super_node.ledger.measurement.findings import FINDING, PASSED, FindingCode, split_position
 from super_node.runtime.rules import NEWEST, Rules
 
 KEPT_TURNS = 10  # of each follower; MongoDB has the earlier ones
@@ -34,14 +34,14 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
         failures = {
             FINDING.unpack(each)[:2]
             for each in self.found.values()
-            if each[0] not in PASSED or each[0] == Saw.PARTLY_PASSED
+            if each[0] not in PASSED or each[0] == FindingCode.PARTLY_PASSED
         }
         if not failures:
             return self
         named = (
             (*each, name_part(check, *each))
             for each in sorted(failures)
-            if check.also or each[0] == Saw.UNMET
+            if check.also or each[0] == FindingCode.UNMET
         )
         return msgspec.structs.replace(self, parts=tuple(each for each in named if each[2]))
 
@@ -97,7 +97,7 @@ class Trail(msgspec.Struct, array_like=True, gc=False):
 
     def part(self, code: int, number: int, since: int, until: int | None) -> str:
         """Return Why.part for the reason of an outage, or "" if none of its turns is kept."""
-        if code != Saw.UNMET and not split_position(code, number)[0]:
+        if code != FindingCode.UNMET and not split_position(code, number)[0]:
             return ""
         for why in map(Why.decode, (*self.latest, *reversed(self.first_failures))):
             if since <= why.opened_at and (until is None or why.opened_at < until) and why.part(code, number):

@@ -21,10 +21,7 @@ from super_node.commands import RefusedError
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.money.books import BookedPayment, PayoutBook
 from super_node.ledger.money.journal import Transaction
-from super_node.ledger.money.payment_states import (
-    OPEN_STATES,
-    PaymentState,
-)
+from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -9,16 +9,14 @@ import msgspec
 
 from super_node.commands import OK, WRITE, RefusedError, Reply
 from super_node.ledger import arguments
-from super_node.ledger.arguments import (
-    LookupKey,
-)
+from super_node.ledger.arguments import LookupKey
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import approval, booking
+from super_node.ledger.money.book_arguments import LiveBook
 from super_node.ledger.money.books import PayoutBook
 from super_node.ledger.money.journal import PaymentFile
 from super_node.ledger.money.journal_kinds import JournalAction
-from super_node.ledger.money.lookups import LiveBook
 from super_node.ledger.notification import payout_notices
 from super_node.ledger.notification.addressed import notify_staff
 from super_node.ledger.notification.notice_kinds import StaffNews

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 
 from super_node.commands import RefusedError
 from super_node.ledger.money.journal import decimals_of, exact, is_zero, rounded_down
-from super_node.ledger.money.payments import BackPay, Page
+from super_node.ledger.money.payments import BackPay, ResultPage
 from super_node.ledger.points.claims import PayoutRecord, key
 from super_node.ledger.state import Ledger
 
@@ -61,6 +61,6 @@ def _paid_as_owed(ledger: Ledger) -> Iterator[tuple[str, BackPay]]:
         if of_period is None or of_period.period or not _back_pay_currency(record):
             continue
         for number in range(of_period.pages):
-            page = Page.unpack(ledger.pay_pages[key(str(number), name)].content)
+            page = ResultPage.unpack(ledger.pay_pages[key(str(number), name)].content)
             for row in page.back_pay:
                 yield name, row

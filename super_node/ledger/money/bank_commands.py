@@ -9,24 +9,17 @@ from typing import Annotated
 
 from super_node.commands import ANY, WRITE, RefusedError
 from super_node.ledger import arguments
-from super_node.ledger.arguments import (
-    Reason,
-    json_named,
-)
+from super_node.ledger.arguments import Reason, json_named
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import booking, journal
 from super_node.ledger.money.bank_lines import BankAction, BankLine
+from super_node.ledger.money.book_arguments import book_of, known_payment
 from super_node.ledger.money.book_commands import post_changes
 from super_node.ledger.money.books import BookedPayment
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
-from super_node.ledger.money.lookups import book_of, known_payment
-from super_node.ledger.money.payment_states import (
-    OWED_AGAIN_STATES,
-    STATE_AFTER_ENTRY,
-    PaymentState,
-)
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, JournalEntry
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
+from super_node.ledger.money.payment_states import OWED_AGAIN_STATES, STATE_AFTER_ENTRY, PaymentState
 from super_node.ledger.money.transfer_count import PaymentEvent, ReportEffect, TransferCount
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -98,12 +91,12 @@ def _effects_of(ledger: Ledger, context: Context, line: BankLine) -> _Effects:
     return effects
 
 
-def _entry(ledger: Ledger, payment: BookedPayment, kind: EntryKind) -> Entry:
-    if kind == EntryKind.OVERPAID:
+def _entry(ledger: Ledger, payment: BookedPayment, kind: JournalEntryKind) -> JournalEntry:
+    if kind == JournalEntryKind.OVERPAID:
         return payment.entry(kind, debit=BookAccount.OWED, credit=BookAccount.PAID)
-    if kind == EntryKind.REFUNDED:
+    if kind == JournalEntryKind.REFUNDED:
         return payment.entry(kind, debit=BookAccount.PAID, credit=BookAccount.OWED)
-    if kind == EntryKind.NOTED:  # the MongoDB query of 0.10.0's manual counts every credit to PAID
+    if kind == JournalEntryKind.NOTED:  # the MongoDB query of 0.10.0's manual counts every credit to PAID
         return payment.entry(kind, debit=BookAccount.PENDING, credit=BookAccount.PENDING)
     return booking.state_entry(ledger, payment, STATE_AFTER_ENTRY[kind])
 
@@ -140,15 +133,19 @@ def _record_effects(ledger: Ledger, context: Context, line: BankLine, effects: _
 
 def _redate(ledger: Ledger, context: Context, payout: str, effects: _Effects) -> None:
     """Move what was anticipated into the year of its booking. These transactions add up to nothing."""
-    by_date: dict[int, list[Entry]] = defaultdict(list)
+    by_date: dict[int, list[JournalEntry]] = defaultdict(list)
     for payment, effect in effects:
         if not _may_span_years(effect.redated):
             continue
         for date, transfers in effect.redated.items():
             if transfers > 0:
-                entry = payment.entry(EntryKind.REDATED, debit=BookAccount.PENDING, credit=BookAccount.PAID)
+                entry = payment.entry(
+                    JournalEntryKind.REDATED, debit=BookAccount.PENDING, credit=BookAccount.PAID
+                )
             else:
-                entry = payment.entry(EntryKind.REDATED, debit=BookAccount.PAID, credit=BookAccount.PENDING)
+                entry = payment.entry(
+                    JournalEntryKind.REDATED, debit=BookAccount.PAID, credit=BookAccount.PENDING
+                )
             by_date[date] += [entry] * abs(transfers)
 
     reason = "corrected to the bank's date"

@@ -17,28 +17,27 @@ import msgspec
 
 from super_node.commands import OK, WRITE, RefusedError, Reply
 from super_node.ledger import arguments
-from super_node.ledger.arguments import (
-    Reason,
-    RunId,
-)
+from super_node.ledger.arguments import Reason, RunId
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.owner_commands import known_owner
 from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.money import approval, booking, journal
 from super_node.ledger.money.approval_commands import before_export
+from super_node.ledger.money.book_arguments import KnownPayment, LiveBook
 from super_node.ledger.money.book_replies import Recipient
 from super_node.ledger.money.books import BookedPayment, PayoutBook
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking, Entry, PaymentFile, as_decimal, exact
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
-from super_node.ledger.money.lookups import KnownPayment, LiveBook
-from super_node.ledger.money.payment_states import (
-    PaymentState,
+from super_node.ledger.money.journal import (
+    ENTRIES_A_PAGE,
+    Booking,
+    JournalEntry,
+    PaymentFile,
+    as_decimal,
+    exact,
 )
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.transfer_count import TransferCount
-from super_node.ledger.notification.notice_kinds import (
-    BalanceEffect,
-    NoticeKind,
-)
+from super_node.ledger.notification.notice_kinds import BalanceEffect, NoticeKind
 from super_node.ledger.points import payouts
 from super_node.ledger.setting_changes import change_settings
 from super_node.ledger.settings import FROM_EXPORT, PAYER_IBAN, PAYER_KEYS
@@ -110,7 +109,7 @@ def adjust(
     """A deduction may exceed the balance. The next payouts then withhold the rest."""
     units = exact(amount)
     decimals = ledger.books.decimals.get(currency, journal.decimals_of(amount))
-    entries = [journal.credit(EntryKind.ADJUSTMENT, owner, BookAccount.ADJUSTMENTS, units, decimals)]
+    entries = [journal.credit(JournalEntryKind.ADJUSTMENT, owner, BookAccount.ADJUSTMENTS, units, decimals)]
 
     if not _is_repeated(ledger, raw_id, currency, entries):
         if units < 0:
@@ -174,7 +173,7 @@ def move(
     return as_decimal(units, decimals)
 
 
-def _is_repeated(ledger: Ledger, raw_id: bytes, currency: str, entries: Sequence[Entry]) -> bool:
+def _is_repeated(ledger: Ledger, raw_id: bytes, currency: str, entries: Sequence[JournalEntry]) -> bool:
     """Whether the id was used for the same entries. Raises RefusedError if it was used for others."""
     booking.require_current(ledger)
     earlier = ledger.books.by_key.get(arguments.claim_id(raw_id, "entry"))
@@ -185,7 +184,7 @@ def _is_repeated(ledger: Ledger, raw_id: bytes, currency: str, entries: Sequence
     return True
 
 
-def _movements(entries: Sequence[Entry]) -> list[tuple[str, BookAccount, int]]:
+def _movements(entries: Sequence[JournalEntry]) -> list[tuple[str, BookAccount, int]]:
     """Return what the entries move, regardless of how many decimals their amounts are written with."""
     return [(entry.owner, entry.debit, exact(entry.amount)) for entry in entries]
 
@@ -194,7 +193,7 @@ def _post_by_hand(
     ledger: Ledger,
     context: Context,
     action: JournalAction,
-    entries: Sequence[Entry],
+    entries: Sequence[JournalEntry],
     currency: str,
     decimals: int,
     *,
@@ -260,7 +259,7 @@ def return_payment(ledger: Ledger, context: Context, payment: KnownPayment, reas
         return OK
 
     if payment.overpaid:
-        refund = payment.entry(EntryKind.REFUNDED, debit=BookAccount.PAID, credit=BookAccount.OWED)
+        refund = payment.entry(JournalEntryKind.REFUNDED, debit=BookAccount.PAID, credit=BookAccount.OWED)
         post_changes(ledger, context, JournalAction.TAKE_BACK, payment.payout, [refund], reason=reason)
     elif not payment.state.is_owed_again:
         _settle(ledger, context, JournalAction.TAKE_BACK, payment, PaymentState.RETURNED, reason)
@@ -289,7 +288,7 @@ def reopen(ledger: Ledger, context: Context, payment: KnownPayment, reason: Reas
 
     name = payment.payout
     mark = payment.changed
-    entry = payment.entry(EntryKind.REOPENED, debit=BookAccount.PAID, credit=BookAccount.PENDING)
+    entry = payment.entry(JournalEntryKind.REOPENED, debit=BookAccount.PAID, credit=BookAccount.PENDING)
     booking.post_transaction(
         ledger, context, JournalAction.REOPEN, [entry], payout=name, date=mark.date, reason=reason
     )
@@ -308,7 +307,7 @@ def _repeats_refund(payment: BookedPayment, reason: str) -> bool:
     """Whether an overpayment was returned for this reason. A retry must not also return the payment."""
     for change in payment.history:
         is_same_return = change.action == JournalAction.TAKE_BACK and change.reason == reason
-        if is_same_return and change.entry(0).kind == EntryKind.REFUNDED:
+        if is_same_return and change.entry(0).kind == JournalEntryKind.REFUNDED:
             return True
     return False
 
@@ -330,7 +329,7 @@ def post_changes(
     context: Context,
     action: JournalAction,
     payout: str,
-    entries: Sequence[Entry],
+    entries: Sequence[JournalEntry],
     *,
     reason: str,
     date: int | None = None,
@@ -351,14 +350,14 @@ def post_changes(
 
 
 def _notify_of_change(
-    ledger: Ledger, context: Context, action: JournalAction, book: PayoutBook, entry: Entry
+    ledger: Ledger, context: Context, action: JournalAction, book: PayoutBook, entry: JournalEntry
 ) -> None:
     """Notify an owner of an entry that is about to be posted, unless the payout's own notice covers it."""
     payment = book.payments[entry.owner]
-    becomes_returned = entry.kind == EntryKind.RETURNED and payment.state != PaymentState.RETURNED
-    becomes_paid = entry.kind == EntryKind.PAID and payment.state != PaymentState.PAID
-    is_paid_despite_undo = entry.kind == EntryKind.PAID and book.undone is not None
-    is_deducted = entry.kind == EntryKind.OVERPAID or is_paid_despite_undo
+    becomes_returned = entry.kind == JournalEntryKind.RETURNED and payment.state != PaymentState.RETURNED
+    becomes_paid = entry.kind == JournalEntryKind.PAID and payment.state != PaymentState.PAID
+    is_paid_despite_undo = entry.kind == JournalEntryKind.PAID and book.undone is not None
+    is_deducted = entry.kind == JournalEntryKind.OVERPAID or is_paid_despite_undo
 
     if becomes_returned:
         effect = _effect_of_return(ledger, context, action, payment)
@@ -402,8 +401,8 @@ def prepare(
         payment = book.payments.get(recipient.owner)
         if payment is None or recipient != recipient_of(ledger, book, payment):
             raise _changed_error(book)
-        entry = Entry(
-            kind=EntryKind.PREPARED,
+        entry = JournalEntry(
+            kind=JournalEntryKind.PREPARED,
             owner=recipient.owner,
             debit=BookAccount.PENDING,
             credit=BookAccount.PENDING,

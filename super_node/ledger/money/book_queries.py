@@ -8,14 +8,10 @@ from typing import Annotated, TypeVar
 
 from super_node.commands import ANY, MOST, READ, Reach, RefusedError
 from super_node.ledger import arguments
-from super_node.ledger.arguments import (
-    Cursor,
-    LookupKey,
-    PayoutName,
-    integer_named,
-)
+from super_node.ledger.arguments import Cursor, LookupKey, PayoutName, integer_named
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import approval, booking, doubts
+from super_node.ledger.money.book_arguments import KnownBook
 from super_node.ledger.money.book_commands import recipient_of
 from super_node.ledger.money.book_replies import (
     ApprovalStatus,
@@ -31,11 +27,7 @@ from super_node.ledger.money.book_replies import (
 from super_node.ledger.money.books import Balance, BookedPayment, PayoutBook
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, as_decimal
 from super_node.ledger.money.journal_kinds import JournalAction
-from super_node.ledger.money.lookups import KnownBook
-from super_node.ledger.money.payment_states import (
-    OPEN_STATES,
-    PaymentState,
-)
+from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -12,12 +12,9 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.enrollment.owners import Address
-from super_node.ledger.money.journal import Booking, Entry, PaymentFile, Transaction
-from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
-from super_node.ledger.money.payment_states import (
-    OPEN_STATES,
-    PaymentState,
-)
+from super_node.ledger.money.journal import Booking, JournalEntry, PaymentFile, Transaction
+from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
+from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.money.transfer_count import PaymentEvent
 
 
@@ -88,12 +85,12 @@ class ListedTransaction(msgspec.Struct, frozen=True, omit_defaults=True):
     reason: str
     file: PaymentFile | None
     booking: Booking | None = None
-    entries: Sequence[Entry] = ()  # unlike the default, an empty list is in the JSON
+    entries: Sequence[JournalEntry] = ()  # unlike the default, an empty list is in the JSON
     pages: Sequence[int] = ()
 
     @classmethod
     def of(
-        cls, transaction: Transaction, *, entries: Sequence[Entry] = (), pages: Sequence[int] = ()
+        cls, transaction: Transaction, *, entries: Sequence[JournalEntry] = (), pages: Sequence[int] = ()
     ) -> ListedTransaction:
         """Return a stored transaction as replies have it."""
         return cls(
@@ -227,13 +224,13 @@ class JournalPage(msgspec.Struct):
 class OwnersInDoubt(NamedTuple):
     """One kind of doubt, and the owners that it concerns."""
 
-    kind: EntryKind
+    kind: JournalEntryKind
     owners: list[str]
 
 
-def doubts_by_kind(entries: Iterable[Entry]) -> list[OwnersInDoubt]:
+def doubts_by_kind(entries: Iterable[JournalEntry]) -> list[OwnersInDoubt]:
     """Group the entries of DOUBT transactions."""
-    owners_by_kind: dict[EntryKind, set[str]] = {}
+    owners_by_kind: dict[JournalEntryKind, set[str]] = {}
     for entry in entries:
         owners_by_kind.setdefault(entry.kind, set()).add(entry.owner)
     return [OwnersInDoubt(kind, sorted(owners)) for kind, owners in owners_by_kind.items()]

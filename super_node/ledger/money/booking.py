@@ -18,23 +18,17 @@ from super_node.ledger.money.books import BookedPayment, PayoutBook
 from super_node.ledger.money.journal import (
     ENTRIES_A_PAGE,
     Booking,
-    Entry,
+    JournalEntry,
     PaymentFile,
     Transaction,
     credit,
     exact,
     is_zero,
 )
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
-from super_node.ledger.money.payment_states import (
-    PaymentState,
-)
-from super_node.ledger.money.payments import UNOWNED, Page, Payment
-from super_node.ledger.notification.notice_kinds import (
-    BalanceEffect,
-    NoticeKind,
-    PaymentNotice,
-)
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
+from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger.money.payments import UNOWNED, Payment, ResultPage
+from super_node.ledger.notification.notice_kinds import BalanceEffect, NoticeKind, PaymentNotice
 from super_node.ledger.points.claims import OfPeriod, PayoutRecord, key
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -47,7 +41,7 @@ def post_transaction(
     ledger: Ledger,
     context: Context,
     action: JournalAction,
-    entries: Sequence[Entry] = (),
+    entries: Sequence[JournalEntry] = (),
     *,
     payout: str = "",
     currency: str | None = None,
@@ -222,24 +216,28 @@ def _next_payments(ledger: Ledger, book: PayoutBook, of_period: OfPeriod) -> tup
     """Return the number and the payments of the first page with payments that is not booked, if any."""
     first_number = book.booked[-1].page + 1 if book.booked else 0
     for number in range(first_number, of_period.pages):
-        rows = Page.unpack_payments(ledger.pay_pages[key(str(number), book.name)].content)
+        rows = ResultPage.unpack_payments(ledger.pay_pages[key(str(number), book.name)].content)
         if rows:
             return number, rows
     return 0, ()
 
 
-def _owner_entries(payout: str, row: Payment, earned: str) -> list[Entry]:
+def _owner_entries(payout: str, row: Payment, earned: str) -> list[JournalEntry]:
     """Return the entries that credit one owner, and the entry that makes the owner's payment due."""
     entries = []
     if not is_zero(earned):
-        entries.append(Entry(EntryKind.EARNED, row.owner, BookAccount.BUDGET, BookAccount.OWED, earned))
+        entries.append(
+            JournalEntry(JournalEntryKind.EARNED, row.owner, BookAccount.BUDGET, BookAccount.OWED, earned)
+        )
     if not is_zero(row.back_pay):
         entries.append(
-            Entry(EntryKind.BACK_PAY, row.owner, BookAccount.BUDGET, BookAccount.OWED, row.back_pay)
+            JournalEntry(
+                JournalEntryKind.BACK_PAY, row.owner, BookAccount.BUDGET, BookAccount.OWED, row.back_pay
+            )
         )
     if not is_zero(row.amount):
-        due = Entry(
-            kind=EntryKind.DUE,
+        due = JournalEntry(
+            kind=JournalEntryKind.DUE,
             owner=row.owner,
             debit=BookAccount.OWED,
             credit=BookAccount.PENDING,
@@ -257,7 +255,7 @@ def _post_page(
     context: Context,
     action: JournalAction,
     book: PayoutBook,
-    entries: Sequence[Entry],
+    entries: Sequence[JournalEntry],
     page: int = 0,
 ) -> None:
     """Post entries with the date and the reason of their payout."""
@@ -291,11 +289,11 @@ def _import_page(
         pass_to_owners(ledger, context, opened.currency, by_owner)
 
 
-def _clear_unowned(ledger: Ledger, opened: Transaction) -> list[Entry]:
+def _clear_unowned(ledger: Ledger, opened: Transaction) -> list[JournalEntry]:
     """Clear the balances of services without an owner. The imported payout's `carried_in` replaces them."""
     balances = islice(ledger.books.unowned[opened.currency].values(), ENTRIES_A_PAGE)
     return [
-        credit(EntryKind.CARRIED, balance.owner, BookAccount.CLEARING, -balance.owed, opened.decimals)
+        credit(JournalEntryKind.CARRIED, balance.owner, BookAccount.CLEARING, -balance.owed, opened.decimals)
         for balance in balances
     ]
 
@@ -312,7 +310,9 @@ def _has_successor(ledger: Ledger, opened: Transaction) -> bool:
     return False
 
 
-def _imported_entries(ledger: Ledger, opened: Transaction, of_period: OfPeriod, row: Payment) -> list[Entry]:
+def _imported_entries(
+    ledger: Ledger, opened: Transaction, of_period: OfPeriod, row: Payment
+) -> list[JournalEntry]:
     """Return one owner's entries for an imported payout. The owner is then owed what the payout carried."""
     remaining_debt = max(0, exact(row.debt) - exact(row.earned) - exact(row.back_pay))
     owed_before = ledger.books.owed(row.owner, opened.currency)
@@ -329,7 +329,9 @@ def _imported_entries(ledger: Ledger, opened: Transaction, of_period: OfPeriod, 
     entries = []
     carried = to_credit - exact(earned)
     if carried:
-        entries.append(credit(EntryKind.CARRIED, row.owner, BookAccount.CLEARING, carried, opened.decimals))
+        entries.append(
+            credit(JournalEntryKind.CARRIED, row.owner, BookAccount.CLEARING, carried, opened.decimals)
+        )
     return entries + _owner_entries(opened.payout, row, earned)
 
 
@@ -340,11 +342,13 @@ def _cancel_page(ledger: Ledger, context: Context, book: PayoutBook) -> bool:
 
     entries = []
     for entry in book.booked[book.cancelled].entries():
-        if entry.kind in (EntryKind.EARNED, EntryKind.BACK_PAY):
+        if entry.kind in (JournalEntryKind.EARNED, JournalEntryKind.BACK_PAY):
             entries.append(
-                Entry(EntryKind.REVERSED, entry.owner, BookAccount.OWED, BookAccount.BUDGET, entry.amount)
+                JournalEntry(
+                    JournalEntryKind.REVERSED, entry.owner, BookAccount.OWED, BookAccount.BUDGET, entry.amount
+                )
             )
-        elif entry.kind == EntryKind.DUE:
+        elif entry.kind == JournalEntryKind.DUE:
             payment = book.payments[entry.owner]
             if payment.state.is_open:
                 entries.append(state_entry(ledger, payment, PaymentState.CANCELLED))
@@ -399,9 +403,9 @@ def notify(
     ledger.notices.announce(context, notice, to=owner.email)
 
 
-def state_entry(ledger: Ledger, payment: BookedPayment, state: PaymentState) -> Entry:
+def state_entry(ledger: Ledger, payment: BookedPayment, state: PaymentState) -> JournalEntry:
     """Return the entry that gives a payment another state. From then on, the payment keeps its account."""
-    return Entry(
+    return JournalEntry(
         kind=state.entry_kind,
         owner=payment.owner,
         debit=payment.state.account,
@@ -457,11 +461,11 @@ def _heir(ledger: Ledger, follower_id: str) -> str:
     return heir
 
 
-def move_entries(source: str, target: str, units: int, decimals: int) -> list[Entry]:
+def move_entries(source: str, target: str, units: int, decimals: int) -> list[JournalEntry]:
     """Return the entries that move a balance to another owner."""
     return [
-        credit(EntryKind.MOVED, source, BookAccount.CLEARING, -units, decimals),
-        credit(EntryKind.MOVED, target, BookAccount.CLEARING, units, decimals),
+        credit(JournalEntryKind.MOVED, source, BookAccount.CLEARING, -units, decimals),
+        credit(JournalEntryKind.MOVED, target, BookAccount.CLEARING, units, decimals),
     ]
 
 

@@ -15,13 +15,9 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.money import journal
-from super_node.ledger.money.journal import Entry, Transaction, exact
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
-from super_node.ledger.money.payment_states import (
-    OPEN_STATES,
-    STATE_AFTER_ENTRY,
-    PaymentState,
-)
+from super_node.ledger.money.journal import JournalEntry, Transaction, exact
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
+from super_node.ledger.money.payment_states import OPEN_STATES, STATE_AFTER_ENTRY, PaymentState
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.transfer_count import PaymentEvent
 
@@ -41,7 +37,7 @@ class Balance(msgspec.Struct, gc=False):
     pending: int = 0
     paid: int = 0
 
-    def apply(self, entry: Entry) -> None:
+    def apply(self, entry: JournalEntry) -> None:
         """Move an entry's amount from its debit account to its credit account."""
         units = exact(entry.amount)
         self._add(entry.debit, -units)
@@ -87,9 +83,9 @@ class BookedPayment(msgspec.Struct, gc=False):
         """Return the history, as TransferCount takes it."""
         return [PaymentEvent(change.action, change.date, change.booking) for change in self.history]
 
-    def entry(self, kind: EntryKind, debit: BookAccount, credit: BookAccount) -> Entry:
+    def entry(self, kind: JournalEntryKind, debit: BookAccount, credit: BookAccount) -> JournalEntry:
         """Return an entry that moves the amount without a change of state."""
-        return Entry(kind, self.owner, debit, credit, self.amount, self.id, self.account)
+        return JournalEntry(kind, self.owner, debit, credit, self.amount, self.id, self.account)
 
 
 class PreparedPage(NamedTuple):
@@ -150,24 +146,24 @@ class PayoutBook:
         payment.changed = transaction
         self.marking.pop(payment.owner, None)
 
-    def apply_entry(self, entry: Entry, transaction: Transaction) -> None:
+    def apply_entry(self, entry: JournalEntry, transaction: Transaction) -> None:
         """Apply an entry to the payment that it names."""
         payment = self.payments[entry.owner]
-        if entry.kind != EntryKind.REDATED:
+        if entry.kind != JournalEntryKind.REDATED:
             payment.history += (transaction,)
 
         if entry.kind in STATE_AFTER_ENTRY:
             payment.account = entry.account
             self.set_state(payment, STATE_AFTER_ENTRY[entry.kind], transaction)
-        elif entry.kind == EntryKind.REOPENED:
+        elif entry.kind == JournalEntryKind.REOPENED:
             state = PaymentState.EXPORTED if payment.exports else PaymentState.DUE
             self.set_state(payment, state, transaction)
             self.reopened.append(transaction)
             if not self.states[PaymentState.PAID]:
                 self.marked = None
-        elif entry.kind == EntryKind.OVERPAID:
+        elif entry.kind == JournalEntryKind.OVERPAID:
             payment.overpaid += (transaction.date,)
-        elif entry.kind == EntryKind.REFUNDED:
+        elif entry.kind == JournalEntryKind.REFUNDED:
             payment.overpaid = payment.overpaid[:-1]
 
     def to_mark(self, mark: Transaction) -> dict[str, BookedPayment]:
@@ -263,7 +259,7 @@ class Books:
         opened = self.payouts[payment.payout].opened
         return opened.serial < self._listed_at.get((payment.owner, opened.currency), 0)
 
-    def entries_of(self, owner: str, begin: int, end: int) -> list[tuple[Transaction, Entry]]:
+    def entries_of(self, owner: str, begin: int, end: int) -> list[tuple[Transaction, JournalEntry]]:
         """Return a slice of an owner's entries, oldest first."""
         pairs = self._places.get(owner, array("I"))[2 * begin : 2 * end]
         entries = []
@@ -272,7 +268,7 @@ class Books:
             entries.append((transaction, transaction.entry(place)))
         return entries
 
-    def apply(self, transaction: Transaction, entries: Sequence[Entry]) -> None:
+    def apply(self, transaction: Transaction, entries: Sequence[JournalEntry]) -> None:
         """Bring the derived state up to date with the journal's next transaction."""
         action = transaction.action
         if action == JournalAction.UNMATCHED:  # it must not add its currency to the books
@@ -287,7 +283,7 @@ class Books:
         elif action == JournalAction.DOUBT:
             self.doubts.append(transaction)
             for entry in entries:
-                if entry.kind in (EntryKind.OTHER_BALANCE, EntryKind.UNKNOWN_BALANCE):
+                if entry.kind in (JournalEntryKind.OTHER_BALANCE, JournalEntryKind.UNKNOWN_BALANCE):
                     self._listed_at[entry.owner, transaction.currency] = transaction.serial
         elif transaction.payout:
             _apply_to_payout(self.payouts[transaction.payout], transaction, entries)
@@ -297,7 +293,7 @@ class Books:
         if action != JournalAction.PREPARE:
             self._apply_entries(transaction, entries)
 
-    def _apply_entries(self, transaction: Transaction, entries: Iterable[Entry]) -> None:
+    def _apply_entries(self, transaction: Transaction, entries: Iterable[JournalEntry]) -> None:
         currency = transaction.currency
         balances = self.balances.setdefault(currency, {})
         unowned = self.unowned.setdefault(currency, {})
@@ -310,7 +306,7 @@ class Books:
                 self.in_order.append(balance)
 
             if entry.payment:
-                if entry.kind == EntryKind.DUE:
+                if entry.kind == JournalEntryKind.DUE:
                     self._add_payment(transaction, entry, balance.owner)
                 else:
                     self._change_payment(transaction, entry, balance.owner)
@@ -321,7 +317,7 @@ class Books:
                 if not balance.owed:
                     del unowned[entry.owner]
 
-    def _add_payment(self, transaction: Transaction, entry: Entry, owner: str) -> None:
+    def _add_payment(self, transaction: Transaction, entry: JournalEntry, owner: str) -> None:
         payment = BookedPayment(
             id=entry.payment,
             payout=transaction.payout,
@@ -339,9 +335,9 @@ class Books:
         book.in_order.append(payment)
         book.states[payment.state] += 1
 
-    def _change_payment(self, transaction: Transaction, entry: Entry, owner: str) -> None:
+    def _change_payment(self, transaction: Transaction, entry: JournalEntry, owner: str) -> None:
         book = self.payouts[transaction.payout]
-        if entry.kind == EntryKind.RETURNED:
+        if entry.kind == JournalEntryKind.RETURNED:
             payment = book.payments[owner]
             owed = self.owed(owner, transaction.currency)
             payment.is_set_off = payment.would_be_set_off(transaction.action, owed)
@@ -367,7 +363,7 @@ class Books:
         return ""
 
 
-def _apply_to_payout(book: PayoutBook, transaction: Transaction, entries: Sequence[Entry]) -> None:
+def _apply_to_payout(book: PayoutBook, transaction: Transaction, entries: Sequence[JournalEntry]) -> None:
     """Note what a transaction means for its payout as a whole."""
     match transaction.action:
         case JournalAction.BOOK:

@@ -19,13 +19,13 @@ from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import corrections, cuts, excuse_commands
-from super_node.ledger.money.corrections import MAX_KEPT, Correction, Values, Withdrawal, spans_of
+from super_node.ledger.money.corrections import MAX_KEPT, CorrectedValues, Correction, Withdrawal, spans_of
 from super_node.ledger.money.excuse_commands import CorrectionId
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
-from super_node.ledger.money.tally import Figures, Part, Tally
+from super_node.ledger.money.tally import Part, PeriodFigures, Tally
 from super_node.ledger.notification.notice_kinds import CorrectedNotice
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -66,7 +66,7 @@ def correct(
     require_divisible(ledger, follower, correction, PeriodReader(ledger, periods[0]).measured(follower))
 
     if is_onward:
-        _set_terms(ledger, context, follower, correction.values or Values())
+        _set_terms(ledger, context, follower, correction.values or CorrectedValues())
     _align_periods(ledger, context, follower, correction, periods)
 
     _notify(ledger, context, follower, correction, periods)
@@ -107,13 +107,13 @@ def new_correction(
 ) -> tuple[Correction, bool]:
     """Return what FLEET CORRECT asks for, and whether it also holds from now on. Raises RefusedError."""
     options = arguments.options(raw_options, ("from", "weight", "group", "owner"), ("enrolled", "onward"))
-    values = Values(
+    values = CorrectedValues(
         weight=context.whole(options["weight"], "weight", 0, MAX_WEIGHT) if "weight" in options else None,
         group=arguments.label(options["group"], "the group") if "group" in options else None,
         owner=owner_commands.known_owner(ledger, options["owner"]) if "owner" in options else None,
         enrolled="enrolled" in options,
     )
-    if values == Values():
+    if values == CorrectedValues():
         raise RefusedError("ERR there is nothing to correct: give WEIGHT, GROUP, OWNER or ENROLLED")
 
     begins_at = times.moment(options["from"], context) if "from" in options else period.begins_at
@@ -164,7 +164,7 @@ def require_correctable(ledger: Ledger, follower: Follower, correction: Correcti
 
 
 def _divided_at(
-    ledger: Ledger, follower: Follower, period: Period, figures: Figures, at_ms: int
+    ledger: Ledger, follower: Follower, period: Period, figures: PeriodFigures, at_ms: int
 ) -> tuple[int, int] | None:
     """Return the position and the start of the part that has this moment inside it."""
     enrolled_since = ledger.corrections.enrolled_since(follower.id, ledger.timesheet_of(follower))
@@ -176,7 +176,9 @@ def _divided_at(
     return None
 
 
-def require_divisible(ledger: Ledger, follower: Follower, correction: Correction, figures: Figures) -> None:
+def require_divisible(
+    ledger: Ledger, follower: Follower, correction: Correction, figures: PeriodFigures
+) -> None:
     """Raise RefusedError if a period's figures do not tell what came before the correction's start."""
     period = ledger.periods.named(figures.period)
     if period is None:
@@ -202,8 +204,8 @@ def require_divisible(ledger: Ledger, follower: Follower, correction: Correction
 
 
 def aligned(
-    ledger: Ledger, follower: Follower, correction: Correction, period: Period, figures: Figures
-) -> Figures:
+    ledger: Ledger, follower: Follower, correction: Correction, period: Period, figures: PeriodFigures
+) -> PeriodFigures:
     """Return figures with the same sums, whose parts begin and end where the correction does."""
     parts = list(figures.parts)
     end = min(correction.until, period.until)
@@ -212,7 +214,7 @@ def aligned(
         parts = [Part(terms.owner_at(end), end, group=terms.group)]
     elif parts[-1].until < end:
         parts.append(Part(parts[-1].owner, end, group=parts[-1].group))
-    figures = Figures(figures.period, figures.gained_before, parts)
+    figures = PeriodFigures(figures.period, figures.gained_before, parts)
 
     division = _divided_at(ledger, follower, period, figures, correction.begins_at)
     if division is not None:
@@ -224,7 +226,7 @@ def aligned(
     return figures
 
 
-def _set_terms(ledger: Ledger, context: Context, follower: Follower, values: Values) -> None:
+def _set_terms(ledger: Ledger, context: Context, follower: Follower, values: CorrectedValues) -> None:
     """A correction that reaches the present also holds from now on. Weight 0 holds only for the past."""
     options = []
     if values.enrolled and ledger.timesheet_of(follower).retired:

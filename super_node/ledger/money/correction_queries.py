@@ -20,7 +20,7 @@ from super_node.ledger.money.payments import Share
 from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.shares import PeriodReader
-from super_node.ledger.money.tally import Figures
+from super_node.ledger.money.tally import PeriodFigures
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -93,7 +93,7 @@ def preview(
     return PreviewedShares(before=before, after=after)
 
 
-_Outcome = tuple[Follower, Figures, tuple[Correction, ...]]
+_Outcome = tuple[Follower, PeriodFigures, tuple[Correction, ...]]
 
 
 def _corrected(ledger: Ledger, context: Context, reader: PeriodReader, raw_arguments: Words) -> _Outcome:

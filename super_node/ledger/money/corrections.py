@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from super_node.ledger.field_types import Spans
 from super_node.ledger.measurement.uptime import Timesheet, overlap_ms, without
 from super_node.ledger.money.periods import Period, Periods
-from super_node.ledger.money.tally import Figures, Part
+from super_node.ledger.money.tally import Part, PeriodFigures
 
 MAX_KEPT = 100  # corrections of one follower, and as many excuses that can be withdrawn
 
@@ -29,7 +29,7 @@ def spans_of(outages: Iterable[Downtime]) -> Spans:
     return tuple((begin, end) for begin, end, _reason in outages)
 
 
-class Values(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class CorrectedValues(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """What a follower should have had. None leaves a value as it was. Weight 0 earns nothing.
 
     enrolled: the time in which the follower was retired counts as maintenance."""
@@ -71,7 +71,7 @@ class Correction(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     reason: str
     begins_at: int = msgspec.field(name="from")
     until: int
-    values: Values | None = None
+    values: CorrectedValues | None = None
     usual_weight: int = 1
     outages: tuple[Downtime, ...] = ()
     withdrawal: Withdrawal | None = None
@@ -169,7 +169,7 @@ class Corrections:
         self.first_enrolled.pop(name, None)
 
 
-def corrected(figures: Figures, period: Period, corrections: Iterable[Correction]) -> Figures:
+def corrected(figures: PeriodFigures, period: Period, corrections: Iterable[Correction]) -> PeriodFigures:
     """Return a follower's figures with its corrections. The result has the same number of parts."""
     parts = [copy(part) for part in figures.parts]
     for correction in corrections:
@@ -180,11 +180,11 @@ def corrected(figures: Figures, period: Period, corrections: Iterable[Correction
             if correction.begins_at < part.until <= correction.counts_until:
                 _correct(part, part.until - begin, correction)
                 begin = part.until
-    return Figures(figures.period, figures.gained_before, parts)
+    return PeriodFigures(figures.period, figures.gained_before, parts)
 
 
 def _correct(part: Part, length_ms: int, correction: Correction) -> None:
-    values = correction.values or Values()
+    values = correction.values or CorrectedValues()
     enrolled_ms = part.enrolled_ms
     if values.enrolled and length_ms > enrolled_ms:
         retired_ms = length_ms - enrolled_ms

@@ -9,14 +9,9 @@ from collections.abc import Sequence
 
 import msgspec
 
-from super_node.ledger.enrollment.followers import (
-    MEMBER,
-    Follower,
-)
+from super_node.ledger.enrollment.followers import MEMBER, Follower
 from super_node.ledger.field_types import Spans
-from super_node.ledger.measurement.uptime import (
-    Timesheet,
-)
+from super_node.ledger.measurement.uptime import Timesheet
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import DETAILED_PERIODS, FiguresRow, Tally
 from super_node.ledger.state import Context, Ledger

@@ -10,33 +10,32 @@ from collections.abc import Iterable
 
 from super_node.ledger.money import booking
 from super_node.ledger.money.books import Books, PayoutBook
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, Entry, Transaction
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
-from super_node.ledger.money.payment_states import (
-    PaymentState,
-)
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, JournalEntry, Transaction
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 EXPLANATIONS = {
-    EntryKind.OTHER_BALANCE: (
+    JournalEntryKind.OTHER_BALANCE: (
         "a list has another balance than the backup, so a return, an adjustment or a payout is missing. The "
         "list's balance applies: compare the payments with the bank's statements"
     ),
-    EntryKind.UNKNOWN_BALANCE: (
+    JournalEntryKind.UNKNOWN_BALANCE: (
         "a list does not say whether its amounts include returned payments, so they count as earnings: "
         "compare the earlier payments with the bank's statements"
     ),
-    EntryKind.OTHER_ACCOUNT: (
+    JournalEntryKind.OTHER_ACCOUNT: (
         "a list and the backup have different accounts, and either may be newer. The backup's account "
         "applies: confirm it with the owner"
     ),
-    EntryKind.MAYBE_SENT: "a payment may have been sent after the backup: ask the bank before you send it",
-    EntryKind.MAYBE_UNSENT: (
+    JournalEntryKind.MAYBE_SENT: "a payment may have been sent after the backup: ask the bank "
+    "before you send it",
+    JournalEntryKind.MAYBE_UNSENT: (
         "a list does not show that its payments were sent, but they now count as paid: compare them with "
         "the bank's statements, and return those that were never sent"
     ),
-    EntryKind.MISSING_ENTRIES: (
+    JournalEntryKind.MISSING_ENTRIES: (
         "MongoDB had only a part of the journal, so payouts, exports, returns and adjustments may be "
         "missing: compare the books with the bank's statements"
     ),
@@ -46,7 +45,7 @@ EXPLANATIONS = {
 def record_doubt(
     ledger: Ledger,
     context: Context,
-    kind: EntryKind,
+    kind: JournalEntryKind,
     owners: Iterable[str],
     *,
     payout: str = "",
@@ -59,7 +58,9 @@ def record_doubt(
     if context.rules < Rules.BOOKS:
         return
 
-    entries = [Entry(kind, owner, BookAccount.OWED, BookAccount.OWED, "0") for owner in sorted(set(owners))]
+    entries = [
+        JournalEntry(kind, owner, BookAccount.OWED, BookAccount.OWED, "0") for owner in sorted(set(owners))
+    ]
     for begin in range(0, len(entries), ENTRIES_A_PAGE):
         page = entries[begin : begin + ENTRIES_A_PAGE]
         booking.post_transaction(
@@ -67,7 +68,7 @@ def record_doubt(
         )
 
 
-def remaining(books: Books, doubt: Transaction, payout: PayoutBook | None) -> list[Entry]:
+def remaining(books: Books, doubt: Transaction, payout: PayoutBook | None) -> list[JournalEntry]:
     """Return the entries of a DOUBT transaction that concern a payout. None stands for the next payout."""
     entries = doubt.entries()
     if doubt.payout:

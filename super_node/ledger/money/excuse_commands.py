@@ -25,9 +25,7 @@ from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.excuses import Excuse, ExcuseRow
 from super_node.ledger.measurement.uptime import DOWN, overlap_ms
 from super_node.ledger.money import cuts
-from super_node.ledger.money.correction_replies import (
-    ExcuseProgress,
-)
+from super_node.ledger.money.correction_replies import ExcuseProgress
 from super_node.ledger.money.corrections import Correction, Downtime, spans_of
 from super_node.ledger.outbox import OutageRow
 from super_node.ledger.state import Context, Ledger

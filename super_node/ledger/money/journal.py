@@ -24,7 +24,7 @@ from msgspec import Meta
 
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.field_types import Long, Time
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.runtime.rules import Rules
 
 WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
@@ -35,11 +35,11 @@ ID_LENGTH = 35  # of ISO 20022
 HASH_DIGITS = 16
 
 
-class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class JournalEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One movement. amount: a decimal above zero. payment: the id of the payment that it changes, if any.
     account: where that payment goes. name, address: its recipient, if it becomes due or is prepared."""
 
-    kind: EntryKind
+    kind: JournalEntryKind
     owner: str
     debit: BookAccount
     credit: BookAccount
@@ -111,13 +111,13 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
     content: bytes  # the packed entries
     applied_index: Long
 
-    def entries(self) -> list[Entry]:
+    def entries(self) -> list[JournalEntry]:
         """Return the entries."""
         return _decode(self.content)
 
-    def entry(self, place: int) -> Entry:
+    def entry(self, place: int) -> JournalEntry:
         """Return one entry, without the cost of decoding the others."""
-        return msgspec.msgpack.decode(_split(self.content)[place], type=Entry)
+        return msgspec.msgpack.decode(_split(self.content)[place], type=JournalEntry)
 
     def head(self) -> dict[str, object]:
         """Return the fields that a document of `journal` has besides the entries."""
@@ -129,11 +129,11 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
         return fields
 
 
-_decode = msgspec.msgpack.Decoder(list[Entry]).decode
+_decode = msgspec.msgpack.Decoder(list[JournalEntry]).decode
 _split = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 
 
-def pack(entries: Sequence[Entry]) -> bytes:
+def pack(entries: Sequence[JournalEntry]) -> bytes:
     """Return Transaction.content. The copy has no spare room, unlike the encoder's result."""
     return bytes(memoryview(msgspec.msgpack.encode(entries)))
 
@@ -170,12 +170,14 @@ def decimals_of(amount: str) -> int:
     return len(amount.partition(".")[2])
 
 
-def credit(kind: EntryKind, owner: str, source: BookAccount, units: int, decimals: int) -> Entry:
+def credit(
+    kind: JournalEntryKind, owner: str, source: BookAccount, units: int, decimals: int
+) -> JournalEntry:
     """Return the entry that credits an owner from an account of the payer. Negative units debit the owner."""
     amount = as_decimal(abs(units), decimals)
     if units > 0:
-        return Entry(kind, owner, debit=source, credit=BookAccount.OWED, amount=amount)
-    return Entry(kind, owner, debit=BookAccount.OWED, credit=source, amount=amount)
+        return JournalEntry(kind, owner, debit=source, credit=BookAccount.OWED, amount=amount)
+    return JournalEntry(kind, owner, debit=BookAccount.OWED, credit=source, amount=amount)
 
 
 def identifier(length: int, payout: str, detail: str | int) -> str:

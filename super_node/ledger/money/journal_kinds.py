@@ -20,7 +20,7 @@ class BookAccount(OpenEnum):
     CLEARING = "clearing"
 
 
-class EntryKind(OpenEnum):
+class JournalEntryKind(OpenEnum):
     """Why an entry moves its amount."""
 
     # These kinds change what an owner is credited.

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import NamedTuple, assert_never
 
 from super_node.ledger.field_types import OpenEnum
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind
+from super_node.ledger.money.journal_kinds import BookAccount, JournalEntryKind
 
 
 class PaymentState(OpenEnum):
@@ -29,7 +29,7 @@ class PaymentState(OpenEnum):
         return _MEANINGS[self].account
 
     @property
-    def entry_kind(self) -> EntryKind:
+    def entry_kind(self) -> JournalEntryKind:
         """The kind of the entry that leads to this state."""
         return _MEANINGS[self].entry_kind
 
@@ -50,7 +50,7 @@ class PaymentState(OpenEnum):
 
 
 class _StateMeaning(NamedTuple):
-    entry_kind: EntryKind
+    entry_kind: JournalEntryKind
     account: BookAccount
     is_sent: bool
 
@@ -58,15 +58,15 @@ class _StateMeaning(NamedTuple):
 def _meaning_of(state: PaymentState) -> _StateMeaning:
     match state:
         case PaymentState.DUE:
-            return _StateMeaning(EntryKind.DUE, BookAccount.PENDING, is_sent=False)
+            return _StateMeaning(JournalEntryKind.DUE, BookAccount.PENDING, is_sent=False)
         case PaymentState.EXPORTED:
-            return _StateMeaning(EntryKind.EXPORTED, BookAccount.PENDING, is_sent=True)
+            return _StateMeaning(JournalEntryKind.EXPORTED, BookAccount.PENDING, is_sent=True)
         case PaymentState.PAID:
-            return _StateMeaning(EntryKind.PAID, BookAccount.PAID, is_sent=True)
+            return _StateMeaning(JournalEntryKind.PAID, BookAccount.PAID, is_sent=True)
         case PaymentState.RETURNED:
-            return _StateMeaning(EntryKind.RETURNED, BookAccount.OWED, is_sent=False)
+            return _StateMeaning(JournalEntryKind.RETURNED, BookAccount.OWED, is_sent=False)
         case PaymentState.CANCELLED:
-            return _StateMeaning(EntryKind.CANCELLED, BookAccount.OWED, is_sent=False)
+            return _StateMeaning(JournalEntryKind.CANCELLED, BookAccount.OWED, is_sent=False)
         case _:
             assert_never(state)
 

@@ -151,7 +151,7 @@ class Sums(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknown_f
         return as_decimal(available - used, decimals_of(self.total))
 
 
-class Page(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
+class ResultPage(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
     """A part of a payout's result."""
 
     lines: Annotated[tuple[Line, ...], Meta(max_length=ROWS_A_PAGE)] = ()
@@ -171,12 +171,12 @@ class Page(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
         return bytes(memoryview(msgspec.msgpack.encode(tables)))
 
     @staticmethod
-    def unpack(content: bytes) -> Page:
+    def unpack(content: bytes) -> ResultPage:
         """Return the page that pack() has made."""
         lines, back_pay, payments = msgspec.msgpack.decode(content)
         for row in lines:
             row[_WEIGHT_MS] = int(row[_WEIGHT_MS])
-        return Page(_rows(Line, lines), _rows(BackPay, back_pay), _payment_rows(payments))
+        return ResultPage(_rows(Line, lines), _rows(BackPay, back_pay), _payment_rows(payments))
 
     @staticmethod
     def unpack_payments(content: bytes) -> tuple[Payment, ...]:

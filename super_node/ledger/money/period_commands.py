@@ -13,11 +13,7 @@ from msgspec.structs import replace
 
 from super_node.commands import OK, READ, WRITE, Reach, RefusedError, Reply
 from super_node.ledger import arguments, timekeeping
-from super_node.ledger.arguments import (
-    Cursor,
-    integer_named,
-    json_named,
-)
+from super_node.ledger.arguments import Cursor, integer_named, json_named
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import MAX_FOLLOWERS, OUTSIDE, Follower
 from super_node.ledger.field_types import LAST_MS
@@ -30,10 +26,7 @@ from super_node.ledger.money.payments import Share, Unsigned
 from super_node.ledger.money.period_replies import ListedPeriod, PeriodsPage, ShareOutage, SharesPage
 from super_node.ledger.money.periods import ALL_KEPT, MAX_KEPT, MAX_LISTED, MIN_KEPT, Period
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
-from super_node.ledger.notification.notice_kinds import (
-    ExpiredNotice,
-    ExpiringNotice,
-)
+from super_node.ledger.notification.notice_kinds import ExpiredNotice, ExpiringNotice
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -15,19 +15,13 @@ import msgspec
 
 from super_node.commands import MOST, OK, READ, WRITE, RefusedError, Reply
 from super_node.ledger import arguments, versioned
-from super_node.ledger.arguments import (
-    PayoutName,
-    RunId,
-    integer,
-    integer_named,
-    json_named,
-)
+from super_node.ledger.arguments import PayoutName, RunId, integer, integer_named, json_named
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.money import approval, back_pay, booking, budget
+from super_node.ledger.money.book_arguments import book_of
 from super_node.ledger.money.books import CheckedPage, PayoutBook
-from super_node.ledger.money.lookups import book_of
-from super_node.ledger.money.payments import Page, PageRow, Sums
+from super_node.ledger.money.payments import PageRow, ResultPage, Sums
 from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import MAX_PLAN_BYTES, Plan, read_plan
@@ -66,15 +60,15 @@ def _parse_sha256(raw: bytes) -> str:
     return raw.decode()
 
 
-def _parse_result_page(_ledger: Ledger, context: Context, raw: bytes) -> Page:
+def _parse_result_page(_ledger: Ledger, context: Context, raw: bytes) -> ResultPage:
     if context.rules < Rules.DRAFT_PERIODS:
         return _parse_page_before_rules_11(raw, context.rules)
-    return arguments.json(raw, Page, "page")
+    return arguments.json(raw, ResultPage, "page")
 
 
-def _parse_page_before_rules_11(raw: bytes, rules: int) -> Page:
+def _parse_page_before_rules_11(raw: bytes, rules: int) -> ResultPage:
     """Return a page, and refuse all that the release of these rules refuses."""
-    page: Page = versioned.upgrade(arguments.json(raw, versioned.type_at(Page, rules), "page"))
+    page: ResultPage = versioned.upgrade(arguments.json(raw, versioned.type_at(ResultPage, rules), "page"))
     if rules < Rules.BOOKS and any(line.weight_ms > MOST for line in page.lines):
         raise RefusedError("ERR invalid page: the JSON does not have the documented fields")
     return page
@@ -82,7 +76,7 @@ def _parse_page_before_rules_11(raw: bytes, rules: int) -> Page:
 
 _KnownPayout = Annotated[_MoneyPayout, WithLedger(_parse_payout)]
 _Sha256 = Annotated[str, _parse_sha256]
-_ResultPage = Annotated[Page, WithLedger(_parse_result_page)]
+_ResultPage = Annotated[ResultPage, WithLedger(_parse_result_page)]
 _PageNumber = Annotated[int, integer_named("page", low=0, high=MAX_PAGES - 1)]
 _PageCount = Annotated[int, integer_named("pages", low=0, high=MAX_PAGES)]
 _Totals = Annotated[Sums, json_named("totals", Sums)]
@@ -301,7 +295,7 @@ def read_older_page(ledger: Ledger, context: Context, raw_name: bytes, raw_numbe
     return msgspec.json.encode(versioned.without_newer(_for_0_10(page), Rules.PERIODS))
 
 
-def _with_current_accounts(ledger: Ledger, book: PayoutBook, page: Page) -> Page:
+def _with_current_accounts(ledger: Ledger, book: PayoutBook, page: ResultPage) -> ResultPage:
     """Return a page with the accounts of the books, so that no file gets a replaced account."""
     rows = []
     for row in page.payments:
@@ -329,14 +323,14 @@ def read_page(
     return msgspec.json.encode(page)  # not as_json: CORRECTIONS selects a line's fields, and the rules do not
 
 
-def _for_0_10(page: Page) -> Page:
+def _for_0_10(page: ResultPage) -> ResultPage:
     return msgspec.structs.replace(page, lines=tuple(line.for_0_10() for line in page.lines))
 
 
-def _recorded_page(ledger: Ledger, raw_name: bytes, raw_number: bytes) -> tuple[PayoutRecord, Page]:
+def _recorded_page(ledger: Ledger, raw_name: bytes, raw_number: bytes) -> tuple[PayoutRecord, ResultPage]:
     name = arguments.claim_id(raw_name, "payout")
     number = integer(raw_number, "page", low=0)
     record = ledger.payout_records.get(name)
     if record is None or record.of_period is None or number >= record.of_period.pages:
         raise RefusedError(f"ERR payout '{name}' has no recorded page {number}")
-    return record, Page.unpack(ledger.pay_pages[key(str(number), name)].content)
+    return record, ResultPage.unpack(ledger.pay_pages[key(str(number), name)].content)

@@ -10,22 +10,13 @@ from typing import Annotated
 
 from super_node.commands import OK, READ, WRITE, RefusedError, Reply
 from super_node.ledger import arguments
-from super_node.ledger.arguments import (
-    FollowerId,
-    json_named,
-)
+from super_node.ledger.arguments import FollowerId, json_named
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.money import booking
 from super_node.ledger.money.periods import Period, Unit, unit_of
 from super_node.ledger.money.plan_replies import ListedPlanChange, PeriodPlan
-from super_node.ledger.money.plans import (
-    CONFIG_USER,
-    PlanChange,
-    PlanFile,
-    PlanSource,
-    read_plan,
-)
+from super_node.ledger.money.plans import CONFIG_USER, PlanChange, PlanFile, PlanSource, read_plan
 from super_node.ledger.money.shares import payouts_by_period
 from super_node.ledger.setting_changes import change_settings
 from super_node.ledger.settings import APPROVAL, PERIOD, PLAN_KEYS, TIMEZONE

@@ -13,7 +13,7 @@ from super_node.ledger.measurement.uptime import Outage
 from super_node.ledger.money.corrections import Correction, corrected
 from super_node.ledger.money.payments import MAX_NOTE, Share
 from super_node.ledger.money.periods import Period
-from super_node.ledger.money.tally import Figures, Part, Tally, counted_until
+from super_node.ledger.money.tally import Part, PeriodFigures, Tally, counted_until
 from super_node.ledger.points.balances import claim_of
 from super_node.ledger.points.claims import PayoutRecord
 from super_node.ledger.state import Ledger
@@ -40,13 +40,13 @@ class PeriodReader:
         self._payout = payouts.get(period.name)
         self._later_payouts = [payouts[later.name].name for later in later_periods if later.name in payouts]
 
-    def figures(self, follower: Follower) -> Figures:
+    def figures(self, follower: Follower) -> PeriodFigures:
         """Return a follower's figures with its corrections."""
         figures = self.measured(follower)
         records = self._ledger.corrections.of(follower.id)
         return corrected(figures, self.period, records) if records else figures
 
-    def measured(self, follower: Follower) -> Figures:
+    def measured(self, follower: Follower) -> PeriodFigures:
         """Return a follower's uncorrected figures, with the time that is counted but not cut yet."""
         ledger = self._ledger
         period = self.period
@@ -60,7 +60,7 @@ class PeriodReader:
                 return tally.cut_at(until, period, follower, timesheet, terms, NEWEST)
         return tally.figures(period, terms)
 
-    def payable_points(self, follower: Follower, figures: Figures) -> int:
+    def payable_points(self, follower: Follower, figures: PeriodFigures) -> int:
         """Return the points that the period's payout has claimed, or would claim.
 
         Other claims have taken the oldest points first. Penalties in other periods take nothing."""
@@ -78,7 +78,7 @@ class PeriodReader:
         claim = claim_of(self._ledger, follower, name)
         return claim.amount if claim else 0
 
-    def payable_parts(self, follower: Follower, figures: Figures) -> list[tuple[str, int]]:
+    def payable_parts(self, follower: Follower, figures: PeriodFigures) -> list[tuple[str, int]]:
         """Divide the payable points among the owners of the parts, newest first: claims took the oldest."""
         if len(figures.parts) == 1:  # nearly always
             part = figures.parts[0]
@@ -110,7 +110,7 @@ class PeriodReader:
     def shares(
         self,
         follower: Follower,
-        measured: Figures,
+        measured: PeriodFigures,
         records: Sequence[Correction] | None = None,
         *,
         full: bool = False,
@@ -132,7 +132,7 @@ class PeriodReader:
             for share in self._shares(follower, figures, full)
         ]
 
-    def _shares(self, follower: Follower, figures: Figures, full: bool) -> list[Share]:
+    def _shares(self, follower: Follower, figures: PeriodFigures, full: bool) -> list[Share]:
         by_owner: dict[str, Part] = {}
         for part in reversed(figures.parts):
             if part.owner in by_owner:
@@ -165,7 +165,7 @@ class PeriodReader:
             shares.append(share)
         return shares
 
-    def outages(self, follower: Follower, figures: Figures) -> Iterator[tuple[str, Outage]]:
+    def outages(self, follower: Follower, figures: PeriodFigures) -> Iterator[tuple[str, Outage]]:
         """Yield the kept outages, clipped to each part, with the part's owner."""
         if not any(part.down_ms for part in figures.parts):
             return
@@ -186,7 +186,7 @@ class PeriodReader:
             part_begin = part.until
 
 
-def _added_points(measured: Figures, figures: Figures) -> Counter[str]:
+def _added_points(measured: PeriodFigures, figures: PeriodFigures) -> Counter[str]:
     """Return the points that each owner gains by corrected weights and enrollment, in proportion to the
     points that were earned. Only money follows from them: the follower's balance stays as it is."""
     points = Counter[str]()

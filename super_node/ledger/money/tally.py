@@ -97,7 +97,7 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         return fields[:-3] if fields[-3:] == (0, None, "") else fields
 
 
-class Figures(msgspec.Struct, array_like=True, gc=False):
+class PeriodFigures(msgspec.Struct, array_like=True, gc=False):
     """A follower's parts of one period, in order. gained_before: Cut.gained when the period began."""
 
     period: str
@@ -137,7 +137,7 @@ class FiguresRow(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="fi
     """A follower's figures for one period, and its latest cut: a document of `shares`."""
 
     node: str
-    figures: Figures
+    figures: PeriodFigures
     cut: Cut
     applied_index: Long
 
@@ -197,17 +197,17 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         }
         return bytes(memoryview(_encode(self)))
 
-    def figures(self, period: Period, terms: Terms) -> Figures:
+    def figures(self, period: Period, terms: Terms) -> PeriodFigures:
         """Return a copy of a period's figures. The first owner gets the parts from before it was named."""
         if period.number not in self.kept:
-            return Figures(period.name, self.cut.gained, [])
+            return PeriodFigures(period.name, self.cut.gained, [])
         figures = _decode_figures(self.kept[period.number])
         for part in figures.parts:
             if not part.owner:
                 part.owner = terms.owner_at(part.until)
         return figures
 
-    def keep(self, period: Period, figures: Figures) -> None:
+    def keep(self, period: Period, figures: PeriodFigures) -> None:
         """Store the figures of a period."""
         self.kept[period.number] = _encode(
             (figures.period, figures.gained_before, [part.packed() for part in figures.parts])
@@ -224,7 +224,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
 
     def cut_at(
         self, at_ms: int, period: Period, follower: Follower, timesheet: Timesheet, terms: Terms, rules: int
-    ) -> Figures:
+    ) -> PeriodFigures:
         """Add what the follower has gained since the latest cut to a period, and return that period's
         figures. at_ms: the moment up to which the timesheet is counted."""
         figures = self.figures(period, terms)
@@ -288,4 +288,4 @@ def _needs_new_part(parts: list[Part], terms: Terms, at_ms: int, enrolled_ms: in
 _NO_TALLY = Tally()
 _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(Tally).decode
-_decode_figures = msgspec.msgpack.Decoder(Figures).decode
+_decode_figures = msgspec.msgpack.Decoder(PeriodFigures).decode

@@ -21,11 +21,8 @@ import msgspec
 
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.journal import Booking
-from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
-from super_node.ledger.money.payment_states import (
-    OPEN_STATES,
-    PaymentState,
-)
+from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
+from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 
 _STATEMENT = "camt.053"  # the only message that has all bookings of its days
 
@@ -61,7 +58,7 @@ class PaymentEvent(msgspec.Struct, frozen=True, gc=False):
 class ReportEffect(NamedTuple):
     """What a booking changes. kind: of its entry. redated: the transfers that each date gains or loses."""
 
-    kind: EntryKind
+    kind: JournalEntryKind
     redated: dict[int, int]
 
 
@@ -123,17 +120,17 @@ class TransferCount:
             is_confirmed = False
 
         if self.transfers > transfers_before:
-            kind = EntryKind.OVERPAID if transfers_before else EntryKind.PAID
+            kind = JournalEntryKind.OVERPAID if transfers_before else JournalEntryKind.PAID
         elif self.transfers < transfers_before:
-            kind = EntryKind.REFUNDED if self.transfers else EntryKind.RETURNED
+            kind = JournalEntryKind.REFUNDED if self.transfers else JournalEntryKind.RETURNED
         elif state in OPEN_STATES and (event.action == JournalAction.REJECT or self._count(RETURN)):
-            kind = EntryKind.RETURNED
+            kind = JournalEntryKind.RETURNED
         elif is_confirmed and event.action == DEBIT and state == PaymentState.PAID:
-            kind = EntryKind.PAID
+            kind = JournalEntryKind.PAID
         elif is_confirmed and event.action == RETURN and state == PaymentState.RETURNED:
-            kind = EntryKind.RETURNED
+            kind = JournalEntryKind.RETURNED
         else:
-            kind = EntryKind.NOTED
+            kind = JournalEntryKind.NOTED
         return ReportEffect(kind, {date: count for date, count in sorted(redated.items()) if count})
 
     def difference(self) -> Difference | None:

@@ -32,7 +32,7 @@ from super_node.ledger.enrollment.followers import MEMBER, Follower
 from super_node.ledger.enrollment.owner_commands import email_of
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement.uptime import Outage
-from super_node.ledger.money.payments import Page
+from super_node.ledger.money.payments import ResultPage
 from super_node.ledger.notification.leases import LeaseLength, acquire_lease, parse_lease_length
 from super_node.ledger.notification.notice_kinds import (
     OF_FOLLOWER,
@@ -40,8 +40,8 @@ from super_node.ledger.notification.notice_kinds import (
     NoticeKind,
     OutageNotice,
 )
-from super_node.ledger.notification.notice_replies import NAMES_AT_ONCE as NAMES_AT_ONCE
 from super_node.ledger.notification.notice_replies import (
+    NAMES_AT_ONCE,
     FailingFollower,
     FailingPage,
     MarkPage,
@@ -294,7 +294,7 @@ def list_payments(
     if of_period is None or of_period.totals is None or cursor >= of_period.pages:
         return NotifiedPaymentPage(cursor=0, payments=[], lines=[])
 
-    page = Page.unpack(ledger.pay_pages[key(str(cursor), payout)].content)
+    page = ResultPage.unpack(ledger.pay_pages[key(str(cursor), payout)].content)
     book = ledger.books.payouts.get(payout) if record and record.paid_at is not None else None
     payments = []
     for payment in page.payments:

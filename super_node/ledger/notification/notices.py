@@ -21,7 +21,7 @@ from super_node.ledger.measurement import unmeasured, uptime
 from super_node.ledger.measurement.interruptions import health_since
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.ledger.notification import notice_kinds
-from super_node.ledger.notification.leases import Lease as Lease
+from super_node.ledger.notification.leases import Lease
 from super_node.ledger.notification.notice_format import from_columns, to_columns
 from super_node.ledger.notification.notice_kinds import (
     BanInOutage,
@@ -41,10 +41,7 @@ from super_node.ledger.notification.notice_kinds import (
     UnmeasuredNotice,
     UpNotice,
 )
-from super_node.ledger.notification.watch import (
-    DOWN_AFTER,
-    Watch,
-)
+from super_node.ledger.notification.watch import DOWN_AFTER, Watch
 from super_node.runtime.rules import Rules
 
 MAX_NOTICES = 50_000  # the oldest go
@@ -65,12 +62,6 @@ _SINCE_0_11 = frozenset(
         *notice_kinds.OF_ENROLLMENT,
     }
 )
-
-IN_OUTAGE = "outage"  # TRANSITIONAL
-NO_PERIOD = "none"  # TRANSITIONAL
-DEDUCTED = 1  # TRANSITIONAL
-SET_OFF = 1  # TRANSITIONAL
-IN_DEBT = 2  # TRANSITIONAL
 
 
 class When(Protocol):

@@ -17,8 +17,7 @@ from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import read_plan
 from super_node.ledger.money.shares import PeriodReader
 from super_node.ledger.notification.notice_kinds import PayAtRiskNotice
-from super_node.ledger.notification.pay_warning_replies import DowntimePage as DowntimePage
-from super_node.ledger.notification.pay_warning_replies import PayWarning, ServiceDowntime
+from super_node.ledger.notification.pay_warning_replies import DowntimePage, PayWarning, ServiceDowntime
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -16,13 +16,13 @@ from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.money.shares import payouts_by_period
 from super_node.ledger.notification.work_replies import (
     MAX_LISTED_OWNERS,
+    Colleague,
     CurrencyTotals,
     OwedOwner,
     PayoutInForce,
     PendingMatter,
+    WorkFacts,
 )
-from super_node.ledger.notification.work_replies import Colleague as Colleague
-from super_node.ledger.notification.work_replies import WorkFacts as WorkFacts
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -235,7 +235,7 @@ class Adjustment(AdjustmentRow, frozen=True, array_like=True, gc=False, kw_only=
     id: str
 
 
-class Payout(msgspec.Struct, array_like=True):
+class PayoutProgress(msgspec.Struct, array_like=True):
     """A payout's progress through the followers that existed when it began."""
 
     total: int

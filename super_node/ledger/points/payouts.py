@@ -35,7 +35,7 @@ from super_node.ledger.points.balances import (
     free_id,
     make_claim,
 )
-from super_node.ledger.points.claims import Claim, OfPeriod, Payout, PayoutRecord, key
+from super_node.ledger.points.claims import Claim, OfPeriod, PayoutProgress, PayoutRecord, key
 from super_node.ledger.points.payout_replies import (
     ClaimBatch,
     ClaimedPoints,
@@ -141,7 +141,7 @@ def due(
     record = ledger.payout_records.get(name)
     members = True
     if payout is None:
-        payout = Payout(len(ledger.followers.in_order), minimum)
+        payout = PayoutProgress(len(ledger.followers.in_order), minimum)
         members = _parse_selection(selection)
     elif record is not None:
         check_not_undone(record)
@@ -391,7 +391,7 @@ def begin_payout(
     members: bool,
     run: str,
     of_period: OfPeriod | None = None,
-) -> Payout:
+) -> PayoutProgress:
     """Add a payout that has not claimed anything yet. Raises RefusedError."""
     ledger.lineage.require_not_superseded()
     if context.rules < Rules.PAYOUT_RECORDS:
@@ -416,11 +416,11 @@ def begin_payout(
     return _add_progress(ledger, name, minimum, of_period)
 
 
-def _add_progress(ledger: Ledger, name: str, minimum: int, of_period: OfPeriod | None) -> Payout:
+def _add_progress(ledger: Ledger, name: str, minimum: int, of_period: OfPeriod | None) -> PayoutProgress:
     """Store a new payout's progress. Before Rules.PAYOUT_RECORDS, the ledger stored nothing else."""
     pays_only_what_is_owed = of_period is not None and not of_period.period
     total = 0 if pays_only_what_is_owed else len(ledger.followers.in_order)
-    payout = Payout(total, minimum)
+    payout = PayoutProgress(total, minimum)
     ledger.payouts[name] = payout
     return payout
 
@@ -451,7 +451,7 @@ def _rule_for_points_due(
     return lambda follower: reader.payable_points(follower, reader.figures(follower))
 
 
-def claim_until(ledger: Ledger, context: Context, name: str, payout: Payout, end: int) -> None:
+def claim_until(ledger: Ledger, context: Context, name: str, payout: PayoutProgress, end: int) -> None:
     """Claim what is due to the followers up to this ordinal, each as one claim."""
     record = ledger.payout_records.get(name)
     if record is None:
@@ -476,7 +476,9 @@ def claim_until(ledger: Ledger, context: Context, name: str, payout: Payout, end
         store_record(ledger, context, record)
 
 
-def _claim_without_record(ledger: Ledger, context: Context, name: str, payout: Payout, end: int) -> None:
+def _claim_without_record(
+    ledger: Ledger, context: Context, name: str, payout: PayoutProgress, end: int
+) -> None:
     """Continue a payout from before Rules.PAYOUT_RECORDS. Its claims look like the followers' own."""
     points_due = _rule_for_points_due(ledger, None, payout.least, members=True)
     for follower in ledger.followers.in_order[payout.done : end]:

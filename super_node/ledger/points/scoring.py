@@ -7,15 +7,7 @@ Every node does this for every turn, so the module is compiled.
 from __future__ import annotations
 
 from super_node.ledger.enrollment import admission
-from super_node.ledger.enrollment.followers import (
-    ACTIVE,
-    HIT,
-    LEFT,
-    MISSED,
-    OUTCOME_NAMES,
-    OUTSIDE,
-    Follower,
-)
+from super_node.ledger.enrollment.followers import ACTIVE, HIT, LEFT, MISSED, OUTCOME_NAMES, OUTSIDE, Follower
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.ledger.state import Context, Ledger

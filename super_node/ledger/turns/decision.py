@@ -8,12 +8,7 @@ from itertools import compress
 from typing import NamedTuple
 
 from super_node.ledger import arguments
-from super_node.ledger.enrollment.followers import (
-    EXCUSED,
-    HIT,
-    MEMBER,
-    MISSED,
-)
+from super_node.ledger.enrollment.followers import EXCUSED, HIT, MEMBER, MISSED
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.measurement import counting, push_commands, pushes, unmeasured
 from super_node.ledger.measurement.findings import Findings

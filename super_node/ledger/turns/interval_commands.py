@@ -84,7 +84,7 @@ def begin_term(
     context: Context,
     _leader: LeaderId,
     policy: PolicyJson,
-    members: Annotated[list[admission.Member], admission.decode_members],
+    members: Annotated[list[admission.LoggedMember], admission.decode_members],
 ) -> Reply:
     """The open interval goes on until it is due, so that the next turns come when followers expect them."""
     if ledger.intervals.open is not None:

@@ -11,13 +11,7 @@ import msgspec
 
 from super_node.ledger import timekeeping
 from super_node.ledger.enrollment import admission
-from super_node.ledger.enrollment.followers import (
-    ACTIVE,
-    EXCUSED,
-    HIT,
-    MISSED,
-    Follower,
-)
+from super_node.ledger.enrollment.followers import ACTIVE, EXCUSED, HIT, MISSED, Follower
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.field_types import day_of
 from super_node.ledger.measurement import counting, health

@@ -8,11 +8,7 @@ from super_node.commands import WRITE, Error, Reach, RefusedError, Reply
 from super_node.ledger import arguments, timekeeping
 from super_node.ledger.arguments import OutsideId, integer_named
 from super_node.ledger.enrollment import admission
-from super_node.ledger.enrollment.followers import (
-    BANNED,
-    LEFT,
-    Follower,
-)
+from super_node.ledger.enrollment.followers import BANNED, LEFT, Follower
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import push_commands
 from super_node.ledger.measurement.next_turn import ms_until, next_turn_reply

@@ -28,7 +28,7 @@ RETIRED = "retired"
 _BY_OUTCOME = {"hit": "up", "missed": "down"}
 
 
-class Row(msgspec.Struct, frozen=True, gc=False):
+class BoardRow(msgspec.Struct, frozen=True, gc=False):
     """One service. health: one of HEALTH_NAMES, or RETIRED. since: None until the ledger counts time.
     why: the reason if it is not up. times: in the running period. response_ms: its recent mean while up."""
 
@@ -73,7 +73,7 @@ class Summary(msgspec.Struct):
     counts: dict[str, int] = msgspec.field(default_factory=lambda: dict.fromkeys((*HEALTH_NAMES, RETIRED), 0))
     times: Totals = Totals()
 
-    def add(self, rows: Iterable[Row]) -> Summary:
+    def add(self, rows: Iterable[BoardRow]) -> Summary:
         """Add these rows, and return the summary."""
         counts, (up, down, maintenance, unmeasured, _) = self.counts, msgspec.structs.astuple(self.times)
         for row in rows:
@@ -94,7 +94,7 @@ class Board(msgspec.Struct, frozen=True, eq=False):
 
     at: int
     period: Period | None
-    rows: Sequence[Row]
+    rows: Sequence[BoardRow]
     summary: Summary
     made_s: float = 0.0
     cpu_s: float = 0.0
@@ -106,7 +106,7 @@ class Board(msgspec.Struct, frozen=True, eq=False):
 
 def rows_of(
     ledger: Ledger, followers: Iterable[Follower], period: Period | None, at_ms: int
-) -> Iterator[Row]:
+) -> Iterator[BoardRow]:
     """Yield the rows of those followers that are not members of the cluster."""
     counts_time, all_terms, trails = bool(ledger.timeline.began), ledger.terms, ledger.trails
     windows = cache(lambda group: all_terms.away_of("", Terms("", group=group), 0, at_ms + 1))
@@ -120,7 +120,7 @@ def rows_of(
         if not counts_time:
             health = _by_last_turn(follower)
         has_own = terms.away or name in with_own_window
-        yield Row(
+        yield BoardRow(
             name,
             terms.name or name,
             terms.owner,

@@ -11,10 +11,7 @@ from typing import Annotated
 import msgspec
 
 from super_node.commands import READ, RefusedError
-from super_node.ledger.arguments import (
-    FollowerId,
-    integer_named,
-)
+from super_node.ledger.arguments import FollowerId, integer_named
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
 from super_node.ledger.enrollment.parameters import KnownFollower
 from super_node.ledger.enrollment.tenure import readable
@@ -48,13 +45,7 @@ from super_node.ledger.views.page_replies import (
     FollowerSummaries,
     FollowerSummary,
 )
-from super_node.ledger.views.queries import (
-    ListCursor,
-    RowCount,
-    StateFilter,
-    follower_status,
-    scan_followers,
-)
+from super_node.ledger.views.queries import ListCursor, RowCount, StateFilter, follower_status, scan_followers
 from super_node.runtime.rules import Rules
 
 _MAX_ROWS = 1000  # of intervals or claims on a page

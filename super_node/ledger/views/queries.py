@@ -8,18 +8,8 @@ from itertools import pairwise
 from typing import Annotated, Final, TypeVar
 
 from super_node.commands import COMMANDS, MOST, READ, Reach, RefusedError, Words, wrong_use
-from super_node.ledger.arguments import (
-    FollowerId,
-    integer,
-    integer_named,
-)
-from super_node.ledger.enrollment.followers import (
-    ACTIVE,
-    KEPT_OUTCOMES,
-    Follower,
-    FollowerState,
-    PastOutcome,
-)
+from super_node.ledger.arguments import FollowerId, integer, integer_named
+from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, Follower, FollowerState, PastOutcome
 from super_node.ledger.enrollment.parameters import KnownFollower
 from super_node.ledger.enrollment.tenure import readable, restricted_owner
 from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure

@@ -18,14 +18,10 @@ from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.measurement.check_parser import SCHEMES_9
 from super_node.ledger.measurement.check_replies import EndpointReply
 from super_node.ledger.measurement.check_types import TYPES, target_of
-from super_node.operations.fleet.cells import (
-    AMBIGUOUS_COLUMNS,
-    EXPLICIT_NAMES,
-    RENAME_COLUMN,
-)
 from super_node.operations.fleet.owner_columns import ADDRESS_COLUMNS, PAYEE_COLUMNS
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.fleet.sheet import Entry, Problem
+from super_node.operations.fleet.sheet import SheetEntry, SheetProblem
+from super_node.operations.fleet.sheet_cells import AMBIGUOUS_COLUMNS, EXPLICIT_NAMES, RENAME_COLUMN
 
 _UNMISTAKABLE = ("age", "pin")  # other data does not resemble a JSONPath or a digest
 _EFFECTS = {  # of the options that other data can be valid for
@@ -41,11 +37,11 @@ _STORED_OPTIONS: dict[str, Callable[[EndpointReply], object]] = {
     "insecure": lambda check: check.insecure,
 }
 
-Services = Sequence[tuple[Entry, ListedFollower]]
+Services = Sequence[tuple[SheetEntry, ListedFollower]]
 
 
 def ignored_options(
-    services: Services, explicit: Collection[str], errors: list[Problem], warnings: list[Problem]
+    services: Services, explicit: Collection[str], errors: list[SheetProblem], warnings: list[SheetProblem]
 ) -> set[str]:
     """Return those of the AMBIGUOUS_COLUMNS to ignore, and append the problems of all."""
     ignored = set()
@@ -58,15 +54,17 @@ def ignored_options(
             ignored.add(column)
             warnings.append(problem)
             continue
-        errors += [Problem(row.row, column, why) for row, _ in filled if (why := row.doubts[column].error)]
+        errors += [
+            SheetProblem(row.row, column, why) for row, _ in filled if (why := row.doubts[column].error)
+        ]
         has_path = any(use[0][0] == "$" for row, _ in filled for use in row.options.get(column, ()) if use)
         if column in _EFFECTS and not (is_in_use or has_path or column in explicit):
             message = f"is read as the check option {column.upper()}, so {_EFFECTS[column]}. {RENAME_COLUMN}"
-            warnings.append(Problem(filled[0][0].row, column, message))
+            warnings.append(SheetProblem(filled[0][0].row, column, message))
     return ignored
 
 
-def _why_ignored(column: str, filled: Services, services: Services, is_in_use: bool) -> Problem | None:
+def _why_ignored(column: str, filled: Services, services: Services, is_in_use: bool) -> SheetProblem | None:
     values = [(row, current) for row, current in filled if not row.doubts[column].is_placeholder]
     is_meant = any(row.doubts[column].resembles for row, _ in values) and (
         column in _UNMISTAKABLE or is_in_use or any(_is_recent(entry) for entry, _ in services)
@@ -84,7 +82,7 @@ def _why_ignored(column: str, filled: Services, services: Services, is_in_use: b
 
 
 def ignored_payee_columns(
-    services: Services, roster: Roster, explicit: Collection[str], warnings: list[Problem]
+    services: Services, roster: Roster, explicit: Collection[str], warnings: list[SheetProblem]
 ) -> set[str]:
     """Return those of the PAYEE_COLUMNS to ignore, and append a warning for each."""
     old_services = [(entry, roster.owner_of(current)) for entry, current in services if current.from_0_9]
@@ -103,9 +101,9 @@ def ignored_payee_columns(
     return ignored
 
 
-def _ignoring(row: Entry, column: str, why: str) -> Problem:
+def _ignoring(row: SheetEntry, column: str, why: str) -> SheetProblem:
     fix = f"{RENAME_COLUMN}; otherwise name it {EXPLICIT_NAMES[column]!r}"
-    return Problem(row.row, column, f"the whole column is ignored, because {why}. {fix}")
+    return SheetProblem(row.row, column, f"the whole column is ignored, because {why}. {fix}")
 
 
 def _has(column: str, follower: ListedFollower) -> bool:
@@ -113,7 +111,7 @@ def _has(column: str, follower: ListedFollower) -> bool:
     return any(map(_STORED_OPTIONS[column], follower.checks))
 
 
-def without(entry: Entry, columns: set[str]) -> Entry:
+def without(entry: SheetEntry, columns: set[str]) -> SheetEntry:
     """Return an entry as if the file lacked these columns."""
     return replace(
         entry,
@@ -123,12 +121,12 @@ def without(entry: Entry, columns: set[str]) -> Entry:
     )
 
 
-def _is_recent(entry: Entry) -> bool:
+def _is_recent(entry: SheetEntry) -> bool:
     """Whether 0.9.0 would have refused these rows."""
     return bool(entry.also or (entry.url and target_of(entry.url).scheme not in SCHEMES_9))
 
 
-def _misfit(column: str, row: Entry, current: ListedFollower) -> str:
+def _misfit(column: str, row: SheetEntry, current: ListedFollower) -> str:
     """Return why a filled cell is probably not the option, or ""."""
     resembles, error, _ = row.doubts[column]
     if not resembles:

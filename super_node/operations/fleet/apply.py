@@ -15,12 +15,12 @@ from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.enrollment.terms import MAX_POINTS
 from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.corrections import CorrectionRequest
-from super_node.operations.fleet.conflicts import Overwrite, keep_all
-from super_node.operations.fleet.lease import Lease, RejectedError
+from super_node.operations.fleet.browser_conflicts import Overwrite, keep_all
+from super_node.operations.fleet.lease import FleetLease, RejectedError
 from super_node.operations.fleet.pay_changes import add_previews, backdate
-from super_node.operations.fleet.plan import Change, Plan, make_plan
+from super_node.operations.fleet.planning import FleetChange, FleetPlan, make_plan
 from super_node.operations.fleet.roster import Roster, read_roster
-from super_node.operations.fleet.sheet import Problem, Sheet
+from super_node.operations.fleet.sheet import FleetSheet, SheetProblem
 from super_node.operations.fleet.undialable import address_warnings
 from super_node.operations.plans import find_plan
 from super_node.runtime.asking import BatchAsker, ClusterError
@@ -32,7 +32,7 @@ from super_node.settings import PayoutSettings, Settings
 class PartlyAppliedError(ClusterError):
     """A run failed after it had begun to apply its plan. `problem` is set if the cluster rejected a row."""
 
-    def __init__(self, message: str, problem: Problem | None = None) -> None:
+    def __init__(self, message: str, problem: SheetProblem | None = None) -> None:
         super().__init__(message)
         self.problem = problem
 
@@ -40,14 +40,14 @@ class PartlyAppliedError(ClusterError):
 def plan_sheet(
     cluster: BatchAsker,
     settings: Settings,
-    sheet: Sheet,
+    sheet: FleetSheet,
     *,
     prune: bool = False,
     sharing: Collection[str] = (),
     overwrite: Overwrite = keep_all,
     correction: CorrectionRequest | None = None,
     progress: Progress = quiet,
-) -> Plan:
+) -> FleetPlan:
     """Return what apply_sheet would do now, and change nothing. Raises ClusterError.
 
     prune: retire the followers that are not in the file. sharing, overwrite: see make_plan.
@@ -61,7 +61,7 @@ def plan_sheet(
 def apply_sheet(
     cluster: BatchAsker,
     settings: Settings,
-    sheet: Sheet,
+    sheet: FleetSheet,
     *,
     prune: bool = False,
     sharing: Collection[str] = (),
@@ -69,14 +69,14 @@ def apply_sheet(
     correction: CorrectionRequest | None = None,
     progress: Progress = quiet,
     on_wait: Callable[[], None] = lambda: None,
-    on_plan: Callable[[Plan], None] = lambda _plan: None,
-) -> Plan:
+    on_plan: Callable[[FleetPlan], None] = lambda _plan: None,
+) -> FleetPlan:
     """Plan as plan_sheet does, apply the plan unless it has errors, and return it.
 
     on_wait: called when another run must finish first. on_plan: called before the first change, and may raise
     or add an error to cancel the run. Raises PartlyAppliedError, or another ClusterError if nothing has
     changed."""
-    with Lease(cluster) as lease:
+    with FleetLease(cluster) as lease:
 
         def renewing(step: str, done: int, total: int) -> None:
             lease.renew()
@@ -96,9 +96,9 @@ def apply_sheet(
     return plan
 
 
-def _send_changes(lease: Lease, plan: Plan, progress: Progress) -> None:
+def _send_changes(lease: FleetLease, plan: FleetPlan, progress: Progress) -> None:
     """Send the plan's commands. Raises PartlyAppliedError."""
-    steps: list[tuple[Change, Sequence[str]]] = []
+    steps: list[tuple[FleetChange, Sequence[str]]] = []
     for change in plan.changes:
         if change.correction:
             steps.append((change, change.correction))
@@ -110,7 +110,7 @@ def _send_changes(lease: Lease, plan: Plan, progress: Progress) -> None:
     except RejectedError as error:
         change, _ = steps[error.position]
         message = f"the cluster rejected {change.name!r}: {error}"
-        raise PartlyAppliedError(message, Problem(change.row, None, message)) from error
+        raise PartlyAppliedError(message, SheetProblem(change.row, None, message)) from error
     except ClusterError as error:
         raise PartlyAppliedError(str(error)) from error
 
@@ -118,12 +118,12 @@ def _send_changes(lease: Lease, plan: Plan, progress: Progress) -> None:
 def _compare(
     cluster: BatchAsker,
     settings: Settings,
-    sheet: Sheet,
+    sheet: FleetSheet,
     prune: bool,
     sharing: Collection[str],
     overwrite: Overwrite,
     progress: Progress,
-) -> tuple[Plan, Roster]:
+) -> tuple[FleetPlan, Roster]:
     advance = begin_step(progress, "reading the cluster's fleet")
     uncapped = _highest_uncapped_weight(cluster, settings)
     roster = read_roster(cluster, advance)
@@ -149,7 +149,11 @@ def _compare(
 
 
 def _price(
-    cluster: BatchAsker, roster: Roster, plan: Plan, correction: CorrectionRequest | None, progress: Progress
+    cluster: BatchAsker,
+    roster: Roster,
+    plan: FleetPlan,
+    correction: CorrectionRequest | None,
+    progress: Progress,
 ) -> None:
     if not plan.errors:
         add_previews(cluster, roster, plan, progress)
@@ -176,19 +180,19 @@ def _pays_points(cluster: BatchAsker, payouts: PayoutSettings) -> bool:
     return payouts.basis == "points" or not (payouts.pool or payouts.rate or payouts.budgets)
 
 
-def _warn_of_capped_points(plan: Plan, sheet: Sheet, uncapped: int) -> None:
+def _warn_of_capped_points(plan: FleetPlan, sheet: FleetSheet, uncapped: int) -> None:
     rows = [each.row for each in sheet.entries if (each.weight or 0) > uncapped]
     message = (
         f"exceeds {uncapped:,} in {counted(len(rows), 'row')}. A turn is worth at most {MAX_POINTS:,} "
         "points, so pay by points is not proportional to these weights: use a pay plan with "
         "`basis: time`, or smaller weights"
     )
-    plan.warnings.append(Problem(rows[0], "weight", message))
+    plan.warnings.append(SheetProblem(rows[0], "weight", message))
 
 
-def warn_of_addresses(plan: Plan, settings: Settings) -> None:
+def warn_of_addresses(plan: FleetPlan, settings: Settings) -> None:
     """Add warnings about the plan's URLs that the nodes would not probe."""
     if not plan.errors:
         checks = {each.name: each.check for each in plan.changes if each.check}
         warnings = address_warnings(checks, settings.checks.networks)
-        plan.warnings += [Problem(None, None, each) for each in warnings]
+        plan.warnings += [SheetProblem(None, None, each) for each in warnings]

@@ -14,7 +14,16 @@ from super_node.ledger.enrollment.roster import own_digest
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS, SCHEMES_9, parse_change, parse_check
 from super_node.ledger.measurement.check_spelling import condition_warning, conditions_as_meant, url_warning
 from super_node.ledger.measurement.check_types import PRIVATE_FIELDS, TYPES, Check, Endpoint
-from super_node.operations.fleet.cells import (
+from super_node.operations.fleet.pairing import (
+    Pair,
+    StoredCheck,
+    current_check,
+    differing,
+    pair,
+    stored_checks,
+)
+from super_node.operations.fleet.sheet import SheetEntry, SheetProblem, as_bytes, follower_noun, reason
+from super_node.operations.fleet.sheet_cells import (
     AMBIGUOUS_COLUMNS,
     RENAME_COLUMN,
     SECRET_COLUMNS,
@@ -24,8 +33,6 @@ from super_node.operations.fleet.cells import (
     join_option,
     options_of,
 )
-from super_node.operations.fleet.pairing import Pair, Stored, current_check, differing, pair, stored_checks
-from super_node.operations.fleet.sheet import Entry, Problem, as_bytes, follower_noun, reason
 from super_node.runtime.wording import worded
 
 HIDDEN = "(not shown)"
@@ -38,9 +45,9 @@ Fields = dict[str, tuple[Any, Any]]  # the old and the new value, by column. Non
 class CheckError(Exception):
     """The row's cells, together with what the file leaves unchanged, are no valid check."""
 
-    def __init__(self, row: Entry, column: str, message: str) -> None:
+    def __init__(self, row: SheetEntry, column: str, message: str) -> None:
         super().__init__(message)
-        self.problem = Problem(row.row, column, message)
+        self.problem = SheetProblem(row.row, column, message)
 
 
 class CheckChange(NamedTuple):
@@ -55,16 +62,16 @@ class CheckChange(NamedTuple):
 class _Wanted(NamedTuple):
     """A row's check. `endpoint` and `arguments` lack kept secrets, which are those of `source`."""
 
-    row: Entry
-    stored: Stored | None
+    row: SheetEntry
+    stored: StoredCheck | None
     endpoint: Check
     arguments: list[str]
-    source: Stored | None
+    source: StoredCheck | None
     options: Options
     digest: str | None
 
 
-def check_change(entry: Entry, current: ListedFollower, *, is_upgraded: bool = True) -> CheckChange:
+def check_change(entry: SheetEntry, current: ListedFollower, *, is_upgraded: bool = True) -> CheckChange:
     """Return how a follower's rows change its checks. is_upgraded: see Roster. Raises CheckError."""
     if is_upgraded and (plain := _plain_change(entry, current)):
         return plain
@@ -96,7 +103,7 @@ def check_change(entry: Entry, current: ListedFollower, *, is_upgraded: bool = T
     return CheckChange(check, arguments, fields, keeps_secrets=wanted[0].source is not None)
 
 
-def _removal(entry: Entry, current: ListedFollower) -> CheckChange:
+def _removal(entry: SheetEntry, current: ListedFollower) -> CheckChange:
     """Return the change for a row without a URL. Raises CheckError."""
     for column, uses in entry.options.items():
         if uses:
@@ -119,7 +126,7 @@ def _joined_arguments(wanted: Sequence[_Wanted]) -> list[str]:
     return arguments
 
 
-def _rows_as_meant(entry: Entry, current: ListedFollower) -> Sequence[Entry]:
+def _rows_as_meant(entry: SheetEntry, current: ListedFollower) -> Sequence[SheetEntry]:
     """Rewrite the conditions that are new, so that an export applies without a change."""
     if not any(row.options.get("json") for row in entry.rows):
         return entry.rows
@@ -136,16 +143,16 @@ def _rows_as_meant(entry: Entry, current: ListedFollower) -> Sequence[Entry]:
     return rows
 
 
-def spelling_warnings(entry: Entry, current: ListedFollower) -> Iterator[Problem]:
+def spelling_warnings(entry: SheetEntry, current: ListedFollower) -> Iterator[SheetProblem]:
     """Yield the warnings about the URLs and conditions in a follower's rows."""
     for row in _rows_as_meant(entry, current):
         if warning := url_warning(row.url):
-            yield Problem(row.row, "url", warning)
+            yield SheetProblem(row.row, "url", warning)
         for warning in filter(None, map(condition_warning, row.options.get("json", ()))):
-            yield Problem(row.row, "json", warning)
+            yield SheetProblem(row.row, "json", warning)
 
 
-def _plain_change(entry: Entry, current: ListedFollower) -> CheckChange | None:
+def _plain_change(entry: SheetEntry, current: ListedFollower) -> CheckChange | None:
     """Return the change for a bare URL that is new or unchanged. Most rows of a large file end here."""
     check = entry.bare_check
     if not check or check.has_secrets or entry.keeps_credentials or entry.also or any(entry.options.values()):
@@ -160,7 +167,7 @@ def _plain_change(entry: Entry, current: ListedFollower) -> CheckChange | None:
     return None
 
 
-def _refuse_changes_without_url(rows: Sequence[Entry], stored: Sequence[Stored]) -> None:
+def _refuse_changes_without_url(rows: Sequence[SheetEntry], stored: Sequence[StoredCheck]) -> None:
     for row in rows:
         columns = min((differing(row, each) for each in stored), key=len)
         columns += ["header" for _, value in row.options.get("header", []) if value != UNCHANGED]
@@ -169,7 +176,7 @@ def _refuse_changes_without_url(rows: Sequence[Entry], stored: Sequence[Stored])
             raise CheckError(row, columns[0], f"this {follower_noun()} has {len(stored)} checks: {fix}")
 
 
-def _require_urls(rows: Sequence[Entry]) -> None:
+def _require_urls(rows: Sequence[SheetEntry]) -> None:
     for row in rows:
         if not row.url:
             first, second = rows[0], rows[1] if row is rows[0] else row
@@ -181,7 +188,7 @@ def _require_urls(rows: Sequence[Entry]) -> None:
         raise CheckError(rows[MAX_ENDPOINTS], "name", f"{message}: rename or delete some")
 
 
-def _wanted(paired: Pair, position: int, stored: Sequence[Stored], current: ListedFollower) -> _Wanted:
+def _wanted(paired: Pair, position: int, stored: Sequence[StoredCheck], current: ListedFollower) -> _Wanted:
     row, old, is_guess = paired
     if is_guess:
         raise CheckError(
@@ -271,7 +278,7 @@ def _option_arguments(options: Options) -> list[str]:
     return arguments
 
 
-def _parse(row: Entry, url: str, options: Options) -> Check:
+def _parse(row: SheetEntry, url: str, options: Options) -> Check:
     try:
         return parse_check(as_bytes(url), [as_bytes(argument) for argument in _option_arguments(options)])
     except RefusedError as error:
@@ -279,7 +286,7 @@ def _parse(row: Entry, url: str, options: Options) -> Check:
         raise CheckError(row, next(filter(options.get, named), "url"), reason(error)) from None
 
 
-def _refuse_foreign_options(row: Entry, scheme: str, options: Options) -> None:
+def _refuse_foreign_options(row: SheetEntry, scheme: str, options: Options) -> None:
     for column in options:
         if column.upper() not in TYPES[scheme].options:
             fix = _clear()
@@ -288,7 +295,9 @@ def _refuse_foreign_options(row: Entry, scheme: str, options: Options) -> None:
             raise CheckError(row, column, f"{scheme}:// does not support the option {column}: {fix}")
 
 
-def _source(paired: Pair, check: Check, headers: list[Values], stored: Sequence[Stored]) -> Stored | None:
+def _source(
+    paired: Pair, check: Check, headers: list[Values], stored: Sequence[StoredCheck]
+) -> StoredCheck | None:
     """Return the check whose secrets the row keeps, if any. KEEPSECRETS keeps all of a check's secrets."""
     row, old, _ = paired
     keeps_credentials = row.keeps_credentials or ("url" not in row.fields and _has_credentials(old))
@@ -322,11 +331,11 @@ def _source(paired: Pair, check: Check, headers: list[Values], stored: Sequence[
     return allowed[0]
 
 
-def _has_credentials(check: Stored | _Wanted | None) -> bool:
+def _has_credentials(check: StoredCheck | _Wanted | None) -> bool:
     return check is not None and check.endpoint.credentials is not None
 
 
-def _other_server(row: Entry, check: Check, having: Sequence[Endpoint]) -> CheckError:
+def _other_server(row: SheetEntry, check: Check, having: Sequence[Endpoint]) -> CheckError:
     column, change = "url", "the scheme, host or port"
     if old := next((each for each in having if check.has_origin_of(each.url)), None):
         column = "connect" if check.connect != old.connect else "insecure" if check.insecure else "pin"
@@ -339,7 +348,7 @@ def _other_server(row: Entry, check: Check, having: Sequence[Endpoint]) -> Check
     return CheckError(row, column, message)
 
 
-def _unclear_secrets(row: Entry) -> CheckError:
+def _unclear_secrets(row: SheetEntry) -> CheckError:
     problem = "several checks have different secrets for this server"
     return CheckError(row, "url", f"{problem}: enter this check's secrets, or make one change at a time")
 
@@ -348,7 +357,7 @@ def _count(old: int, new: int) -> Fields:
     return {COUNT: (old or None, new or None)} if old != new and max(old, new) > 1 else {}
 
 
-def _all_changes(wanted: Sequence[_Wanted], stored: Sequence[Stored]) -> Fields:
+def _all_changes(wanted: Sequence[_Wanted], stored: Sequence[StoredCheck]) -> Fields:
     """The first check's fields have the names of their columns."""
     fields = _count(len(stored), len(wanted))
     for number, each in enumerate(wanted, 1):

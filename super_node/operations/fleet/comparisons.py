@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from super_node.checks.fresh import peers_of
 from super_node.ledger.measurement.check_types import Check
-from super_node.operations.fleet.sheet import Problem
+from super_node.operations.fleet.sheet import SheetProblem
 from super_node.operations.fleet.undialable import some, some_services
 from super_node.runtime.wording import worded
 
@@ -26,7 +26,7 @@ class Compared(NamedTuple):
     is_set: bool
 
 
-def comparison_warnings(services: Iterable[Compared]) -> Iterator[Problem]:
+def comparison_warnings(services: Iterable[Compared]) -> Iterator[SheetProblem]:
     """Yield the warnings about the comparisons in which the file has a service."""
     comparisons = defaultdict(list)
     for service in services:
@@ -43,7 +43,7 @@ def comparison_warnings(services: Iterable[Compared]) -> Iterator[Problem]:
                 f"FRESH compares services of the groups {names} with each other, so a chain with a lower "
                 f"height would count as down: name each chain in {worded('the column peers', page='“Peers”')}"
             )
-            yield Problem(min(rows), "fresh", message)
+            yield SheetProblem(min(rows), "fresh", message)
         if len({each.id for each, _ in members}) < ENOUGH:
             lonely |= {each.name: each.row for each, endpoint in members if each.is_set and not endpoint.age}
     if lonely:
@@ -52,4 +52,4 @@ def comparison_warnings(services: Iterable[Compared]) -> Iterator[Problem]:
             f"{some_services(list(lonely))}: test a timestamp with AGE, in "
             + worded("the column age", page="“Maximum age” or the column age")
         )
-        yield Problem(next(iter(lonely.values())), "fresh", message)
+        yield SheetProblem(next(iter(lonely.values())), "fresh", message)

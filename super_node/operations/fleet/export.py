@@ -15,7 +15,10 @@ from super_node.database.xlsx import to_xlsx
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
-from super_node.operations.fleet.cells import (
+from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, OWNER_COLUMNS
+from super_node.operations.fleet.pairing import stored_checks
+from super_node.operations.fleet.roster import Roster, folded
+from super_node.operations.fleet.sheet_cells import (
     AMBIGUOUS_COLUMNS,
     COLUMNS,
     OPTION_COLUMNS,
@@ -25,9 +28,6 @@ from super_node.operations.fleet.cells import (
     quoted,
     resembles_option,
 )
-from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, OWNER_COLUMNS
-from super_node.operations.fleet.pairing import stored_checks
-from super_node.operations.fleet.roster import Roster, folded
 from super_node.operations.fleet.yaml_table import LISTS
 from super_node.tables.reader import protect
 

@@ -13,10 +13,10 @@ from collections.abc import Collection, Iterable, Iterator
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
-from super_node.operations.fleet.conflicts import replaced
+from super_node.operations.fleet.browser_conflicts import replaced
 from super_node.operations.fleet.owner_columns import owner_column
 from super_node.operations.fleet.roster import Roster, folded
-from super_node.operations.fleet.sheet import Problem
+from super_node.operations.fleet.sheet import SheetProblem
 from super_node.runtime.wording import worded
 
 # A row's number, its follower as the cluster has it, and its owner as the file has it.
@@ -25,7 +25,7 @@ Move = tuple[int, ListedFollower | None, ListedOwner | None]
 _DETAILS = {OwnerField.ACCOUNT: "account", OwnerField.EMAIL: "e-mail address"}
 
 
-def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
+def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str]) -> Iterator[SheetProblem]:
     """Yield an error for each transfer that gives the new owner a detail of the former owner."""
     in_file = {owner.id: owner for _, _, owner in moves if owner}
     for row, seller, buyer in _sales(moves, roster, sharing):
@@ -43,20 +43,22 @@ def inherited(moves: Collection[Move], roster: Roster, sharing: Collection[str])
                 )
                 if seller.id not in in_file:
                     message += f". If the owner is only renamed, enter {seller.id} in the column owner id"
-                yield Problem(row, owner_column(field).name, message)
+                yield SheetProblem(row, owner_column(field).name, message)
 
 
-def inherited_details(moves: Iterable[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
+def inherited_details(
+    moves: Iterable[Move], roster: Roster, sharing: Collection[str]
+) -> Iterator[SheetProblem]:
     """Yield a warning for each transfer that gives the new owner the former owner's holder or street."""
     for row, seller, buyer in _sales(moves, roster, sharing):
         for field in (OwnerField.HOLDER, OwnerField.STREET):
             value = _new_value(buyer, roster, field)
             if value and value == field.of(seller).lower():
                 message = f"{buyer.name!r} gets the same {field} as the former owner {seller.name!r}"
-                yield Problem(row, owner_column(field).name, f"{message}: check that this is intended")
+                yield SheetProblem(row, owner_column(field).name, f"{message}: check that this is intended")
 
 
-def newly_shared(moves: Iterable[Move], roster: Roster, sharing: Collection[str]) -> Iterator[Problem]:
+def newly_shared(moves: Iterable[Move], roster: Roster, sharing: Collection[str]) -> Iterator[SheetProblem]:
     """Yield a warning for each account of the cluster that another owner gets, as from a copied row."""
     holders = {owner.account.lower(): owner for owner in roster.owners.values() if owner.account}
     for row, _, owner in moves:
@@ -65,10 +67,10 @@ def newly_shared(moves: Iterable[Move], roster: Roster, sharing: Collection[str]
         holder = holders.pop(_new_value(owner, roster, OwnerField.ACCOUNT), None)
         if holder and not may_share(owner, sharing):
             message = f"{owner.name!r} gets the same account as {holder.name!r}: check that this is intended"
-            yield Problem(row, "account", message)
+            yield SheetProblem(row, "account", message)
 
 
-def renamed(row: int, old: ListedOwner, new: ListedOwner) -> Iterator[Problem]:
+def renamed(row: int, old: ListedOwner, new: ListedOwner) -> Iterator[SheetProblem]:
     """Yield a warning if an owner gets another name, because a sale of all its followers looks the same."""
     if folded(old.name) != folded(new.name):
         kept = ""
@@ -81,7 +83,7 @@ def renamed(row: int, old: ListedOwner, new: ListedOwner) -> Iterator[Problem]:
             "history and pay. If this is a sale, give the buyer their own e-mail address and account, and no "
             f"owner id. If the rename is already applied, first apply the file with {old.name!r} again"
         )
-        yield Problem(row, "owner", message)
+        yield SheetProblem(row, "owner", message)
 
 
 def may_share(owner: ListedOwner, sharing: Collection[str]) -> bool:

@@ -28,7 +28,7 @@ class RejectedError(ClusterError):
         self.position = position
 
 
-class Lease:
+class FleetLease:
     """One run's lease. Leaving the `with` block releases it. All methods raise ClusterError."""
 
     def __init__(
@@ -44,7 +44,7 @@ class Lease:
         self._asked_at: float | None = None  # when the last successful request for the lease was sent
         self._lapsed = False
 
-    def __enter__(self) -> Lease:
+    def __enter__(self) -> FleetLease:
         return self
 
     def __exit__(self, *_: object) -> None:

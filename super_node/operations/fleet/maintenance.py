@@ -13,7 +13,7 @@ from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.money.correction_replies import ExcuseProgress
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster, read_roster
-from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.money_list import abridged
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted, duration
 from super_node.runtime.progress import Progress, quiet
@@ -78,7 +78,7 @@ def window_warnings(
 ) -> list[str]:
     """Return what a future window covers, and why it may pay for services that do not work."""
     services = [roster.follower(follower)] if follower else roster.select(group=group)
-    names = some([service.name for service in services]) if follower or group else "the whole fleet"
+    names = abridged([service.name for service in services]) if follower or group else "the whole fleet"
     length = duration(str(seconds)) + (" in every week" if weekly else "")
     warnings = [
         f"{counted(len(services), 'service')} will not be measured for {length}: {names}. In that time, an "
@@ -86,7 +86,8 @@ def window_warnings(
     ]
     if down := [service.name for service in services if service.health == ServiceHealth.DOWN]:
         warnings.append(
-            f"these services are down now, and can be paid for that time even if they stay down: {some(down)}"
+            "these services are down now, and can be paid for that time even if they stay down: "
+            f"{abridged(down)}"
         )
     return warnings
 

@@ -14,14 +14,14 @@ from typing import NamedTuple, TypeVar
 
 from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.roster import folded
-from super_node.operations.fleet.sheet import Problem
+from super_node.operations.fleet.sheet import SheetProblem
 
 _NUMBER = re.compile(r"[0-9]+([.,][0-9]+)?(e[+-]?[0-9]{1,3})?", re.IGNORECASE)
 _Item = TypeVar("_Item")
 _Key = TypeVar("_Key", bound=Hashable)
 
 
-class Kind(NamedTuple):
+class MatchedKind(NamedTuple):
     """What differs between followers and owners: the words for messages, and the parser of an id."""
 
     noun: str
@@ -31,7 +31,7 @@ class Kind(NamedTuple):
     parse_id: Callable[[bytes], str]
 
 
-class Wanted(NamedTuple):
+class SubjectInFile(NamedTuple):
     """A follower or an owner in the file. `trait` is its URL or e-mail address. Any text may be empty."""
 
     row: int
@@ -40,7 +40,7 @@ class Wanted(NamedTuple):
     trait: str
 
 
-class Known(NamedTuple):
+class SubjectInCluster(NamedTuple):
     """A follower or an owner in the cluster."""
 
     id: str
@@ -57,15 +57,22 @@ class Matching:
     `by_trait`: the places of those that only their trait has matched.
     With `prune`, the absent ones are about to be retired, so their names are free."""
 
-    def __init__(self, kind: Kind, wanted: Sequence[Wanted], known: Iterable[Known], *, prune: bool) -> None:
+    def __init__(
+        self,
+        kind: MatchedKind,
+        wanted: Sequence[SubjectInFile],
+        known: Iterable[SubjectInCluster],
+        *,
+        prune: bool,
+    ) -> None:
         self._kind, self._wanted = kind, wanted
         self._known = {each.id: each for each in known}
         self.absent = dict(self._known)
         self.ids = [each.id for each in wanted]
         self.doubtful: set[int] = set()
         self.by_trait: set[int] = set()
-        self.errors: list[Problem] = []
-        self.warnings: list[Problem] = []
+        self.errors: list[SheetProblem] = []
+        self.warnings: list[SheetProblem] = []
         self._by_id()
         self._by_name(str)
         self._by_name(folded)
@@ -81,7 +88,7 @@ class Matching:
     def _unmatched(self) -> list[int]:
         return [at for at, each in enumerate(self.ids) if not each]
 
-    def _match(self, at: int, known: Known) -> None:
+    def _match(self, at: int, known: SubjectInCluster) -> None:
         self.ids[at] = known.id
         self.absent.pop(known.id, None)
 
@@ -101,7 +108,7 @@ class Matching:
                 ids = " or ".join(each.id for each in found[:5])
                 fix = f"enter the right id, {ids}, in the column {self._kind.id_column}"
                 message = f"{len(found)} {self._kind.noun}s are named {name!r}: {fix}"
-                self.errors.append(Problem(row, self._kind.name_column, message))
+                self.errors.append(SheetProblem(row, self._kind.name_column, message))
             if found:
                 self._match(at, found[0])
 
@@ -128,7 +135,7 @@ class Matching:
                     f"{text} is new, and the {kind.noun} {was} is missing. If a spreadsheet changed it, "
                     f"type '{was} with the apostrophe; otherwise give this row a non-numeric id"
                 )
-                self.errors.append(Problem(each.row, column, message))
+                self.errors.append(SheetProblem(each.row, column, message))
 
     def _by_trait(self) -> None:
         kind, uses = self._kind, Counter(each.trait for each in self._wanted)
@@ -146,7 +153,7 @@ class Matching:
                     f"{name!r} is added as a new {kind.noun}, because several share its {kind.trait}. If "
                     f"it is {found[0].name!r} renamed, enter {found[0].id} in the column {kind.id_column}"
                 )
-                self.warnings.append(Problem(row, kind.name_column, message))
+                self.warnings.append(SheetProblem(row, kind.name_column, message))
 
     def _refuse_similar_names(self, prune: bool) -> None:
         kind = self._kind
@@ -164,7 +171,7 @@ class Matching:
             elif kind.noun != "owner" and other.text != each.text:
                 fix = f"use one spelling for two checks of one {kind.noun}, or rename one to pay two"
             message = f"{each.text!r} {likeness(each, other)} {where}: {fix}"
-            self.errors.append(Problem(each.row, kind.name_column, message))
+            self.errors.append(SheetProblem(each.row, kind.name_column, message))
 
 
 class Spelling(NamedTuple):

@@ -11,11 +11,11 @@ from typing import NamedTuple
 
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.measurement.check_types import TYPES, Check, Endpoint
-from super_node.operations.fleet.cells import OPTION_COLUMNS, UNCHANGED, Options, Values, options_of
-from super_node.operations.fleet.sheet import Entry, as_bytes
+from super_node.operations.fleet.sheet import SheetEntry, as_bytes
+from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS, UNCHANGED, Options, Values, options_of
 
 
-class Stored(NamedTuple):
+class StoredCheck(NamedTuple):
     """A check in the cluster. `endpoint` has empty secrets, and `digest` stands for the real ones."""
 
     position: int
@@ -27,12 +27,12 @@ class Stored(NamedTuple):
 class Pair(NamedTuple):
     """A row and its stored check, if any. is_guess: an equally good pairing would inherit other values."""
 
-    row: Entry
-    stored: Stored | None
+    row: SheetEntry
+    stored: StoredCheck | None
     is_guess: bool = False
 
 
-def stored_checks(follower: ListedFollower) -> list[Stored]:
+def stored_checks(follower: ListedFollower) -> list[StoredCheck]:
     """Return a follower's checks."""
     check = current_check(follower)
     if check is None:
@@ -41,7 +41,7 @@ def stored_checks(follower: ListedFollower) -> list[Stored]:
     endpoints = check.endpoints
     digests = follower.check_secrets or [follower.secrets] * len(endpoints)
     return [
-        Stored(position, endpoint, options_of(endpoint), digests[position])
+        StoredCheck(position, endpoint, options_of(endpoint), digests[position])
         for position, endpoint in enumerate(endpoints)
     ]
 
@@ -53,7 +53,7 @@ def current_check(follower: ListedFollower) -> Check | None:
     return Check.from_shown(follower.check.as_dict())
 
 
-def pair(rows: Sequence[Entry], stored: Sequence[Stored]) -> list[Pair]:
+def pair(rows: Sequence[SheetEntry], stored: Sequence[StoredCheck]) -> list[Pair]:
     """Return a pair for each row, in the order of the stored checks. New checks come last."""
     if len(rows) == len(stored) == 1 and rows[0].position is None:
         return [Pair(rows[0], stored[0])]
@@ -80,7 +80,7 @@ def pair(rows: Sequence[Entry], stored: Sequence[Stored]) -> list[Pair]:
     return sorted(pairs, key=lambda each: each.stored.position if each.stored else len(stored))
 
 
-def differing(row: Entry, stored: Stored) -> list[str]:
+def differing(row: SheetEntry, stored: StoredCheck) -> list[str]:
     """Return the row's option columns that differ from a stored check, apart from header values."""
     return [
         column
@@ -96,7 +96,7 @@ def _parsed(column: str, uses: list[Values]) -> list[object]:
     return list(filter(None, (parse(column.upper(), *map(as_bytes, values)) for values in uses)))
 
 
-def _similarity(row: Entry, stored: Stored) -> tuple[int, ...]:
+def _similarity(row: SheetEntry, stored: StoredCheck) -> tuple[int, ...]:
     old, new, columns = stored.endpoint.target, Endpoint(row.url).target, differing(row, stored)
     has_credentials = row.keeps_credentials or bool(row.bare_check and row.bare_check.credentials)
     return (
@@ -111,11 +111,11 @@ def _similarity(row: Entry, stored: Stored) -> tuple[int, ...]:
     )
 
 
-def _is_like(row: Entry, other: Entry) -> bool:
+def _is_like(row: SheetEntry, other: SheetEntry) -> bool:
     return (row.url, row.options) == (other.url, other.options)
 
 
-def _inherited(row: Entry, stored: Stored) -> tuple[Options, str | None]:
+def _inherited(row: SheetEntry, stored: StoredCheck) -> tuple[Options, str | None]:
     options = {column: uses for column, uses in stored.options.items() if column not in row.options}
     headers = (options | row.options).get("header", [])
     keeps = row.keeps_credentials or any(value == UNCHANGED for _, value in headers)

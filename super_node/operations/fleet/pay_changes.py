@@ -9,15 +9,15 @@ from msgspec.structs import replace
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.owner_replies import ListedOwner
-from super_node.ledger.money.corrections import Values
+from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations.corrections import CorrectionRequest, preview_correction, span_of
 from super_node.operations.effects import Basis
 from super_node.operations.fleet.forecast import SAME_TERMS, forecast
-from super_node.operations.fleet.plan import ChangeAction, Plan
+from super_node.operations.fleet.planning import ChangeAction, FleetPlan
 from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.fleet.sheet import Problem
-from super_node.operations.payouts.money_list import some
+from super_node.operations.fleet.sheet import SheetProblem
+from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted
@@ -26,7 +26,7 @@ from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import worded
 
 
-def add_previews(cluster: Asker, roster: Roster, plan: Plan, progress: Progress = quiet) -> None:
+def add_previews(cluster: Asker, roster: Roster, plan: FleetPlan, progress: Progress = quiet) -> None:
     """Set the plan's `previews`, and warn of what they cannot show. Raises ClusterError."""
     owners = dict(roster.owners)
     new_terms = {}
@@ -38,29 +38,31 @@ def add_previews(cluster: Asker, roster: Roster, plan: Plan, progress: Progress 
     plan.previews = forecast(cluster, replace(roster, owners=owners), new_terms, progress)
 
     groups = {service_id: terms.group for service_id, terms in new_terms.items()}
-    plan.warnings += [Problem(None, None, warning) for warning in lost_maintenance(cluster, roster, groups)]
+    plan.warnings += [
+        SheetProblem(None, None, warning) for warning in lost_maintenance(cluster, roster, groups)
+    ]
 
 
 def backdate(
-    cluster: Asker, roster: Roster, plan: Plan, correction: CorrectionRequest, progress: Progress
+    cluster: Asker, roster: Roster, plan: FleetPlan, correction: CorrectionRequest, progress: Progress
 ) -> None:
     """Make the plan's weights, groups, owners and re-enrollments count from a time in an unpaid period.
 
     A service that was added since then, and that the plan retires, earns nothing. Each correction also sets
     its values from now on, so planning again after an interruption gives the rest. Raises ClusterError."""
     correction = correction._replace(onward=True)
-    corrected: dict[str, Values] = {}
+    corrected: dict[str, CorrectedValues] = {}
     added = _added_since(cluster, span_of(cluster, correction)[0])
     for change in plan.changes:
         weight, group, owner, enrolled = change.terms
         if change.action == ChangeAction.RETIRE and change.id in added:
             weight = 0
-        values = Values(weight, group, owner, bool(enrolled))
-        if change.action == ChangeAction.ADD or values == Values():
+        values = CorrectedValues(weight, group, owner, bool(enrolled))
+        if change.action == ChangeAction.ADD or values == CorrectedValues():
             continue
         if owner is not None and owner not in roster.owners:
             problem = "a correction needs an owner who already exists: apply this row without a correction"
-            plan.errors.append(Problem(change.row, "owner", problem))
+            plan.errors.append(SheetProblem(change.row, "owner", problem))
         change.correction = correction.command(change.id, values)
         corrected[change.id] = values
 
@@ -69,13 +71,13 @@ def backdate(
         "Its additions count from now on. For any other service, use "
         + worded("`fleet correct`", page="“Correct a period”")
     )
-    plan.warnings += [Problem(None, None, warning) for warning in (scope, *_retirement_warnings(plan))]
+    plan.warnings += [SheetProblem(None, None, warning) for warning in (scope, *_retirement_warnings(plan))]
 
     if corrected and not plan.errors:
         later = [preview for preview in plan.previews if preview.basis == Basis.NEXT]
         past, warnings = preview_correction(cluster, correction, corrected, progress)
         plan.previews = past + later
-        plan.warnings += [Problem(None, None, warning) for warning in warnings]
+        plan.warnings += [SheetProblem(None, None, warning) for warning in warnings]
 
 
 def _added_since(cluster: Asker, since_ms: int) -> set[str]:
@@ -96,9 +98,9 @@ def _added_since(cluster: Asker, since_ms: int) -> set[str]:
     return added - retired
 
 
-def _retirement_warnings(plan: Plan) -> Iterator[str]:
+def _retirement_warnings(plan: FleetPlan) -> Iterator[str]:
     retired = [change for change in plan.changes if change.action == ChangeAction.RETIRE]
     if names := [change.name for change in retired if change.correction]:
-        yield f"these services were added after the start, and lose their pay since then: {some(names)}"
+        yield f"these services were added after the start, and lose their pay since then: {abridged(names)}"
     if names := [change.name for change in retired if not change.correction]:
-        yield f"these services are retired from now on, and keep what they have earned: {some(names)}"
+        yield f"these services are retired from now on, and keep what they have earned: {abridged(names)}"

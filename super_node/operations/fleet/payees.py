@@ -11,10 +11,12 @@ from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.owners import Address
 from super_node.operations.fleet.owner_columns import ADDRESS_COLUMNS, OPTIONAL_COLUMNS, owner_column
-from super_node.operations.fleet.sheet import Entry, Problem
+from super_node.operations.fleet.sheet import SheetEntry, SheetProblem
 
 
-def payee_fields(rows: Sequence[Entry], old: ListedOwner, warnings: list[Problem]) -> dict[OwnerField, str]:
+def payee_fields(
+    rows: Sequence[SheetEntry], old: ListedOwner, warnings: list[SheetProblem]
+) -> dict[OwnerField, str]:
     """Return the optional details that the rows set."""
     details: dict[OwnerField, str] = {}
     for column in OPTIONAL_COLUMNS:
@@ -28,13 +30,13 @@ def payee_fields(rows: Sequence[Entry], old: ListedOwner, warnings: list[Problem
     address = Address(**{field.value: parts.get(field, field.of(old)) for field in ADDRESS_COLUMNS.values()})
     if address != Address() and address.lacking:
         message = "is missing, so the owner's postal address is unchanged: give a town and a country"
-        warnings.append(Problem(rows[0].row, f"owner {address.lacking[0]}", message))
+        warnings.append(SheetProblem(rows[0].row, f"owner {address.lacking[0]}", message))
         return details
     return details | parts
 
 
 def _agreed(
-    rows: Sequence[Entry], columns: Collection[str], warnings: list[Problem]
+    rows: Sequence[SheetEntry], columns: Collection[str], warnings: list[SheetProblem]
 ) -> dict[OwnerField, str]:
     """Return the columns' values by field; nothing if a cell is invalid, or if two filled cells differ."""
     values: dict[OwnerField, str] = {}
@@ -50,7 +52,7 @@ def _agreed(
             if earlier and value and value != earlier:
                 noun = owner_column(field).noun
                 message = f"{value!r} differs from {earlier!r} for the same owner, so the {noun} is unchanged"
-                warnings.append(Problem(entry.row, column, f"{message}: use the same value"))
+                warnings.append(SheetProblem(entry.row, column, f"{message}: use the same value"))
                 return {}
             values[field] = earlier or value
     return values

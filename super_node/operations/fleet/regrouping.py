@@ -7,11 +7,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
-from super_node.pay.history import Entry
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import moment_label, service_label
@@ -32,12 +32,12 @@ def lost_maintenance(cluster: Asker, roster: Roster, groups: Mapping[str, str | 
             if window.group in leaving:
                 yield (
                     f"the planned maintenance “{window.reason}” of group {window.group} no longer "
-                    f"covers {some(leaving[window.group])}: plan it again if it should"
+                    f"covers {abridged(leaving[window.group])}: plan it again if it should"
                 )
 
 
 def mismatched_excuses(
-    entries: Sequence[Entry], groups: Mapping[str, str | None], span: tuple[int, int]
+    entries: Sequence[ListedAuditEntry], groups: Mapping[str, str | None], span: tuple[int, int]
 ) -> Iterator[str]:
     """Yield the excuses that would have covered other services with the corrected groups.
 
@@ -74,10 +74,11 @@ def mismatched_excuses(
                 leaving.append(service)
 
         if joining:
-            yield f"{subject} does not cover {some(joining, service_label)}: enter it again afterwards"
+            yield f"{subject} does not cover {abridged(joining, service_label)}: enter it again afterwards"
         if leaving:
             yield (
-                f"{subject} still covers {some(leaving, service_label)}: if it should not, withdraw it and "
+                f"{subject} still covers {abridged(leaving, service_label)}: if it should not, "
+                "withdraw it and "
                 "enter it again afterwards"
             )
 
@@ -97,6 +98,6 @@ def changed_members(cluster: Asker, roster: Roster, group: str | None, since_ms:
     group = roster.group(group)
     moved = [service for service in roster.followers.values() if service.id in former]
     if left := [service.name for service in moved if former[service.id] == group != service.group]:
-        yield f"these services have left the group since, and need an excuse of their own: {some(left)}"
+        yield f"these services have left the group since, and need an excuse of their own: {abridged(left)}"
     if joined := [service.name for service in moved if former[service.id] != group == service.group]:
-        yield f"these services have joined the group since, and are excused too: {some(joined)}"
+        yield f"these services have joined the group since, and are excused too: {abridged(joined)}"

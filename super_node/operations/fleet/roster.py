@@ -11,18 +11,13 @@ from typing import TypeVar
 import msgspec
 
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
-from super_node.ledger.enrollment.owner_replies import ListedOwner, OwnerListPage
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger_client import LedgerClient
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.wording import worded
 
 RETRY_S = 15.0  # for each command: enough for an election
-
-
-Follower = ListedFollower  # TRANSITIONAL
-Owner = ListedOwner  # TRANSITIONAL
-RosterPage = OwnerListPage  # TRANSITIONAL
 
 
 class NotFoundError(ClusterError):

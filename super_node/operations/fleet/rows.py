@@ -10,21 +10,21 @@ from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.ledger.measurement.check_types import target_of
 from super_node.operations.fleet.matching import grouped
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.fleet.sheet import Entry, Problem, follower_noun
+from super_node.operations.fleet.sheet import SheetEntry, SheetProblem, follower_noun
 
 
-def join_rows(rows: list[Entry], roster: Roster, errors: list[Problem]) -> list[Entry]:
+def join_rows(rows: list[SheetEntry], roster: Roster, errors: list[SheetProblem]) -> list[SheetEntry]:
     """Return one entry for each follower, with its further rows in `also`."""
     ids = _ids_by_name(rows, roster)
 
-    def identity(entry: Entry) -> tuple[str, str]:
+    def identity(entry: SheetEntry) -> tuple[str, str]:
         its_id = entry.fields.get("id") or ids.get(_name(entry), "")
         return its_id, "" if its_id else _name(entry)
 
     return [_joined(each, errors) if each[1:] else each[0] for each in grouped(rows, identity).values()]
 
 
-def doubtful_join(entry: Entry, current: ListedFollower | None) -> Problem | None:
+def doubtful_join(entry: SheetEntry, current: ListedFollower | None) -> SheetProblem | None:
     """Return a problem if only their name newly joins rows with different hosts, as after a copied row."""
     if not entry.also or not entry.url or entry.fields.get("id") or (current and current.checks[1:]):
         return None
@@ -36,15 +36,15 @@ def doubtful_join(entry: Entry, current: ListedFollower | None) -> Problem | Non
                 f"two checks of one {noun}, which is paid once. To confirm that, enter {its_id} in the "
                 f"column id; for two {noun}s, rename one"
             )
-            return Problem(row.row, "name", message)
+            return SheetProblem(row.row, "name", message)
     return None
 
 
-def _name(entry: Entry) -> str:
+def _name(entry: SheetEntry) -> str:
     return entry.fields.get("name", "")
 
 
-def _ids_by_name(rows: list[Entry], roster: Roster) -> dict[str, str]:
+def _ids_by_name(rows: list[SheetEntry], roster: Roster) -> dict[str, str]:
     """Return the id for each name that can mean only one follower, and that has an id in some row."""
     with_id = [each for each in rows if each.fields.get("id")]
     listed = {each.fields["id"] for each in with_id}
@@ -56,13 +56,13 @@ def _ids_by_name(rows: list[Entry], roster: Roster) -> dict[str, str]:
     }
 
 
-def _cells(entry: Entry) -> Iterator[tuple[str, str]]:
+def _cells(entry: SheetEntry) -> Iterator[tuple[str, str]]:
     yield from (each for each in entry.fields.items() if each[0] != "url")
     if entry.has_weight:
         yield "weight", str(entry.weight)
 
 
-def _joined(rows: list[Entry], errors: list[Problem]) -> Entry:
+def _joined(rows: list[SheetEntry], errors: list[SheetProblem]) -> SheetEntry:
     """One filled cell suffices, and filled cells must agree."""
     fields, sources, noun = dict(rows[0].fields), dict[str, int](), follower_noun()
     for entry in rows:
@@ -82,7 +82,7 @@ def _joined(rows: list[Entry], errors: list[Problem]) -> Entry:
                         f"{value!r} differs from {fields[column]!r} in row {sources[column]}, which has the "
                         f"same name or id: use the same value, or give a separate {noun} its own name"
                     )
-                errors.append(Problem(entry.row, "id" if column == "name" else column, message))
+                errors.append(SheetProblem(entry.row, "id" if column == "name" else column, message))
     fields.pop("weight", None)
     weighted = max(rows, key=lambda each: (each.has_weight, each.weight is not None))
     ignored = tuple(column for each in rows for column in each.ignored)

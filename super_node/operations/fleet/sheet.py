@@ -29,7 +29,9 @@ from super_node.ledger.measurement.check_parser import parse_check
 from super_node.ledger.measurement.check_spelling import url_as_meant
 from super_node.ledger.measurement.check_types import BYTE_STREAMS, Check
 from super_node.operations.fleet import yaml_table
-from super_node.operations.fleet.cells import (
+from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, owner_column
+from super_node.operations.fleet.roster import did_you_mean
+from super_node.operations.fleet.sheet_cells import (
     ADD_SCHEME,
     AMBIGUOUS_COLUMNS,
     COLUMNS,
@@ -45,8 +47,6 @@ from super_node.operations.fleet.cells import (
     resembles_option,
     split_option,
 )
-from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, owner_column
-from super_node.operations.fleet.roster import did_you_mean
 from super_node.runtime.numbers import parse_number, parse_whole
 from super_node.runtime.progress import Progress, begin_step, quiet
 from super_node.runtime.threads import free_in_steps
@@ -66,7 +66,7 @@ _NOT_TEXT = "is a list or a formula's error: enter text"
 _USERINFO = re.compile(r"([^/]*//)([^/?\\]*)@(.*)", re.DOTALL)
 
 
-class Problem(NamedTuple):
+class SheetProblem(NamedTuple):
     """An error or a warning, with its fix. `row` is None if it concerns the whole file."""
 
     row: int | None
@@ -79,7 +79,7 @@ class SheetError(Exception):
 
     def __init__(self, *messages: str) -> None:
         super().__init__(*messages)
-        self.problems = [Problem(None, None, each) for each in messages]
+        self.problems = [SheetProblem(None, None, each) for each in messages]
 
 
 class Doubt(NamedTuple):
@@ -93,7 +93,7 @@ class Doubt(NamedTuple):
 _NO_DOUBTS: Mapping[str, Doubt] = MappingProxyType({})
 
 
-class Entry(msgspec.Struct, gc=False):
+class SheetEntry(msgspec.Struct, gc=False):
     """A row of the file."""
 
     row: int
@@ -108,11 +108,11 @@ class Entry(msgspec.Struct, gc=False):
     has_weight: bool = False  # the cell is filled and valid
     whole_send: str = ""  # the cell send as one text
     doubts: Mapping[str, Doubt] = _NO_DOUBTS  # by column
-    also: tuple[Entry, ...] = ()  # the follower's further rows, after rows.py has joined them
+    also: tuple[SheetEntry, ...] = ()  # the follower's further rows, after rows.py has joined them
     position: int | None = None  # of the stored check that the row edits, which only a form knows
 
     @property
-    def rows(self) -> tuple[Entry, ...]:
+    def rows(self) -> tuple[SheetEntry, ...]:
         """All rows of the follower."""
         return (self, *self.also)
 
@@ -134,13 +134,13 @@ class Entry(msgspec.Struct, gc=False):
         return str(OPTION_COLUMNS["connect"].parse("CONNECT", as_bytes(uses[0][0]))) if uses else ""
 
 
-class Sheet(msgspec.Struct):
+class FleetSheet(msgspec.Struct):
     """A fleet file. `variables`: the names that it uses as ${NAME}."""
 
-    entries: list[Entry] = []
+    entries: list[SheetEntry] = []
     headers: dict[str, str] = {}  # as typed, by column
-    errors: list[Problem] = []
-    warnings: list[Problem] = []
+    errors: list[SheetProblem] = []
+    warnings: list[SheetProblem] = []
     variables: set[str] = set()
     name: str = ""  # of the sheet in an xlsx file
     rivals: Mapping[str, Collection[str]] = {}  # see Table
@@ -158,7 +158,7 @@ def read_sheet(
     weight_factor: Fraction | int = 1,
     round_weights: bool = False,
     progress: Progress = quiet,
-) -> Sheet:
+) -> FleetSheet:
     """Return a fleet file's rows with their errors and warnings. Raises SheetError if it is not a table.
 
     variables: the values for ${NAME}. The file's author can send them to any URL, so pass only what that
@@ -222,19 +222,21 @@ def validate(
     advance: Callable[[int], None] = lambda _count: None,
     *,
     round_weights: bool = False,
-) -> Sheet:
+) -> FleetSheet:
     """Return the table's entries with all errors and warnings. `advance` counts rows."""
-    sheet = Sheet(headers=table.columns, warnings=[Problem(None, None, each) for each in table.warnings])
+    sheet = FleetSheet(
+        headers=table.columns, warnings=[SheetProblem(None, None, each) for each in table.warnings]
+    )
     sheet.name, sheet.rivals, sheet.is_doubtful = table.sheet, table.rivals, table.is_doubtful
     sheet.explicit = {
         column
         for column, name in EXPLICIT_NAMES.items()
         if column_of(table.columns.get(column, ""), {name: ()})
     }
-    sheet.warnings += [Problem(None, None, _why_ignored(header, table)) for header in table.unknown]
+    sheet.warnings += [SheetProblem(None, None, _why_ignored(header, table)) for header in table.unknown]
     if dividers := {row.line for row in table.rows if _DIVIDER.fullmatch("".join(row.cells.values()))}:
         message = f"is skipped as a dividing line: if it is a {follower_noun()}, give it an id"
-        sheet.warnings += [Problem(line, None, message) for line in dividers]
+        sheet.warnings += [SheetProblem(line, None, message) for line in dividers]
         table = table._replace(rows=[row for row in table.rows if row.line not in dividers])
     checked = {row.cells.get("name") or row.cells.get("id") for row in table.rows if row.cells.get("url")}
     if len(checked) > MAX_CHECKS:
@@ -244,7 +246,7 @@ def validate(
     has_owners = "owner" in table.columns or "owner id" in table.columns
     for column in () if has_owners else ("email", "account"):
         if any(row.cells.get(column) for row in table.rows):
-            sheet.errors.append(Problem(None, column, "belongs to an owner: add the column owner"))
+            sheet.errors.append(SheetProblem(None, column, "belongs to an owner: add the column owner"))
     reader = _RowReader(sheet, variables, has_owners)
     for row in table.rows:
         sheet.entries.append(reader.entry(row))
@@ -297,7 +299,7 @@ def _account(raw: bytes) -> str:
 
 
 class _RowReader:
-    def __init__(self, sheet: Sheet, variables: Mapping[str, str], has_owners: bool) -> None:
+    def __init__(self, sheet: FleetSheet, variables: Mapping[str, str], has_owners: bool) -> None:
         self._sheet, self._variables, self._has_owners = sheet, variables, has_owners
         self._parsers: dict[str, Callable[[bytes], str]] = {
             "name": _label,
@@ -310,8 +312,8 @@ class _RowReader:
         }
         self._option = cache(self._parse_option)
 
-    def entry(self, row: Row) -> Entry:
-        entry = Entry(row.line, {}, {})
+    def entry(self, row: Row) -> SheetEntry:
+        entry = SheetEntry(row.line, {}, {})
         for column, cell in row.cells.items():
             if column in OPTIONAL_COLUMNS:
                 self._read_optional_detail(entry, row, column)
@@ -320,7 +322,7 @@ class _RowReader:
                 if column in row.zeros and column in ("owner", "email", "account"):
                     raise ValueError(_COMPUTED_ZERO)
                 if column in row.zeros and column not in _MAY_BE_ZERO:
-                    self._sheet.warnings.append(Problem(row.line, column, _COMPUTED_ZERO))
+                    self._sheet.warnings.append(SheetProblem(row.line, column, _COMPUTED_ZERO))
                 if column in OPTION_COLUMNS:
                     self._read_option(entry, row, column)
                 elif column == "url":
@@ -343,15 +345,15 @@ class _RowReader:
                 self._reject(entry, column, "belongs to an owner: enter the row's owner, or clear this cell")
         return entry
 
-    def _warn_of_emails(self, entry: Entry) -> None:
+    def _warn_of_emails(self, entry: SheetEntry) -> None:
         for column in ("email", "account"):
             if warning := email_warning(entry.fields.get(column, "")):
-                self._sheet.warnings.append(Problem(entry.row, column, warning))
+                self._sheet.warnings.append(SheetProblem(entry.row, column, warning))
 
-    def _reject(self, entry: Entry, column: str, message: str) -> None:
-        self._sheet.errors.append(Problem(entry.row, column, message))
+    def _reject(self, entry: SheetEntry, column: str, message: str) -> None:
+        self._sheet.errors.append(SheetProblem(entry.row, column, message))
 
-    def _read_optional_detail(self, entry: Entry, row: Row, column: str) -> None:
+    def _read_optional_detail(self, entry: SheetEntry, row: Row, column: str) -> None:
         field = OPTIONAL_COLUMNS[column]
         cell = row.cells[column]
         try:
@@ -366,10 +368,10 @@ class _RowReader:
             entry.ignored += (column,)
             kept = owner_column(field).noun
             self._sheet.warnings.append(
-                Problem(row.line, column, f"{reason(error)}. The {kept} is unchanged")
+                SheetProblem(row.line, column, f"{reason(error)}. The {kept} is unchanged")
             )
 
-    def _read_option(self, entry: Entry, row: Row, column: str) -> None:
+    def _read_option(self, entry: SheetEntry, row: Row, column: str) -> None:
         cell, error = row.cells[column], ""
         if column == "status" and "." in row.values.get(column, ""):  # the format may hide the decimals
             cell = row.values[column]
@@ -392,7 +394,7 @@ class _RowReader:
         elif column == "send" and cell:
             entry.whole_send = decode(column, cell, self._variable)
 
-    def _read_url(self, entry: Entry, cell: str) -> None:
+    def _read_url(self, entry: SheetEntry, cell: str) -> None:
         scheme, userinfo, rest = found.groups() if (found := _USERINFO.fullmatch(cell)) else ("", "", cell)
         entry.keeps_credentials = userinfo == UNCHANGED
         if "${" in scheme + rest:
@@ -441,13 +443,13 @@ def _no_variable(name: str) -> str:
     )
 
 
-def _read_weights(table: Table, sheet: Sheet, factor: Fraction | int, rounded: bool) -> None:
+def _read_weights(table: Table, sheet: FleetSheet, factor: Fraction | int, rounded: bool) -> None:
     """Give each entry its weight, multiplied by `factor`, and then rounded if asked. An empty cell is 1."""
     option = worded("--scale-weights", page="the upload option “Weight factor”")
     if factor != 1 and "weight" not in table.columns:
-        sheet.errors.append(Problem(None, None, f"has no column weight: add it, or omit {option}"))
+        sheet.errors.append(SheetProblem(None, None, f"has no column weight: add it, or omit {option}"))
     read, numbers = number_reader(table, "weight"), {}
-    cells: list[tuple[Entry, str, Fraction]] = []
+    cells: list[tuple[SheetEntry, str, Fraction]] = []
     weighted = {
         key: {it.cells.get(key) for it in table.rows if it.cells.get("weight")} for key in ("name", "id")
     }
@@ -466,7 +468,7 @@ def _read_weights(table: Table, sheet: Sheet, factor: Fraction | int, rounded: b
                 raise ValueError(f"is out of range: use a weight from 1 to {MAX_WEIGHT:,}")
             cells.append((entry, cell, numbers[key]))
         except ValueError as error:
-            sheet.errors.append(Problem(row.line, "weight", f"{cell[:40]!r} {error}"))
+            sheet.errors.append(SheetProblem(row.line, "weight", f"{cell[:40]!r} {error}"))
     fix = _how_to_scale({number for _, _, number in cells} or {Fraction(1)}, option)
     scaled = f" after {option}" if factor != 1 else ""
     for entry, cell, number in cells:
@@ -480,7 +482,7 @@ def _read_weights(table: Table, sheet: Sheet, factor: Fraction | int, rounded: b
         else:
             entry.weight, entry.has_weight = int(weight), bool(cell)
             continue
-        sheet.errors.append(Problem(entry.row, "weight", f"{cell[:40]!r} {problem}"))
+        sheet.errors.append(SheetProblem(entry.row, "weight", f"{cell[:40]!r} {problem}"))
 
 
 def _how_to_scale(numbers: Collection[Fraction], option: str) -> str:

@@ -18,17 +18,17 @@ from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.enrollment.services import MAX_WEIGHT_9
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
 from super_node.ledger_client import LedgerClient
-from super_node.operations.fleet.cells import OPTION_COLUMNS
 from super_node.operations.fleet.check_change import CheckError, check_change, spelling_warnings
 from super_node.operations.fleet.export import check_cells, follower_cells, owner_cells
 from super_node.operations.fleet.handover import newly_shared
 from super_node.operations.fleet.ids import new_ids
-from super_node.operations.fleet.lease import Lease
+from super_node.operations.fleet.lease import FleetLease
 from super_node.operations.fleet.owner_columns import OPTIONAL_COLUMNS, PAYEE_COLUMNS
-from super_node.operations.fleet.plan import Plan, make_plan, plan_owners
+from super_node.operations.fleet.planning import FleetPlan, make_plan, plan_owners
 from super_node.operations.fleet.roster import NotFoundError, Roster, folded
-from super_node.operations.fleet.sheet import Problem, Sheet, validate
-from super_node.operations.fleet.trial import Seen, probe_from_all
+from super_node.operations.fleet.sheet import FleetSheet, SheetProblem, validate
+from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
+from super_node.operations.fleet.trial import TrialResult, probe_from_all
 from super_node.runtime.asking import Asker, BatchAsker
 from super_node.tables.reader import Row, Table
 
@@ -43,7 +43,7 @@ Cells = Mapping[str, str]
 class CellsError(Exception):
     """Some cells are invalid, and nothing has changed. A problem's row is the number of its check."""
 
-    def __init__(self, *problems: Problem) -> None:
+    def __init__(self, *problems: SheetProblem) -> None:
         super().__init__(*(each.message for each in problems))
         self.problems = problems
 
@@ -66,11 +66,13 @@ def new_service_id(roster: Roster, name: str) -> str:
     for each in roster.followers.values():
         if folded(each.name) == key:
             fix = "enroll that retired service again" if each.retired else "edit that service"
-            raise CellsError(Problem(1, "name", f"{each.name!r} already exists: {fix}, or use another name"))
+            raise CellsError(
+                SheetProblem(1, "name", f"{each.name!r} already exists: {fix}, or use another name")
+            )
     return new_ids([name], roster.followers, arguments.outside_id)[0]
 
 
-def plan_service(roster: Roster, service_id: str, changed: Cells, *, new_owner: bool = False) -> Plan:
+def plan_service(roster: Roster, service_id: str, changed: Cells, *, new_owner: bool = False) -> FleetPlan:
     """Return the plan that adds a service, or that changes only these cells. Raises CellsError.
 
     new_owner: whether an unknown name in the cell `owner` adds an owner, instead of being an error."""
@@ -86,7 +88,7 @@ def plan_service(roster: Roster, service_id: str, changed: Cells, *, new_owner: 
         try:
             cells["owner id"] = roster.owner(cells.pop("owner")).id
         except NotFoundError as error:
-            problems.append(Problem(1, "owner", str(error)))
+            problems.append(SheetProblem(1, "owner", str(error)))
     elif new_owner:  # the new owner may have a name that another owner had before
         owners = {
             owner.id: msgspec.structs.replace(owner, edits_if_any=()) for owner in roster.owners.values()
@@ -106,11 +108,11 @@ def plan_service(roster: Roster, service_id: str, changed: Cells, *, new_owner: 
     return plan
 
 
-def plan_owner(roster: Roster, owner_id: str, changed: Cells) -> Plan:
+def plan_owner(roster: Roster, owner_id: str, changed: Cells) -> FleetPlan:
     """Return the plan that changes only these cells of an owner. Raises CellsError."""
     sheet = _sheet({"id": _DRAFT.id, "owner id": owner_id, **changed})
     of_cells = list(sheet.warnings)
-    plan = Plan(errors=sheet.errors, warnings=sheet.warnings)
+    plan = FleetPlan(errors=sheet.errors, warnings=sheet.warnings)
     (owner,) = plan_owners(plan, sheet.entries, roster, (), lambda _conflict: True)
 
     problems = plan.errors + [warning for warning in plan.warnings if warning.column in OPTIONAL_COLUMNS]
@@ -120,15 +122,15 @@ def plan_owner(roster: Roster, owner_id: str, changed: Cells) -> Plan:
     return plan
 
 
-def save(cluster: BatchAsker, plan: Plan) -> None:
+def save(cluster: BatchAsker, plan: FleetPlan) -> None:
     """Apply a plan of this module, after any file that is being applied."""
-    with Lease(cluster) as lease:
+    with FleetLease(cluster) as lease:
         lease.hold(lambda: [cluster.ask(*each.command) for each in plan.changes], lambda: None)
 
 
 def probe_service(
     cluster: Asker, current: ListedFollower | None, changed: Cells
-) -> tuple[list[Seen], list[Problem]]:
+) -> tuple[list[TrialResult], list[SheetProblem]]:
     """Return every node's probe and the warnings, as if the cells were saved. Raises CellsError."""
     service = current or _DRAFT
     cells = {column: changed.get(column, cell) for column, cell in _check_cells(service).items()}
@@ -137,7 +139,7 @@ def probe_service(
         raise CellsError(*sheet.errors)
     first, *others = sheet.entries
     if not first.url:
-        raise CellsError(Problem(1, "url", "is empty: enter the URL to test"))
+        raise CellsError(SheetProblem(1, "url", "is empty: enter the URL to test"))
     entry = msgspec.structs.replace(first, also=tuple(others))
     try:
         change = check_change(entry, service)
@@ -164,20 +166,20 @@ def _check_cells(service: ListedFollower) -> dict[str, str]:
     }
 
 
-def _sheet(cells: Cells) -> Sheet:
+def _sheet(cells: Cells) -> FleetSheet:
     """Return a sheet with a row for each check that has a filled cell. Raises CellsError."""
     rest = dict(cells)
     checks = [Row(at, {it: rest.pop(numbered(it, at), "") for it in CHECK_COLUMNS}) for at in CHECK_NUMBERS]
     rows = [each for each in checks if any(each.cells.values())] or checks[:1]
     for row in rows:
         if rows[1:] and not row.cells["url"]:
-            raise CellsError(Problem(row.line, "url", "is empty: enter a URL, or remove this check"))
+            raise CellsError(SheetProblem(row.line, "url", "is empty: enter a URL, or remove this check"))
         row.cells.update(rest if row is rows[0] else {"id": rest["id"]})
     sheet = validate(Table({column: column for column in cells}, [], rows), {})
     sheet.explicit = {*PAYEE_COLUMNS}
     for entry in sheet.entries:  # a form's fields are never ambiguous
         sheet.errors += [
-            Problem(entry.row, column, it.error) for column, it in entry.doubts.items() if it.error
+            SheetProblem(entry.row, column, it.error) for column, it in entry.doubts.items() if it.error
         ]
         entry.doubts, entry.position = {}, entry.row - 1
     return sheet

@@ -15,10 +15,10 @@ import msgspec
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MISSED
 from super_node.ledger.measurement.check_spelling import check_warnings
 from super_node.ledger.measurement.check_types import Check
-from super_node.ledger.measurement.findings import FAILED, PASSED, Findings, Saw, pack
+from super_node.ledger.measurement.findings import FAILED, PASSED, FindingCode, Findings, pack
 from super_node.ledger.measurement.uptime_replies import PushStatus
-from super_node.operations.fleet.cells import ADD_SCHEME
 from super_node.operations.fleet.roster import NotFoundError, read_roster
+from super_node.operations.fleet.sheet_cells import ADD_SCHEME
 from super_node.operations.pushes import read_service
 from super_node.runtime.asking import Asker, ClusterError, fields
 
@@ -36,7 +36,7 @@ class TrialVerdict(StrEnum):
 _VERDICTS = {HIT: TrialVerdict.PASSED, MISSED: TrialVerdict.FAILED, EXCUSED: TrialVerdict.UNDECIDED}
 
 
-class Seen(msgspec.Struct):
+class TrialResult(msgspec.Struct):
     """One node's result. code: as in FOLLOWER WHY, or UNREACHABLE or ERROR. passed: None without a probe."""
 
     node: int
@@ -72,7 +72,7 @@ def tested_follower(cluster: Asker, name: str) -> tuple[str, PushStatus | None, 
 
 def probe_from_all(
     cluster: Asker, follower_id: str, check: Sequence[str] = (), *, keep_secrets: bool = False
-) -> list[Seen]:
+) -> list[TrialResult]:
     """Return each node's result for a URL with its options, or else the stored check. Raises ClusterError."""
     command = ["FLEET", "TESTALL", follower_id]  # the nodes answer this themselves, without the ledger
     if keep_secrets:
@@ -81,22 +81,22 @@ def probe_from_all(
         command += ["CHECK", *check]
 
     replies = map(fields, cluster.ask(*command))
-    return [as_seen(reply["node"], bool(reply["voter"]), reply) for reply in replies]
+    return [as_trial_result(reply["node"], bool(reply["voter"]), reply) for reply in replies]
 
 
-def as_seen(node: int, voter: bool, reply: Any) -> Seen:
+def as_trial_result(node: int, voter: bool, reply: Any) -> TrialResult:
     """Return the result in a node's reply to FLEET TEST."""
     found = fields(reply)
     saw = _saw(found["code"])
     passed = saw in PASSED if saw in PASSED | FAILED else None
-    return Seen(node, voter, found["code"], found["saw"], found["ms"], found["note"], passed)
+    return TrialResult(node, voter, found["code"], found["saw"], found["ms"], found["note"], passed)
 
 
-def _saw(code: str) -> Saw:
-    return Saw.__members__.get(code.upper(), Saw.NOTHING)
+def _saw(code: str) -> FindingCode:
+    return FindingCode.__members__.get(code.upper(), FindingCode.NOTHING)
 
 
-def decide(seen: Sequence[Seen]) -> TrialVerdict:
+def decide(seen: Sequence[TrialResult]) -> TrialVerdict:
     """Return what the ledger would make of these results. One service alone cannot show that a node is cut
     off, so every voter's result counts."""
     by_node = {result.node: {"": pack(_saw(result.code), 0, 0, 0)} for result in seen if result.voter}

@@ -13,7 +13,7 @@ from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import charged, payee_of
-from super_node.pay.money import display, to_money
+from super_node.pay.currency_units import display, to_money
 from super_node.pay.plan import Plan
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress

@@ -7,7 +7,7 @@ from enum import StrEnum, auto
 from typing import NamedTuple
 
 
-class Code(StrEnum):
+class ConcernCode(StrEnum):
     """The kinds of concern, in the order in which they are shown. JSON has the names in lower case."""
 
     UNKNOWN = auto()
@@ -69,29 +69,29 @@ class Code(StrEnum):
 
 # Each heading covers the codes up to the next heading.
 _HEADINGS = {
-    Code.UNKNOWN: "Not checked",
-    Code.ADJUSTMENT: "Changed by a person",
-    Code.FAILED_ACCOUNT: "Accounts",
-    Code.EARNS_NOTHING: "Services",
-    Code.PROPOSED_ACCOUNT: "Open requests",
-    Code.PLAN: "Amounts",
-    Code.UNDONE_EXPORT: "Payment files",
+    ConcernCode.UNKNOWN: "Not checked",
+    ConcernCode.ADJUSTMENT: "Changed by a person",
+    ConcernCode.FAILED_ACCOUNT: "Accounts",
+    ConcernCode.EARNS_NOTHING: "Services",
+    ConcernCode.PROPOSED_ACCOUNT: "Open requests",
+    ConcernCode.PLAN: "Amounts",
+    ConcernCode.UNDONE_EXPORT: "Payment files",
 }
 _NEED_CONSENT = {
-    Code.RESTORED,
-    Code.REOPENED,
-    Code.FAILED_ACCOUNT,
-    Code.REPLACED_ACCOUNT,
-    Code.PROPOSED_ACCOUNT,
-    Code.DISPUTE,
-    Code.UNMATCHED_BOOKING,
-    Code.OVERDRAWN,
-    Code.UNDONE_EXPORT,
-    Code.ALREADY_PAID,
-    Code.IMPORTED,
-    Code.PAST_DATE,
-    Code.TOKEN,
-    Code.FILE,
+    ConcernCode.RESTORED,
+    ConcernCode.REOPENED,
+    ConcernCode.FAILED_ACCOUNT,
+    ConcernCode.REPLACED_ACCOUNT,
+    ConcernCode.PROPOSED_ACCOUNT,
+    ConcernCode.DISPUTE,
+    ConcernCode.UNMATCHED_BOOKING,
+    ConcernCode.OVERDRAWN,
+    ConcernCode.UNDONE_EXPORT,
+    ConcernCode.ALREADY_PAID,
+    ConcernCode.IMPORTED,
+    ConcernCode.PAST_DATE,
+    ConcernCode.TOKEN,
+    ConcernCode.FILE,
 }
 
 
@@ -103,7 +103,7 @@ class Concern(NamedTuple):
     is_warning: `warnings` in JSON has the text too. Programs stop at a warning or match its words, so that
     list gains no kind of concern."""
 
-    code: Code
+    code: ConcernCode
     text: str
     owners: Sequence[str] = ()
     is_warning: bool = False
@@ -114,14 +114,14 @@ class Concern(NamedTuple):
         return self.code in _NEED_CONSENT
 
 
-def warning(code: Code, text: str, owners: Iterable[str] = ()) -> Concern:
+def warning(code: ConcernCode, text: str, owners: Iterable[str] = ()) -> Concern:
     """Return a concern that is also a warning."""
     return Concern(code, text, sorted(set(owners)), is_warning=True)
 
 
-def by_code(concerns: Iterable[Concern]) -> dict[Code, list[Concern]]:
+def by_code(concerns: Iterable[Concern]) -> dict[ConcernCode, list[Concern]]:
     """Group concerns in the order of the codes."""
-    groups: dict[Code, list[Concern]] = {code: [] for code in Code}
+    groups: dict[ConcernCode, list[Concern]] = {code: [] for code in ConcernCode}
     for concern in concerns:
         groups[concern.code].append(concern)
     return {code: group for code, group in groups.items() if group}
@@ -132,7 +132,7 @@ def by_heading(concerns: Iterable[Concern]) -> dict[str, list[list[Concern]]]:
     groups = by_code(concerns)
     sections: dict[str, list[list[Concern]]] = {}
     heading = ""
-    for code in Code:
+    for code in ConcernCode:
         heading = _HEADINGS.get(code, heading)
         if code in groups:
             sections.setdefault(heading, []).append(groups[code])

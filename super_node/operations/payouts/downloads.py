@@ -17,7 +17,7 @@ from super_node.database.xlsx import XLSX, Cell, to_xlsx
 from super_node.ledger.money.book_replies import BookedPayout, ListedTransaction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
-from super_node.operations.books import Totals, amount_columns
+from super_node.operations.books import OwnerTotals, amount_columns
 from super_node.operations.payouts import approvals, money_list
 from super_node.operations.payouts.exports import (
     MAIN_KEYS,
@@ -27,16 +27,11 @@ from super_node.operations.payouts.exports import (
     setting_keys,
 )
 from super_node.operations.payouts.lookups import totals_of
-from super_node.operations.payouts.payment_files import (
-    FORMATS,
-    FileRequest,
-    PaymentFileError,
-    check_format,
-)
+from super_node.operations.payouts.payment_files import FORMATS, FileRequest, PaymentFileError, check_format
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import total
 from super_node.operations.payouts.runs import ChangedError
-from super_node.operations.payouts.statements import Statements
+from super_node.operations.payouts.statements import PayoutStatements
 from super_node.pay.period_text import period_span
 from super_node.pay.statement import ANONYMOUS_FILE
 from super_node.pay.transfers import PayerError, Transfer
@@ -215,7 +210,7 @@ def list_file(payout: PeriodPayout) -> Download:
     return Download(file_name(payout, ending), content.getvalue(), XLSX)
 
 
-def balances_file(totals: Iterable[Totals], year: int | None) -> Download:
+def balances_file(totals: Iterable[OwnerTotals], year: int | None) -> Download:
     """Return the owners' totals as a workbook."""
     title = f"balances of {year}" if year else "balances"
     columns = amount_columns(year)
@@ -229,7 +224,7 @@ def balances_file(totals: Iterable[Totals], year: int | None) -> Download:
     return Download(f"{title.replace(' ', '-')}.xlsx", content.getvalue(), XLSX)
 
 
-def statements_file(payout: PeriodPayout, statements: Statements) -> Download:
+def statements_file(payout: PeriodPayout, statements: PayoutStatements) -> Download:
     """Return an archive of the statements and both records, with any warnings in a text file."""
     files = [(statements.record_name, statements.record), (ANONYMOUS_FILE, statements.anonymous)]
     if statements.warnings:

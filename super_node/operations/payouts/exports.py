@@ -27,7 +27,7 @@ from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import approvals, money_list, payment_files, runs
-from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
@@ -37,7 +37,7 @@ from super_node.operations.payouts.payment_files import (
 )
 from super_node.operations.payouts.period_payout import PeriodPayout, with_books
 from super_node.pay import safe, sepa
-from super_node.pay.transfers import Order, Transfer
+from super_node.pay.transfers import PaymentOrder, Transfer
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import moment_label, owner_label, worded
@@ -96,7 +96,7 @@ def draft_files(
             repeated[form] = to_repeat
     payment_files.check(request, settings, payout.plan, skip=repeated)
 
-    settled: dict[str, tuple[Order, Sequence[Transfer]]] = {}
+    settled: dict[str, tuple[PaymentOrder, Sequence[Transfer]]] = {}
     for form in sorted(latest.keys() - repeated):
         reissued = _exported_in(payout, form)
         _check_reissue(request.names[form], reissued)
@@ -123,7 +123,7 @@ def draft_files(
             f"payout {payout.name} is marked as paid, so its owners may have been paid by hand: upload the "
             "file only if they have not"
         )
-        files.risks.append(warning(Code.ALREADY_PAID, text))
+        files.risks.append(warning(ConcernCode.ALREADY_PAID, text))
     return Draft(payout, request, files, unrecorded, order.issue)
 
 
@@ -139,7 +139,7 @@ def _latest_exports(books: BookedPayout, request: FileRequest) -> dict[str, List
 def _earlier_files(
     payout: PeriodPayout,
     request: FileRequest,
-    order: Order,
+    order: PaymentOrder,
     latest: dict[str, ListedTransaction],
     repeated: dict[str, ListedTransaction],
 ) -> Iterator[str]:
@@ -153,7 +153,7 @@ def _earlier_files(
             yield f"the file keeps its message id: if the bank refuses it as a duplicate, {fix}"
 
 
-def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Order) -> int:
+def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: PaymentOrder) -> int:
     """Return which message id a new SEPA file gets. The bank's duplicate check prevents a second execution,
     so only an explicit reissue gets a new id, and a retry of that reissue does not."""
     books = payout.books
@@ -201,7 +201,7 @@ def overdrawn(
     if not payments:
         return
 
-    named = money_list.some(
+    named = money_list.abridged(
         [f"{owner_label(payment.owner)} {negative[payment.owner]} ({payment.id})" for payment in payments]
     )
     fix = worded(
@@ -209,7 +209,7 @@ def overdrawn(
         page="mark the payment as returned before you send it",
     )
     text = f"these owners now have a negative balance: {named}. To set the payment off against it, {fix}"
-    yield warning(Code.OVERDRAWN, text, [payment.owner for payment in payments])
+    yield warning(ConcernCode.OVERDRAWN, text, [payment.owner for payment in payments])
 
 
 def _check_reissue(file: str, reissued: Sequence[ListedPayment]) -> None:
@@ -223,7 +223,8 @@ def _check_reissue(file: str, reissued: Sequence[ListedPayment]) -> None:
             replaced.append(f"{owner_label(payment.owner)} ({payment.id})")
     if replaced:
         raise PaymentFileError(
-            f"these accounts were replaced after the export: {money_list.some(replaced)}. If the bank has "
+            f"these accounts were replaced after the export: {money_list.abridged(replaced)}. If "
+            "the bank has "
             "not executed the first file, "
             + worded(
                 "run `money return PAYMENT --reason TEXT` for each, and repeat this command; "
@@ -240,7 +241,7 @@ def _check_reissue(file: str, reissued: Sequence[ListedPayment]) -> None:
 
 
 def _to_repeat(
-    payout: PeriodPayout, request: FileRequest, order: Order, latest: ListedTransaction
+    payout: PeriodPayout, request: FileRequest, order: PaymentOrder, latest: ListedTransaction
 ) -> ListedTransaction | None:
     """Return the export that the request asks for again; None if it asks for a new file in this format."""
     assert payout.books is not None and latest.file is not None
@@ -273,7 +274,7 @@ def _is_confirmed(payment: ListedPayment) -> bool:
     return payment.state == PaymentState.PAID and payment.action != JournalAction.SETTLE
 
 
-def _has_other_payer(order: Order, form: str, recorded: PayoutSettings | None) -> bool:
+def _has_other_payer(order: PaymentOrder, form: str, recorded: PayoutSettings | None) -> bool:
     """Whether the settings have the payer's details for this format, and they are not the recorded ones."""
     settings = order.settings
     if recorded is None or (form == "sepa" and not settings.payer_iban):
@@ -317,13 +318,15 @@ def setting_keys(form: str) -> tuple[str, ...]:
     return _OF_0_9[form] + _NEWER[form]
 
 
-def _file(request: FileRequest, order: Order, form: str) -> PaymentFile:
+def _file(request: FileRequest, order: PaymentOrder, form: str) -> PaymentFile:
     settings = {key: getattr(order.settings, key) for key in setting_keys(form)}
     name = request.names[form].encode(errors="replace").decode()[-1024:]
     return PaymentFile(form, name, order.execute_on.isoformat(), msgspec.json.encode(settings).decode())
 
 
-def _as_recorded(cluster: Asker, order: Order, export: ListedTransaction) -> tuple[Order, Sequence[Transfer]]:
+def _as_recorded(
+    cluster: Asker, order: PaymentOrder, export: ListedTransaction
+) -> tuple[PaymentOrder, Sequence[Transfer]]:
     assert export.file is not None
     try:
         settings = msgspec.json.decode(export.file.settings, type=PayoutSettings)
@@ -363,7 +366,7 @@ def _repeat_warnings(
             changed.append(f"{owner_label(payment.owner)} ({change})")
     if changed:
         what = "still has" if is_same else "leaves out"
-        yield f"{file.name} {what} the payments that have changed since: {money_list.some(changed)}"
+        yield f"{file.name} {what} the payments that have changed since: {money_list.abridged(changed)}"
 
 
 def _change_since_export(state: PaymentState) -> str:
@@ -375,7 +378,7 @@ def _change_since_export(state: PaymentState) -> str:
 
 
 def _draft_as_0_9(
-    cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Order, *, any_unit: bool
+    cluster: Asker, payout: PeriodPayout, request: FileRequest, order: PaymentOrder, *, any_unit: bool
 ) -> Draft:
     """Assemble the files of a payout that was made without the books. They may have been uploaded, so they
     must not change unless they are reissued."""
@@ -396,15 +399,18 @@ def _draft_as_0_9(
     if replaced:
         text = (
             "the accounts of these owners were replaced after the payout: "
-            f"{money_list.some(replaced, owner_label)}. The file has the former accounts, as release 0.9.0 "
+            f"{money_list.abridged(replaced, owner_label)}. The file has the former accounts, as "
+            "release 0.9.0 "
             "wrote it. If it was never uploaded, undo the payout and make it again"
         )
-        files.risks.append(warning(Code.REPLACED_ACCOUNT, text, replaced))
+        files.risks.append(warning(ConcernCode.REPLACED_ACCOUNT, text, replaced))
 
     returned = [payment.owner for payment in payout.payments if payment.state == PaymentState.RETURNED]
     if returned:
-        text = f"do not upload a file with these returned payments: {money_list.some(returned, owner_label)}"
-        files.risks.append(warning(Code.IMPORTED, text, returned))
+        text = (
+            f"do not upload a file with these returned payments: {money_list.abridged(returned, owner_label)}"
+        )
+        files.risks.append(warning(ConcernCode.IMPORTED, text, returned))
 
     unrecorded = []
     if payout.books:

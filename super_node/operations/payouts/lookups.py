@@ -4,40 +4,11 @@ from __future__ import annotations
 
 import msgspec
 
-from super_node.ledger.enrollment.owner_replies import ListedOwner
-from super_node.ledger.money.payments import Page, Share, Sums
-from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.money.payments import Sums
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.pay.plan import Plan
 from super_node.runtime.asking import Asker, ClusterError
-from super_node.runtime.progress import Progress, quiet
-
-
-def list_periods(cluster: Asker) -> list[ListedPeriod]:  # TRANSITIONAL
-    return LedgerClient(cluster).period.all_periods()
-
-
-def read_shares(  # TRANSITIONAL
-    cluster: Asker, period: str, progress: Progress = quiet, *, full: bool = False
-) -> list[Share]:
-    return LedgerClient(cluster).period.all_shares(period, progress, full=full)
-
-
-def read_owners(cluster: Asker) -> list[ListedOwner]:  # TRANSITIONAL
-    return LedgerClient(cluster).owner.list_all()
-
-
-def read_page(cluster: Asker, payout: PayoutDescription, number: int) -> Page:  # TRANSITIONAL
-    return LedgerClient(cluster).money.recorded_page(payout, number)
-
-
-def list_payouts(cluster: Asker) -> list[PayoutDescription]:  # TRANSITIONAL
-    return LedgerClient(cluster).reward.all_payouts()
-
-
-def find_payout(cluster: Asker, name: str) -> PayoutDescription | None:  # TRANSITIONAL
-    return LedgerClient(cluster).reward.find_payout(name)
 
 
 def read_names(cluster: Asker) -> dict[str, str]:

@@ -15,7 +15,7 @@ from super_node.ledger.money.journal import as_decimal, decimals_of, exact
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, Payment
 from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.pay.compute import Result
+from super_node.pay.compute import PayoutResult
 from super_node.pay.plan import Plan, thresholds
 from super_node.runtime.wording import worded
 
@@ -39,7 +39,7 @@ _MAX_NAMED = 20  # in one warning
 def rows(
     name: str,
     period: ListedPeriod,
-    result: Result,
+    result: PayoutResult,
     serial: int,
     states: Mapping[str, PaymentState],
     *,
@@ -105,7 +105,7 @@ def note_of(payment: Payment) -> str:
     return ", ".join(notes)
 
 
-def json_fields(period: ListedPeriod, plan: Plan, result: Result) -> dict[str, Any]:
+def json_fields(period: ListedPeriod, plan: Plan, result: PayoutResult) -> dict[str, Any]:
     """Return the fields that --period adds to --json."""
     steps = thresholds(plan)
     return {
@@ -127,7 +127,7 @@ def json_fields(period: ListedPeriod, plan: Plan, result: Result) -> dict[str, A
     }
 
 
-def some(names: Sequence[str], label: Callable[[str], str] = str) -> str:
+def abridged(names: Sequence[str], label: Callable[[str], str] = str) -> str:
     """Return the first names for a warning, and how many more there are."""
     text = ", ".join(label(name) for name in names[:_MAX_NAMED])
     if len(names) > _MAX_NAMED:

@@ -6,8 +6,8 @@ from collections import defaultdict
 
 from super_node.commands import MOST
 from super_node.ledger.money.book_replies import ListedTransaction
-from super_node.ledger.money.journal import Entry, exact
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.money.journal import JournalEntry, exact
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import totals_of
@@ -68,20 +68,20 @@ def _journal_range(
     return after_serial, last_serial
 
 
-def _explain(transaction: ListedTransaction, entry: Entry) -> str:
+def _explain(transaction: ListedTransaction, entry: JournalEntry) -> str:
     """Return the statement's text for an entry that changes what is owed."""
     payout = transaction.payout
     reason = transaction.reason
     is_credit = entry.credit == BookAccount.OWED
     texts = {
-        EntryKind.ADJUSTMENT: f"Bonus: {reason}" if is_credit else f"Deduction: {reason}",
-        EntryKind.MOVED: f"Moved to you: {reason}" if is_credit else f"Moved from you: {reason}",
-        EntryKind.RETURNED: f"Returned from payout {payout}: {reason}",
-        EntryKind.CARRIED: "Balance taken over in a restore",
-        EntryKind.BACK_PAY: f"Back pay with payout {payout}",
-        EntryKind.REVERSED: f"Back pay of payout {payout} was cancelled",
-        EntryKind.OVERPAID: f"Paid once more with payout {payout}: {reason}",
-        EntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
-        EntryKind.CANCELLED: f"Payout {payout} was cancelled",
+        JournalEntryKind.ADJUSTMENT: f"Bonus: {reason}" if is_credit else f"Deduction: {reason}",
+        JournalEntryKind.MOVED: f"Moved to you: {reason}" if is_credit else f"Moved from you: {reason}",
+        JournalEntryKind.RETURNED: f"Returned from payout {payout}: {reason}",
+        JournalEntryKind.CARRIED: "Balance taken over in a restore",
+        JournalEntryKind.BACK_PAY: f"Back pay with payout {payout}",
+        JournalEntryKind.REVERSED: f"Back pay of payout {payout} was cancelled",
+        JournalEntryKind.OVERPAID: f"Paid once more with payout {payout}: {reason}",
+        JournalEntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
+        JournalEntryKind.CANCELLED: f"Payout {payout} was cancelled",
     }
     return texts.get(entry.kind, f"Paid with payout {payout}")

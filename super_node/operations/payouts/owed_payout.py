@@ -14,14 +14,14 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.books import choose_currency, owner_id
 from super_node.operations.payouts import money_list, payment_files, runs
 from super_node.operations.payouts.back_pay import back_pay_as_owed
-from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
 from super_node.operations.payouts.period_payout import PeriodPayout, record_result, with_books
 from super_node.operations.payouts.runs import Run, RunState
 from super_node.operations.payouts.settlement import Settlement
-from super_node.pay.compute import Payee, Result, compute, payee_of
-from super_node.pay.money import display, to_money
+from super_node.pay.compute import Payee, PayoutResult, compute, payee_of
+from super_node.pay.currency_units import display, to_money
 from super_node.pay.plan import Plan
 from super_node.pay.record import sha256_of
 from super_node.runtime.asking import Asker, ClusterError
@@ -117,7 +117,7 @@ def _existing(cluster: Asker, name: str, *, mark_paid: bool) -> PayoutDescriptio
 
 
 def _check_selection(
-    cluster: Asker, name: str, result: Result, owners: Collection[str], currency: str | None
+    cluster: Asker, name: str, result: PayoutResult, owners: Collection[str], currency: str | None
 ) -> None:
     """Raise ClusterError if an existing payout has payments that the user has not asked for."""
     fix = f"give --owed a new name, such as '{name}-2'"
@@ -126,7 +126,7 @@ def _check_selection(
     if owners:
         selected = _ids(cluster, owners)
         if others := [payment.name for payment in result.payments if payment.owner not in selected]:
-            raise ClusterError(f"payout '{name}' exists and pays {money_list.some(others)}: {fix}")
+            raise ClusterError(f"payout '{name}' exists and pays {money_list.abridged(others)}: {fix}")
 
 
 def _ids(cluster: Asker, typed: Collection[str]) -> set[str]:
@@ -162,7 +162,7 @@ def _plan(cluster: Asker, settings: PayoutSettings, typed: str | None, selected:
 
 def _payments(
     cluster: Asker, plan: Plan, selected: Collection[str], *, back_pay: bool
-) -> tuple[Result, list[Concern]]:
+) -> tuple[PayoutResult, list[Concern]]:
     """Return the payments to these owners, or else to all, and warnings about what is left out."""
     client = LedgerClient(cluster)
     back_pay_rows, notes = back_pay_as_owed(cluster, plan, selected, is_requested=back_pay)
@@ -190,14 +190,14 @@ def _payments(
         elif units > 0:
             without_account[payee] = f"{owner_label(payee)} ({display(amount)})"
 
-    warnings = [Concern(Code.EARLIER_PERIODS, text) for text in notes]
+    warnings = [Concern(ConcernCode.EARLIER_PERIODS, text) for text in notes]
     if without_account:
-        named = money_list.some(list(without_account.values()))
+        named = money_list.abridged(list(without_account.values()))
         fix = worded(
             "give each an account, or use `money move`", page="an operator must give each an account"
         )
         text = f"without an account, and so not paid: {named}; {fix}"
-        warnings.append(warning(Code.NO_ACCOUNT, text, without_account))
+        warnings.append(warning(ConcernCode.NO_ACCOUNT, text, without_account))
 
     # Without shares, the period's length has no effect.
     return compute(plan, 1, (), payees, back_pay_rows), warnings

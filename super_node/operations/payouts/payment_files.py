@@ -12,10 +12,10 @@ import msgspec
 
 from super_node.clients import accounts
 from super_node.ledger.enrollment.account_syntax import OTHER
-from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.plan import Plan
-from super_node.pay.transfers import Format, Order, PayerError, Transfer, parts, total_of
+from super_node.pay.transfers import Format, PayerError, PaymentOrder, Transfer, parts, total_of
 from super_node.runtime.wording import owner_label, worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
@@ -38,10 +38,10 @@ class FileRequest(NamedTuple):
 
     def order(
         self, payout: str, period: str, currency: str, begun_at_ms: int, settings: PayoutSettings
-    ) -> Order:
+    ) -> PaymentOrder:
         """Return what the files of this payout depend on."""
         begun = datetime.fromtimestamp(begun_at_ms // 1000, zone_named(settings.timezone))
-        return Order(payout, period, currency, begun_at_ms, self.execute_on or begun.date(), settings)
+        return PaymentOrder(payout, period, currency, begun_at_ms, self.execute_on or begun.date(), settings)
 
 
 NO_FILES = FileRequest({})
@@ -138,11 +138,11 @@ def _verify_checksum(key: str, account: str) -> None:
 
 def assemble(
     request: FileRequest,
-    order: Order,
+    order: PaymentOrder,
     payments: Sequence[Transfer],
     *,
     any_unit: bool = False,
-    settled: Mapping[str, tuple[Order, Sequence[Transfer]]] | None = None,
+    settled: Mapping[str, tuple[PaymentOrder, Sequence[Transfer]]] | None = None,
 ) -> PaymentFiles:
     """Return the requested files, after `check` has passed. any_unit: see safe.takes_any_unit.
 
@@ -162,14 +162,14 @@ def assemble(
         is_blank = name == "safe" and name not in settled and bool(unfit[name] and safe.payable(payments))
         _add_files(files, name, first_file, file_order, is_blank=is_blank)
         if name == "safe" and (risk := safe.unit_warning(file_order, first_file, transfers)):
-            files.risks.append(warning(Code.TOKEN, risk))
+            files.risks.append(warning(ConcernCode.TOKEN, risk))
 
     sepa_order, sepa_transfers = settled.get("sepa", (order, taken["sepa"]))
     export.warnings.extend(_sepa_warnings(sepa_order, sepa_transfers))
     return files
 
 
-def _why_unfit(name: str, request: FileRequest, order: Order, *, is_settled: bool) -> str:
+def _why_unfit(name: str, request: FileRequest, order: PaymentOrder, *, is_settled: bool) -> str:
     """Return why a format takes no payments; "" if it takes them."""
     if is_settled:
         return worded(
@@ -183,7 +183,7 @@ def _why_unfit(name: str, request: FileRequest, order: Order, *, is_settled: boo
     return ""
 
 
-def _add_files(files: PaymentFiles, name: str, first: str, order: Order, *, is_blank: bool) -> None:
+def _add_files(files: PaymentFiles, name: str, first: str, order: PaymentOrder, *, is_blank: bool) -> None:
     """Encode a format's transfers in as many files as it requires. first: the name of the first file."""
     transfers = files.transfers[name]
     export = files.export
@@ -229,7 +229,7 @@ def _assign(
     return taken, left_out
 
 
-def _sepa_warnings(order: Order, payments: Sequence[Transfer]) -> Iterator[str]:
+def _sepa_warnings(order: PaymentOrder, payments: Sequence[Transfer]) -> Iterator[str]:
     if payments and (abroad := sepa.outside_eea(order, payments)):
         yield (
             "a SEPA transfer from or to a bank outside the EEA requires the payer's postal address: "

@@ -18,13 +18,13 @@ import msgspec
 from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payment_states import PaymentState
-from super_node.ledger.money.payments import ROWS_A_PAGE, Page
+from super_node.ledger.money.payments import ROWS_A_PAGE, ResultPage
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import ClaimedPoints, PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import payment_files, runs
-from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
 from super_node.operations.payouts.periods import find_period
@@ -32,7 +32,7 @@ from super_node.operations.payouts.runs import Run, RunState
 from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.plans import choose_plan, effective_variables
 from super_node.pay import record
-from super_node.pay.compute import PlanError, Result
+from super_node.pay.compute import PayoutResult, PlanError
 from super_node.pay.period_text import local_time
 from super_node.pay.plan import Plan, in_words
 from super_node.pay.record import PeriodInfo
@@ -52,7 +52,7 @@ class PeriodPayout(NamedTuple):
     run: Run
     period: ListedPeriod
     plan: Plan
-    result: Result
+    result: PayoutResult
     noted: list[Concern]  # what only this run can know; `concerns` returns the whole list
     unit: str = ""
     recorded: PayoutDescription | None = None  # None for a dry run
@@ -92,7 +92,7 @@ class PeriodPayout(NamedTuple):
         return holders
 
     @property
-    def listed(self) -> Result:
+    def listed(self) -> PayoutResult:
         """The result with the accounts that the payments go to, which an owner may have replaced since."""
         accounts = {payment.owner: payment.account for payment in self.payments}
         rows = []
@@ -118,7 +118,7 @@ class _Precomputed(NamedTuple):
 
     inputs: _LedgerInputs
     plan: Plan
-    result: Result
+    result: PayoutResult
 
 
 def pay_period(
@@ -201,7 +201,7 @@ def pay_period(
     return with_books(cluster, outcome)
 
 
-def _finished(run: Run, result: Result, existing: PayoutDescription | None, plan_note: str) -> Run:
+def _finished(run: Run, result: PayoutResult, existing: PayoutDescription | None, plan_note: str) -> Run:
     """Return the run with its claims and its final note."""
     note = run.note
     if run.state == RunState.CONTINUED:
@@ -223,8 +223,8 @@ def _claimed_before(existing: PayoutDescription | None) -> int:
 
 def noted_by(settlement: Settlement, about_plan: Iterable[str] = ()) -> list[Concern]:
     """Return the warnings that arose from computing the amounts and from choosing the plan."""
-    concerns = [warning(Code.EARLIER_PERIODS, text) for text in settlement.warnings]
-    concerns += [warning(Code.PLAN, text) for text in about_plan]
+    concerns = [warning(ConcernCode.EARLIER_PERIODS, text) for text in settlement.warnings]
+    concerns += [warning(ConcernCode.PLAN, text) for text in about_plan]
     return concerns
 
 
@@ -252,7 +252,7 @@ def _claim_and_record(
     precomputed: _Precomputed | None,
     reviewed: str | None,
     progress: Progress,
-) -> tuple[PayoutDescription, Result | None]:
+) -> tuple[PayoutDescription, PayoutResult | None]:
     """Return the complete payout and its result. The result is None if another run's result was recorded."""
     name = payout.name
     plan = frozen_plan(payout)
@@ -435,7 +435,7 @@ def _plan_note(
 
 
 def record_result(
-    cluster: Asker, name: str, sha256: str, result: Result, progress: Progress
+    cluster: Asker, name: str, sha256: str, result: PayoutResult, progress: Progress
 ) -> PayoutDescription:
     """Store the amounts in the ledger, have it book them, and return the complete payout."""
     client = LedgerClient(cluster)
@@ -449,17 +449,17 @@ def record_result(
     return payout
 
 
-def _pages(result: Result) -> Iterator[Page]:
+def _pages(result: PayoutResult) -> Iterator[ResultPage]:
     """Split a result into pages. Readers expect the payments on the last pages."""
     for begin in range(0, len(result.lines), ROWS_A_PAGE):
-        yield Page(lines=tuple(result.lines[begin : begin + ROWS_A_PAGE]))
+        yield ResultPage(lines=tuple(result.lines[begin : begin + ROWS_A_PAGE]))
     for begin in range(0, len(result.back_pay), ROWS_A_PAGE):
-        yield Page(back_pay=tuple(result.back_pay[begin : begin + ROWS_A_PAGE]))
+        yield ResultPage(back_pay=tuple(result.back_pay[begin : begin + ROWS_A_PAGE]))
     for begin in range(0, len(result.payments), ROWS_A_PAGE):
-        yield Page(payments=tuple(result.payments[begin : begin + ROWS_A_PAGE]))
+        yield ResultPage(payments=tuple(result.payments[begin : begin + ROWS_A_PAGE]))
 
 
-def _claims(result: Result) -> list[ClaimedPoints]:
+def _claims(result: PayoutResult) -> list[ClaimedPoints]:
     """Return the points that a result pays for. A follower has a line for each of its owners."""
     by_follower: dict[str, int] = {}
     for line in result.lines:

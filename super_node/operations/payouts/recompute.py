@@ -14,7 +14,7 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.settlement import Settlement
-from super_node.pay.compute import Payee, Result, compute, has_paid_maintenance
+from super_node.pay.compute import Payee, PayoutResult, compute, has_paid_maintenance
 from super_node.pay.plan import Plan
 
 
@@ -39,7 +39,9 @@ def differences(settlement: Settlement, payout: PayoutDescription) -> list[str]:
     return sentences
 
 
-def _recompute(settlement: Settlement, payout: PayoutDescription, plan: Plan, recorded: Result) -> Result:
+def _recompute(
+    settlement: Settlement, payout: PayoutDescription, plan: Plan, recorded: PayoutResult
+) -> PayoutResult:
     """Compute the payout from the cluster's shares, with the recorded balances and back pay."""
     period = settlement.period
     shares: Sequence[Share] = recorded.lines

@@ -89,14 +89,14 @@ def read_payout(
     return pay_owed(cluster, settings, payout.name, progress=progress)
 
 
-class Earlier(NamedTuple):
+class EarlierEarnings(NamedTuple):
     """What each owner has earned in an earlier period."""
 
     period: str
     earned: dict[str, str]
 
 
-def read_earlier(cluster: Asker, period: ListedPeriod, currency: str) -> Earlier | None:
+def read_earlier(cluster: Asker, period: ListedPeriod, currency: str) -> EarlierEarnings | None:
     """Return the earnings of the latest earlier period that was paid in this currency."""
     client = LedgerClient(cluster)
     for earlier in client.period.all_periods():
@@ -107,7 +107,7 @@ def read_earlier(cluster: Asker, period: ListedPeriod, currency: str) -> Earlier
             continue
         totals = totals_of(payout)
         if totals and totals.currency == currency:
-            return Earlier(earlier.name, _earned_by_owner(cluster, payout))
+            return EarlierEarnings(earlier.name, _earned_by_owner(cluster, payout))
     return None
 
 

@@ -17,10 +17,10 @@ from super_node.ledger.points.payout_replies import ClaimBatch, ClaimedPoints, P
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.reward import all_batches
 from super_node.operations.payouts.lookups import totals_of
-from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.periods import period_name
-from super_node.pay.compute import Result
-from super_node.pay.money import display
+from super_node.pay.compute import PayoutResult
+from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted, utc_minute
 from super_node.runtime.progress import Progress, quiet
@@ -59,7 +59,7 @@ class ChangedError(ClusterError):
     """What the user has reviewed is out of date."""
 
 
-def fingerprint(result: Result) -> str:
+def fingerprint(result: PayoutResult) -> str:
     """Return a hash of the amounts and accounts that a user reviews."""
     digest = hashlib.sha256(msgspec.json.encode(result.totals))
     for payment in result.payments:
@@ -67,7 +67,7 @@ def fingerprint(result: Result) -> str:
     return digest.hexdigest()
 
 
-def check_reviewed(result: Result, reviewed: str | None) -> None:
+def check_reviewed(result: PayoutResult, reviewed: str | None) -> None:
     """Raise ChangedError unless the result has this fingerprint. None accepts any result."""
     if reviewed is not None and reviewed != fingerprint(result):
         raise ChangedError("the amounts or accounts have changed since your review: check them again")
@@ -190,7 +190,7 @@ def _double_payment_warnings(cluster: Asker, name: str, books: BookedPayout) -> 
     if by_hand := _payable_by_hand(cluster, books):
         yield (
             f"these owners may have been paid by hand from the list of payout {name}: "
-            f"{some(by_hand, owner_label)}. Confirm such payments, or a new payout pays them twice"
+            f"{abridged(by_hand, owner_label)}. Confirm such payments, or a new payout pays them twice"
         )
 
     files = [

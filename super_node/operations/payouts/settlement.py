@@ -18,13 +18,10 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.lookups import (
-    frozen_plan,
-    totals_of,
-)
+from super_node.operations.payouts.lookups import frozen_plan, totals_of
 from super_node.pay.back_pay import back_pay_of, fitted_to, funded_from_unspent
-from super_node.pay.compute import Payee, Result, charged, compute
-from super_node.pay.money import display, to_money, to_units
+from super_node.pay.compute import Payee, PayoutResult, charged, compute
+from super_node.pay.currency_units import display, to_money, to_units
 from super_node.pay.plan import Plan
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import counted
@@ -45,7 +42,7 @@ class Settlement:
         self.period = period
         self._client = LedgerClient(cluster)
         self._progress = progress
-        self._results: dict[str, Result] = {}
+        self._results: dict[str, PayoutResult] = {}
         self.warnings: list[str] = []
         self.assumed: Mapping[str, list[Share]] = {}  # for a preview: replaces the shares of paid periods
 
@@ -54,14 +51,14 @@ class Settlement:
         """What the cluster has of the period's plan; None while it has no books, or lacks the period."""
         return self._client.plan.show(self.period.name) if self.period.until else None
 
-    def recorded(self, payout: PayoutDescription) -> Result:
+    def recorded(self, payout: PayoutDescription) -> PayoutResult:
         """Return the result of a complete payout."""
         totals = totals_of(payout)
         if totals is None:
             raise ClusterError(f"payout {payout.name} is not complete")
 
         if payout.name not in self._results:
-            result = Result([], [], [], totals)
+            result = PayoutResult([], [], [], totals)
             for number in range(payout.pages):
                 page = self._client.money.recorded_page(payout, number)
                 result.lines.extend(page.lines)
@@ -71,7 +68,7 @@ class Settlement:
             self._results[payout.name] = result
         return self._results[payout.name]
 
-    def compute(self, plan: Plan) -> Result:
+    def compute(self, plan: Plan) -> PayoutResult:
         """Return what the period pays under a plan, as the cluster is now. Nothing changes.
 
         For a period that already has a payout, only what came before that payout counts."""
@@ -268,7 +265,7 @@ def _no_back_pay_warning(period: str, restored_payouts: Sequence[str]) -> str:
     return f"period {period} was corrected, but it has expired or was restored: no back pay; {fix}"
 
 
-def _cost_of_back_pay(plan: Plan, result: Result, without_back_pay: Result) -> list[str]:
+def _cost_of_back_pay(plan: Plan, result: PayoutResult, without_back_pay: PayoutResult) -> list[str]:
     """Return a warning with what the owners earn less because the back pay comes from this period's pool."""
     earned = {payment.owner: to_units(payment.earned, plan.decimals) for payment in result.payments}
     differences = Counter[str]()

@@ -18,12 +18,12 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import read_names
 from super_node.operations.payouts.movements import read_movements
-from super_node.pay import history, record
-from super_node.pay.compute import Result
-from super_node.pay.history import History, Span
+from super_node.pay import record, statement_history
+from super_node.pay.compute import PayoutResult
 from super_node.pay.plan import Plan
 from super_node.pay.record import PeriodInfo
-from super_node.pay.statement import Downtime, Payout, Renderer, Statement, total_ms
+from super_node.pay.statement import Downtime, PayoutFacts, Renderer, Statement, total_ms
+from super_node.pay.statement_history import Span, StatementHistory
 from super_node.runtime.asking import Asker
 from super_node.runtime.threads import free_in_steps
 
@@ -56,7 +56,7 @@ class Facts:
         name: str,
         period: PeriodInfo,
         plan: Plan,
-        result: Result,
+        result: PayoutResult,
         sha256: str,
         complete_at: int | None,
         contact: str | None,
@@ -69,7 +69,7 @@ class Facts:
 
         names = read_names(cluster)
         entries, known_from = read_audit(cluster, 0 if result.back_pay else period.begins_at)
-        self._past = History(period, result, entries, known_from, complete_at)
+        self._past = StatementHistory(period, result, entries, known_from, complete_at)
         self._changes = self._past.changes()
         self.changes_from = known_from if known_from > period.begins_at else 0
         names |= self._past.names_then()
@@ -85,7 +85,7 @@ class Facts:
         self._movements = read_movements(cluster, period.name, plan.currency)
 
         self.anonymous = record.anonymous(name, period, plan, result)
-        shared_facts = Payout(
+        shared_facts = PayoutFacts(
             payer=payer,
             name=name,
             period=period,
@@ -126,7 +126,7 @@ class Facts:
 
         for line in lines:
             by_follower = self._outages[line.owner]
-            by_follower[line.follower] = history.completed(
+            by_follower[line.follower] = statement_history.completed(
                 listed=by_follower[line.follower],
                 stored=[Downtime(*outage) for outage in stored.get(line.follower, ())],
                 excused=excused.get(line.follower, ()),
@@ -190,5 +190,7 @@ def _listed_outages(
 
     outages: _Outages = defaultdict(dict)
     for line in down:
-        outages[line.owner][line.follower] = history.limited(listed[line.owner, line.follower], line.down_ms)
+        outages[line.owner][line.follower] = statement_history.limited(
+            listed[line.owner, line.follower], line.down_ms
+        )
     return outages, interruptions

@@ -34,7 +34,7 @@ class StatementFile(NamedTuple):
     is_partial: bool
 
 
-class Statements(NamedTuple):
+class PayoutStatements(NamedTuple):
     """A payout's record and statements. `files` renders one statement at a time, and can be read once."""
 
     record_name: str
@@ -50,7 +50,7 @@ def assemble_statements(
     payout: PeriodPayout,
     open_records: Callable[[], AbstractContextManager[Records]],
     progress: Progress = quiet,
-) -> Statements:
+) -> PayoutStatements:
     """Return the statements of a payout or a dry run. Raises StatementError and ClusterError.
 
     open_records: connects to MongoDB. It is called only if the ledger has dropped some outages."""
@@ -83,7 +83,7 @@ def assemble_statements(
             f"the statements lack the changes before {moment_label(facts.changes_from)}: "
             "see MongoDB's collection audit"
         )
-    return Statements(
+    return PayoutStatements(
         RECORD_FILE if recorded else PREVIEW_FILE,
         content,
         facts.anonymous.content,

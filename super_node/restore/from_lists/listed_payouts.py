@@ -15,9 +15,9 @@ from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.money import back_pay, booking, doubts, journal
 from super_node.ledger.money.books import BookedPayment
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, exact, rounded_down
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
-from super_node.ledger.money.payments import ROWS_A_PAGE, UNOWNED, Page, PageRow, Payment, Sums
+from super_node.ledger.money.payments import ROWS_A_PAGE, UNOWNED, PageRow, Payment, ResultPage, Sums
 from super_node.ledger.money.period_payouts import put_page
 from super_node.ledger.money.shares import payouts_by_period
 from super_node.ledger.points import payouts
@@ -95,7 +95,7 @@ def _record_result(ledger: Ledger, context: Context, listed: PeriodList) -> None
     """Store the list's payments as the payout's result, which completes the payout."""
     page_starts = range(0, len(listed.payments), ROWS_A_PAGE)
     for number, start in enumerate(page_starts):
-        page = Page(payments=tuple(listed.payments[start : start + ROWS_A_PAGE]))
+        page = ResultPage(payments=tuple(listed.payments[start : start + ROWS_A_PAGE]))
         put_page(ledger, PageRow(listed.payout, number, "", page.pack(), context.index))
 
     record = ledger.payout_records[listed.payout]
@@ -122,7 +122,7 @@ def _mark_paid(ledger: Ledger, context: Context, listed: PeriodList) -> None:
             doubts.record_doubt(
                 ledger,
                 context,
-                EntryKind.MAYBE_UNSENT,
+                JournalEntryKind.MAYBE_UNSENT,
                 owners,
                 currency=book.opened.currency,
                 decimals=book.opened.decimals,
@@ -140,7 +140,7 @@ def _export_list(ledger: Ledger, context: Context, name: str, sent: Sequence[Boo
     entries = []
     for payment in sent:
         entry = booking.state_entry(ledger, payment, PaymentState.DUE)
-        entries.append(msgspec.structs.replace(entry, kind=EntryKind.PREPARED))
+        entries.append(msgspec.structs.replace(entry, kind=JournalEntryKind.PREPARED))
 
     for page, start in enumerate(range(0, len(entries) or 1, ENTRIES_A_PAGE)):
         page_entries = entries[start : start + ENTRIES_A_PAGE]
@@ -223,7 +223,9 @@ def _take_openings(ledger: Ledger, context: Context, listed: PeriodList) -> None
         owed = books.owed(owner, currency)
         if rounded_down(opening, decimals) != rounded_down(owed, decimals):
             entries.append(
-                journal.credit(EntryKind.CARRIED, owner, BookAccount.CLEARING, opening - owed, decimals)
+                journal.credit(
+                    JournalEntryKind.CARRIED, owner, BookAccount.CLEARING, opening - owed, decimals
+                )
             )
 
     reason = f"the list of payout {listed.payout} has another balance than the backup"
@@ -241,10 +243,10 @@ def _take_openings(ledger: Ledger, context: Context, listed: PeriodList) -> None
 
     changed = [entry.owner for entry in entries]
     doubts.record_doubt(
-        ledger, context, EntryKind.OTHER_BALANCE, changed, currency=currency, decimals=decimals
+        ledger, context, JournalEntryKind.OTHER_BALANCE, changed, currency=currency, decimals=decimals
     )
     doubts.record_doubt(
-        ledger, context, EntryKind.UNKNOWN_BALANCE, uncertain, currency=currency, decimals=decimals
+        ledger, context, JournalEntryKind.UNKNOWN_BALANCE, uncertain, currency=currency, decimals=decimals
     )
 
 
@@ -307,7 +309,7 @@ def _with_newer_accounts(ledger: Ledger, context: Context, listed: PeriodList) -
     doubts.record_doubt(
         ledger,
         context,
-        EntryKind.OTHER_ACCOUNT,
+        JournalEntryKind.OTHER_ACCOUNT,
         unclear,
         currency=book.opened.currency,
         decimals=book.opened.decimals,

@@ -27,7 +27,7 @@ from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, HoldReason, Money, Payment, Sums
 from super_node.operations.payouts import money_list
-from super_node.pay.money import to_money
+from super_node.pay.currency_units import to_money
 from super_node.pay.plan import Plan, plan_of
 from super_node.restore.from_lists.listed_payouts import PeriodList
 from super_node.runtime.formatting import printable

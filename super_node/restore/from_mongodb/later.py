@@ -7,10 +7,7 @@ from operator import attrgetter
 from typing import NamedTuple, Protocol, TypeVar
 
 from super_node.ledger.enrollment.audit import AuditEntry
-from super_node.ledger.enrollment.followers import (
-    FollowerRow,
-    PastOutcome,
-)
+from super_node.ledger.enrollment.followers import FollowerRow, PastOutcome
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Terms, Window
 from super_node.ledger.measurement.excuses import ExcuseRow
@@ -22,12 +19,7 @@ from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
 from super_node.ledger.money.tally import FiguresRow
 from super_node.ledger.outbox import BanRow, DayRow, OutageRow
-from super_node.ledger.points.claims import (
-    Adjustment,
-    Claim,
-    PaidClaim,
-    PayoutRecord,
-)
+from super_node.ledger.points.claims import Adjustment, Claim, PaidClaim, PayoutRecord
 
 
 class LaterRows(NamedTuple):

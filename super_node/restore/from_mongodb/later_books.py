@@ -10,7 +10,7 @@ import msgspec
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.money import booking, doubts
 from super_node.ledger.money.journal import Transaction
-from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
+from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.plans import PlanChange, read_plan
 from super_node.ledger.state import Context, InvariantError, Ledger
 from super_node.restore.from_mongodb.later import LaterRows
@@ -94,5 +94,5 @@ def doubt_missing_entries(ledger: Ledger, later: LaterRows, context: Context) ->
     if currencies:
         currency, decimals = currencies[-1]
         doubts.record_doubt(
-            ledger, context, EntryKind.MISSING_ENTRIES, owners, currency=currency, decimals=decimals
+            ledger, context, JournalEntryKind.MISSING_ENTRIES, owners, currency=currency, decimals=decimals
         )

@@ -25,9 +25,7 @@ from super_node.ledger.enrollment.followers import (
 )
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.intervals import KEPT_CLOSED
-from super_node.ledger.points.claims import (
-    PayoutClaim,
-)
+from super_node.ledger.points.claims import PayoutClaim
 from super_node.ledger.state import Context, Ledger
 from super_node.restore.from_mongodb.later import LaterRows, in_log_order
 

@@ -8,17 +8,9 @@ from operator import attrgetter
 import msgspec
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.ledger.enrollment.followers import (
-    MEMBER,
-)
+from super_node.ledger.enrollment.followers import MEMBER
 from super_node.ledger.money.period_payouts import has_pages
-from super_node.ledger.points.claims import (
-    OfPeriod,
-    Payout,
-    PayoutClaim,
-    PayoutRecord,
-    key,
-)
+from super_node.ledger.points.claims import OfPeriod, PayoutClaim, PayoutProgress, PayoutRecord, key
 from super_node.ledger.state import Context, InvariantError, Ledger
 from super_node.restore.from_mongodb.later import LaterRows, in_log_order
 
@@ -86,7 +78,7 @@ def _take_progress(ledger: Ledger, record: PayoutRecord, claims: Sequence[Payout
     """Set up to which follower a payout has claimed."""
     pays_only_owed = record.of_period is not None and not record.of_period.period  # it claims nothing
     total = 0 if pays_only_owed else len(ledger.followers.in_order)
-    payout = ledger.payouts.setdefault(record.name, Payout(total, record.least))
+    payout = ledger.payouts.setdefault(record.name, PayoutProgress(total, record.least))
 
     planned_total = payout.total
     for claim in claims:

@@ -10,10 +10,7 @@ from operator import attrgetter
 from msgspec.structs import replace
 
 from super_node.ledger import timekeeping
-from super_node.ledger.enrollment.followers import (
-    MEMBER,
-    Follower,
-)
+from super_node.ledger.enrollment.followers import MEMBER, Follower
 from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.measurement.uptime import UNKNOWN, Measured, Timesheet
 from super_node.ledger.money import cuts

@@ -7,9 +7,7 @@ from operator import attrgetter
 
 import msgspec
 
-from super_node.ledger.enrollment.followers import (
-    LEFT,
-)
+from super_node.ledger.enrollment.followers import LEFT
 from super_node.ledger.field_types import day_of
 from super_node.ledger.measurement import counting
 from super_node.ledger.measurement.daily import DailyTotals

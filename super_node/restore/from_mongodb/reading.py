@@ -15,14 +15,7 @@ from pymongo.errors import PyMongoError
 from pymongo.read_preferences import Primary
 
 from super_node.database.client import DatabaseConfigError, Document, new_client
-from super_node.database.documents import (
-    FORMAT,
-    plain,
-    spans_of,
-    summary_document,
-    to_date,
-    totals_of,
-)
+from super_node.database.documents import FORMAT, plain, spans_of, summary_document, to_date, totals_of
 from super_node.database.faults import fault_of
 from super_node.database.queries import Query, run_together
 from super_node.ledger import versioned
@@ -35,11 +28,11 @@ from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.excuses import ExcuseRow
 from super_node.ledger.measurement.intervals import KEPT_CLOSED, ClosedInterval
 from super_node.ledger.measurement.uptime import HEALTH_NAMES, Timesheet, Totals
-from super_node.ledger.money.journal import Booking, Entry, PaymentFile, Transaction, pack
-from super_node.ledger.money.payments import Page, PageRow, Sums
+from super_node.ledger.money.journal import Booking, JournalEntry, PaymentFile, Transaction, pack
+from super_node.ledger.money.payments import PageRow, ResultPage, Sums
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.plans import PlanChange
-from super_node.ledger.money.tally import Cut, Figures, FiguresRow, Part
+from super_node.ledger.money.tally import Cut, FiguresRow, Part, PeriodFigures
 from super_node.ledger.outbox import BanRow, DayRow, OutageRow
 from super_node.ledger.points.claims import (
     Adjustment,
@@ -56,8 +49,8 @@ from super_node.restore.from_mongodb.later import LaterRows
 from super_node.runtime.rules import FIRST
 from super_node.settings import DatabaseSettings, redact_uri
 
-LONGEST_WAIT_S = 180.0
-MOST_OUTCOMES = 1_000_000  # read in half a minute
+MAX_WAIT_S = 180.0
+MAX_OUTCOMES = 1_000_000  # read in half a minute
 _CHUNK = 1000  # followers asked for at once
 _SAME = 10  # intervals that are compared
 
@@ -122,7 +115,7 @@ def read_later(
         try:
             database = client.get_database(settings.name, read_preference=Primary())
             checkpoint = _checkpoint(database, backup)
-            if backup.tail_term and _is_superseded(database, backup):
+            if backup.tail_term and _has_replaced_tail(database, backup):
                 raise UncommittedTailError
             seconds = _seconds_to_wait(checkpoint, backup.ledger.policy)
             while seconds > 0 and _is_newest(database, checkpoint):
@@ -145,7 +138,7 @@ def _seconds_to_wait(checkpoint: Document, policy: Policy | None) -> float:
     """Until a cluster that still runs would have written again, also if it just missed a turn."""
     if policy is None:
         return 0.0
-    silent_s = min(2 * policy.interval_ms * policy.turn_every / 1000, LONGEST_WAIT_S)
+    silent_s = min(2 * policy.interval_ms * policy.turn_every / 1000, MAX_WAIT_S)
     written_at: datetime = checkpoint["at"]
     return min(silent_s, silent_s - (datetime.now(UTC) - written_at).total_seconds())
 
@@ -158,18 +151,18 @@ def _checkpoint(database: Database[Document], backup: BackupLedger) -> Document:
     """The document of `projection`, if the ledger there is the backup's. Raises NothingLaterError."""
     where = f"MongoDB's database {database.name}"
     projection = database["projection"]
-    found = projection.find_one({"_id": backup.cluster_name})
-    if found is None:
+    checkpoint = projection.find_one({"_id": backup.cluster_name})
+    if checkpoint is None:
         if projection.find_one() is None:
             raise NothingLaterError(f"{where} is empty")
         raise OtherLedgerError(f"{where} holds the ledger of a cluster with another name")
-    if found.get("format", 1) > FORMAT:
+    if checkpoint.get("format", 1) > FORMAT:
         raise OtherLedgerError(f"{where} was written by a newer release")
-    if not _is_same(database, backup, found.get("cluster_id") or ""):
+    if not _is_same(database, backup, checkpoint.get("cluster_id") or ""):
         raise OtherLedgerError(f"{where} holds the ledger of another cluster named {backup.cluster_name}")
-    if found["applied_index"] < backup.ledger.outbox.projected_index:
+    if checkpoint["applied_index"] < backup.ledger.outbox.projected_index:
         raise OtherLedgerError(f"{where} was restored to a state from before the backup")
-    return found
+    return checkpoint
 
 
 def _is_same(database: Database[Document], backup: BackupLedger, cluster_id: str) -> bool:
@@ -177,26 +170,26 @@ def _is_same(database: Database[Document], backup: BackupLedger, cluster_id: str
     the ids decide only where there is nothing to compare."""
     waiting = {record.interval.number for record in backup.ledger.outbox.records}
     closed = {
-        number: each
-        for number, each in backup.ledger.intervals.closed.items()
-        if each.expected and number not in waiting
+        number: interval
+        for number, interval in backup.ledger.intervals.closed.items()
+        if interval.expected and number not in waiting
     }
     stored = list(database["summary"].find({"_id": {"$in": sorted(closed)[-_SAME:]}}))
     if stored:
-        return all(each == summary_document(closed[each["_id"]]) for each in stored)
+        return all(document == summary_document(closed[document["_id"]]) for document in stored)
     return not cluster_id or not backup.cluster_id or cluster_id == backup.cluster_id
 
 
-def _is_superseded(database: Database[Document], backup: BackupLedger) -> bool:
+def _has_replaced_tail(database: Database[Document], backup: BackupLedger) -> bool:
     """Whether the database has an interval of a later term, or a record that the log lacks at its index."""
     outbox = backup.ledger.outbox
     tail = {"applied_index": {"$gt": outbox.projected_index, "$lte": backup.last_index}}
     names = ("claims", "adjustments", "journal", "audit")
     queries = [Query("summary", {}, "-_id", 1), *(Query(name, tail) for name in names)]
-    newest, *found = run_together(database, queries)
+    newest, *documents = run_together(database, queries)
     if newest and newest[0]["term"] > backup.tail_term:
         return True
-    stored = {(each["applied_index"], plain(each["at"])) for each in chain(*found)}
+    stored = {(document["applied_index"], plain(document["at"])) for document in chain(*documents)}
     queued = (row for row in outbox.rows if isinstance(row, Claim | Adjustment | Transaction | AuditEntry))
     return bool(stored - {(row.applied_index, row.at) for row in queued})
 
@@ -215,36 +208,44 @@ def _read(
         Query("summary", {}, "-_id", KEPT_CLOSED),
         Query("intervals", {}, "-closed_at", 1),
     ]
-    found = dict(zip((each.collection for each in queries), run_together(database, queries), strict=True))
-    followers = [_row(FollowerRow, each) for each in found["rewards"]]
-    adjustments = [_row(Adjustment, each, id=each["_id"]["adjust"]) for each in found["adjustments"]]
-    payouts = [_payout(each) for each in found["payouts"]]
-    bans = sorted((_row(BanRow, each) for each in found["bans"]), key=lambda each: each.begun_at)
-    outages = [_row(OutageRow, each) for each in found["outages"]]
-    claims = [_claim(each) for each in found["claims"]]
-    terms = [_terms(each) for each in found["terms"]]
-    records = _records(found)
-    closed = [_row(ClosedInterval, each) for each in found["summary"]][::-1]
+    documents = dict(
+        zip((query.collection for query in queries), run_together(database, queries), strict=True)
+    )
+
+    followers = [_row(FollowerRow, document) for document in documents["rewards"]]
+    adjustments = [
+        _row(Adjustment, document, id=document["_id"]["adjust"]) for document in documents["adjustments"]
+    ]
+    payouts = [_payout(document) for document in documents["payouts"]]
+    bans = sorted((_row(BanRow, document) for document in documents["bans"]), key=lambda ban: ban.begun_at)
+    outages = [_row(OutageRow, document) for document in documents["outages"]]
+    claims = [_claim(document) for document in documents["claims"]]
+    terms = [_terms(document) for document in documents["terms"]]
+    records = _records(documents)
+    closed = [_row(ClosedInterval, document) for document in documents["summary"]][::-1]
+
     # The outcomes of an interval are written before its summary.
-    newest = found["intervals"][0] if found["intervals"] else {}
+    newest = documents["intervals"][0] if documents["intervals"] else {}
     last_interval = max(newest.get("interval", 0), closed[-1].number if closed else 0)
     names = sorted(
-        {each.id for each in (*backup.ledger.followers.in_order, *followers)} | {each.node for each in terms}
+        {follower.id for follower in (*backup.ledger.followers.in_order, *followers)}
+        | {row.node for row in terms}
     )
     days, outcomes = _read_turns(database, backup, names, last_interval, on_followers)
+
     rows: Iterable[Any] = chain(
         followers, adjustments, payouts, claims, bans, outages, terms, days.values(), *records.values()
     )
     rewrite_index = int(checkpoint.get("rewrite_index", 0))
-    known = [backup.last_index, projected_index, rewrite_index, int(newest.get("applied_index", 0))]
+    indexes = [backup.last_index, projected_index, rewrite_index, int(newest.get("applied_index", 0))]
     return LaterRows(
         since=backup.last_index,
         projected_index=projected_index,
-        last_index=max(*known, *(each.applied_index for each in rows)),
+        last_index=max(*indexes, *(row.applied_index for row in rows)),
         last_interval=last_interval,
         followers=followers,
         days=days,
-        bans={each.node: each for each in bans},
+        bans={ban.node: ban for ban in bans},
         outcomes=outcomes,
         claims=claims,
         adjustments=adjustments,
@@ -253,32 +254,34 @@ def _read(
         cluster_id=checkpoint.get("cluster_id") or backup.cluster_id,
         terms=terms,
         timesheets={
-            each["_id"]: _timesheet(each, time) for each in found["rewards"] if (time := totals_of(each))
+            document["_id"]: _timesheet(document, time)
+            for document in documents["rewards"]
+            if (time := totals_of(document))
         },
-        departed=frozenset(each["_id"] for each in found["rewards"] if each.get("departed")),
+        departed=frozenset(document["_id"] for document in documents["rewards"] if document.get("departed")),
         outages=outages,
         is_half_rewritten=rewrite_index > max(projected_index, backup.last_index),
         **records,
     )
 
 
-def _records(found: dict[str, list[Document]]) -> dict[str, Any]:
+def _records(documents: dict[str, list[Document]]) -> dict[str, Any]:
     """Return the later paid claims, owners, windows, excuses, periods, books and audit entries, by
     field."""
     encode = msgspec.json.encode
     return {
-        "paid_claims": [_row(PaidClaim, each) for each in found["paid_claims"]],
-        "owners": [_row(Owner, each) for each in found["owners"]],
-        "windows": [_row(Window, each, spans=spans_of(each)) for each in found["windows"]],
-        "excuses": [_excuse(each) for each in found["corrections"]],
-        "periods": [_row(Period, each) for each in found["periods"]],
-        "figures": [_figures(each) for each in found["shares"]],
-        "pay_pages": [_page(each) for each in found["payments"]],
-        "plans": [_row(PlanChange, each) for each in found["plans"]],
-        "journal": [_transaction(each) for each in found["journal"]],
+        "paid_claims": [_row(PaidClaim, document) for document in documents["paid_claims"]],
+        "owners": [_row(Owner, document) for document in documents["owners"]],
+        "windows": [_row(Window, document, spans=spans_of(document)) for document in documents["windows"]],
+        "excuses": [_excuse(document) for document in documents["corrections"]],
+        "periods": [_row(Period, document) for document in documents["periods"]],
+        "figures": [_figures(document) for document in documents["shares"]],
+        "pay_pages": [_page(document) for document in documents["payments"]],
+        "plans": [_row(PlanChange, document) for document in documents["plans"]],
+        "journal": [_transaction(document) for document in documents["journal"]],
         "audit": [
-            _row(AuditEntry, each, old=encode(plain(each["old"])), new=encode(plain(each["new"])))
-            for each in found["audit"]
+            _row(AuditEntry, document, old=encode(plain(document["old"])), new=encode(plain(document["new"])))
+            for document in documents["audit"]
         ][::-1],
     }
 
@@ -297,32 +300,34 @@ def _read_turns(
     ledger = backup.ledger
     newer = {"applied_index": {"$gt": backup.last_index}}
     first_day = {"$gte": to_date(backup.at_ms - backup.at_ms % DAY_MS)}
-    depth = max(1, min(KEPT_OUTCOMES, MOST_OUTCOMES // max(1, len(names))))
+    depth = max(1, min(KEPT_OUTCOMES, MAX_OUTCOMES // max(1, len(names))))
     turn_every = ledger.policy.turn_every if ledger.policy else 1
     first_interval = max(ledger.intervals.last, last_interval - depth * turn_every + 1)
     keeps_hits = ledger.policy is None or ledger.policy.outcomes == "all"
     has_earlier = keeps_hits and first_interval > ledger.intervals.last
     fields = [{"$project": dict.fromkeys(("node", *_OF_OUTCOMES), 1)}]
+
     days: dict[str, DayRow] = {}
     outcomes: dict[str, list[tuple[int, PastOutcome]]] = {}
     for begin in range(0, len(names), _CHUNK):
-        some = names[begin : begin + _CHUNK]
-        query = {"node": {"$in": some}, **newer}
+        batch = names[begin : begin + _CHUNK]
+        query = {"node": {"$in": batch}, **newer}
         recent = Query("intervals", query | {"interval": {"$gte": first_interval}}, then=fields)
         stored_days, turns = run_together(
             database, [Query("days", {**query, "day": first_day}, "day"), recent]
         )
-        days.update((each["node"], _row(DayRow, each)) for each in stored_days)
+        days.update((document["node"], _row(DayRow, document)) for document in stored_days)
         _add_outcomes(outcomes, turns)
+
         earlier = {"interval": {"$gte": ledger.intervals.last, "$lt": first_interval}, **newer}
         queries = []
-        for name in some if has_earlier else ():
+        for name in batch if has_earlier else ():
             lacking = min(depth, _turns(days.get(name)) - _turns(ledger.followers.by_id.get(name)))
             lacking -= len(outcomes.get(name, ()))
             if lacking > 0:
                 queries.append(Query("intervals", {"node": name, **earlier}, "-interval", lacking, fields))
         _add_outcomes(outcomes, chain(*run_together(database, queries)))
-        on_followers(len(some))
+        on_followers(len(batch))
     return days, outcomes
 
 
@@ -331,9 +336,9 @@ def _turns(row: DayRow | Follower | None) -> int:
 
 
 def _add_outcomes(outcomes: dict[str, list[tuple[int, PastOutcome]]], documents: Iterable[Document]) -> None:
-    for each in documents:
-        index, *fields = (plain(each[name]) for name in _OF_OUTCOMES)
-        outcomes.setdefault(each["node"], []).append((index, PastOutcome._make(fields)))
+    for document in documents:
+        index, *fields = (plain(document[name]) for name in _OF_OUTCOMES)
+        outcomes.setdefault(document["node"], []).append((index, PastOutcome._make(fields)))
 
 
 def _timesheet(document: Document, time: Totals) -> Timesheet:
@@ -368,7 +373,7 @@ def _payout(document: Document) -> PayoutRecord:
 
 
 def _figures(document: Document) -> FiguresRow:
-    figures = _row(Figures, document, parts=[_row(Part, each) for each in document["parts"]])
+    figures = _row(PeriodFigures, document, parts=[_row(Part, part) for part in document["parts"]])
     return _row(FiguresRow, document, figures=figures, cut=_row(Cut, document["cut"]))
 
 
@@ -378,24 +383,24 @@ def _excuse(document: Document) -> ExcuseRow:
 
 
 def _page(document: Document) -> PageRow:
-    tables = {name: plain(document[name]) for name in Page.__struct_fields__}
+    tables = {name: plain(document[name]) for name in ResultPage.__struct_fields__}
     for line in tables["lines"]:
         line["weight_ms"] = int(line.pop("large_weight_ms", "") or line["weight_ms"])
-    return _row(PageRow, document, content=msgspec.convert(tables, Page).pack())
+    return _row(PageRow, document, content=msgspec.convert(tables, ResultPage).pack())
 
 
 def _transaction(document: Document) -> Transaction:
-    rows = [[each[name] for name in Entry.__struct_fields__] for each in document["entries"]]
+    rows = [[entry[name] for name in JournalEntry.__struct_fields__] for entry in document["entries"]]
     file = msgspec.convert(document["file"], PaymentFile | None)
     booking = msgspec.convert(document.get("booking"), Booking | None)
-    content = pack(msgspec.convert(rows, list[Entry]))
+    content = pack(msgspec.convert(rows, list[JournalEntry]))
     return _row(Transaction, document, file=file, booking=booking, content=content)
 
 
 def _terms(document: Document) -> Terms:
     check = document["check"] and _check(document["check"])
-    away = tuple(_row(Away, each) for each in document["away"])
-    former = tuple(_row(FormerOwner, each) for each in document.get("former_owners", ()))
+    away = tuple(_row(Away, window) for window in document["away"])
+    former = tuple(_row(FormerOwner, owner) for owner in document.get("former_owners", ()))
     return _row(Terms, document, check=check, away=away, former_owners=former)
 
 

@@ -9,10 +9,7 @@ from urllib.parse import parse_qsl
 from flask import request
 
 from super_node.commands import RefusedError
-from super_node.database.report import (
-    DAY,
-    midnight,
-)
+from super_node.database.report import DAY, midnight
 from super_node.ledger.arguments import follower_id
 from super_node.ledger.enrollment.followers import FollowerState
 from super_node.ledger_client.pages import claims_command, followers_command, intervals_command
@@ -31,7 +28,7 @@ from super_node.web.service_data import (
 from super_node.web.views.dashboard import ONE_FOLLOWER, OWN_FLEET
 from super_node.web.visit import visit
 
-MOST = 1000  # rows on a page
+MAX_ROWS = 1000  # rows on a page
 
 pages = Routes("api", dashboard=True)
 
@@ -142,7 +139,7 @@ def _given() -> dict[str, str]:
 
 
 def _count() -> int:
-    return number(_given(), "count", 100, 1, MOST)
+    return number(_given(), "count", 100, 1, MAX_ROWS)
 
 
 def _as_is(text: str) -> Page:

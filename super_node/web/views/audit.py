@@ -16,7 +16,7 @@ from super_node.ledger.enrollment.audit_commands import ENTRIES_A_PAGE
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger_client import LedgerClient
 from super_node.runtime.wording import owner_label, service_label
-from super_node.web.audit_text import SENTENCES, Told, tell, topic_of
+from super_node.web.audit_text import SENTENCES, AuditDescription, describe_entry, topic_of
 from super_node.web.fleet_view import searchable
 from super_node.web.forms import show
 from super_node.web.pages import number
@@ -64,7 +64,7 @@ class _Trail:
 def index() -> Response:
     filters = {name: value for name in _FILTERS if (value := request.args.get(name, "").strip())}
     trail = _Trail(number(request.args, "before", 0))
-    rows: list[Told] = []
+    rows: list[AuditDescription] = []
     older = None
     for examined, entry in enumerate(trail):
         row = _if_wanted(entry, filters)
@@ -84,7 +84,7 @@ def index() -> Response:
     )
 
 
-def _if_wanted(entry: ListedAuditEntry, filters: dict[str, str]) -> Told | None:
+def _if_wanted(entry: ListedAuditEntry, filters: dict[str, str]) -> AuditDescription | None:
     owners = [entry.owner, entry.new] if entry.action == AuditAction.OWNER else [entry.owner]
     values: dict[str, list[str | None]] = {
         "topic": [topic_of(entry)],
@@ -93,6 +93,6 @@ def _if_wanted(entry: ListedAuditEntry, filters: dict[str, str]) -> Told | None:
     }
     if any(filters[name] not in values[name] for name in values.keys() & filters):
         return None
-    row = tell(entry)
+    row = describe_entry(entry)
     text = searchable(" ".join([row.user, row.sentence, *row.details]))
     return row if searchable(filters.get("q", "")) in text else None

@@ -30,12 +30,12 @@ def payments() -> Response:
     return _download(book_tables.payments_table(books.list_payments(visit.cluster), year))
 
 
-def _year() -> book_tables.Year:
+def _year() -> book_tables.BookYear:
     year = number(request.args, "year", 0, 1970, 9000) if request.args.get("year") else None
     return book_tables.read_year(visit.cluster, year)
 
 
-def _download(table: book_tables.Table) -> Response:
+def _download(table: book_tables.BookTable) -> Response:
     name = table.title.replace(" ", "-")
     if request.args.get("format") != "xlsx":
         return download(f"{name}.csv", "".join(table.csv_lines()).encode(), "text/csv")

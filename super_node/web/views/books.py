@@ -16,15 +16,15 @@ from wtforms.validators import DataRequired, InputRequired, Regexp
 from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.book_replies import ListedPayment
-from super_node.ledger.money.journal_kinds import EntryKind, JournalAction
+from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations import books
 from super_node.operations.payouts import downloads
-from super_node.operations.reconcile import Change, Reconciliation, reconcile
-from super_node.pay.bank_archives import MOST_BYTES_IN_NODE
+from super_node.operations.reconcile import PaymentChange, Reconciliation, reconcile
+from super_node.pay.bank_archives import MAX_BYTES_IN_NODE
 from super_node.pay.bank_replies import BankReplyError
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import owner_label
 from super_node.web.forms import (
@@ -39,19 +39,13 @@ from super_node.web.forms import (
     show,
     uploaded,
 )
-from super_node.web.money_pages import (
-    READ,
-    Reviewed,
-    money_refusals,
-    payout_url,
-    searched,
-)
+from super_node.web.money_pages import READ, Reviewed, money_refusals, payout_url, searched
 from super_node.web.pages import number
 from super_node.web.payment_labels import STAFF_LABELS
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
-MOST_SHOWN = 500  # suggested owners, and rows of each table in the preview of a bank's reply
+MAX_SHOWN = 500  # suggested owners, and rows of each table in the preview of a bank's reply
 
 
 pages = Routes("books")
@@ -131,7 +125,7 @@ def adjust() -> Response:
                 what = "a deduction" if posted.amount.startswith("-") else "a bonus"
                 amount = display(posted.amount.lstrip("-"), posted.currency)
                 return done(f"{owner_label(owner)} gets {what} of {amount} with the next payout.", back)
-    return show("money/adjust.html", form=form, back=back, names=sorted(names.values())[:MOST_SHOWN])
+    return show("money/adjust.html", form=form, back=back, names=sorted(names.values())[:MAX_SHOWN])
 
 
 def _unique_names(owners: list[ListedOwner]) -> dict[str, str]:
@@ -258,7 +252,7 @@ def bank() -> Response:
 
 
 def _reconcile(form: BankForm, name: str, content: bytes) -> Response:
-    read = partial(reconcile, visit.cluster, content, most_bytes=MOST_BYTES_IN_NODE, progress=visit.progress)
+    read = partial(reconcile, visit.cluster, content, most_bytes=MAX_BYTES_IN_NODE, progress=visit.progress)
     if form.carried.data:
         with refusals(form):
             recorded = read(reviewed=form.seen.data or "")
@@ -267,20 +261,20 @@ def _reconcile(form: BankForm, name: str, content: bytes) -> Response:
     preview = read(dry_run=True)
     form.carried.put(name, content)
     form.seen.data = preview.fingerprint
-    paid_last = sorted(_final_changes(preview), key=lambda change: change.kind == EntryKind.PAID)
+    paid_last = sorted(_final_changes(preview), key=lambda change: change.kind == JournalEntryKind.PAID)
     return show(
         "money/bank.html",
         form=form,
         name=name,
         found=preview,
         changes=paid_last,
-        most=MOST_SHOWN,
+        most=MAX_SHOWN,
         name_of=owner_label,
         state_labels=STAFF_LABELS,
     )
 
 
-def _final_changes(reconciliation: Reconciliation) -> list[Change]:
+def _final_changes(reconciliation: Reconciliation) -> list[PaymentChange]:
     """Return the last change of each payment."""
     by_payment = {change.id: change for change in reconciliation.changes}
     return list(by_payment.values())

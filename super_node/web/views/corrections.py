@@ -9,12 +9,12 @@ from wtforms.validators import DataRequired, Optional
 
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.services import MAX_WEIGHT
-from super_node.ledger.money.corrections import Values
+from super_node.ledger.money.corrections import CorrectedValues
 from super_node.operations import corrections
-from super_node.operations.corrections import CorrectionRequest, Listed
+from super_node.operations.corrections import CorrectionRequest, ExcuseOrCorrection
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
 from super_node.operations.own_maintenance import local_ms
-from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.money_list import abridged
 from super_node.runtime.wording import service_label
 from super_node.web.forms import SUGGESTED, Form, Paged, Previewed, done, one_line, refusals, refuse, show
 from super_node.web.money_pages import unpaid_period_choices
@@ -56,8 +56,8 @@ class WithdrawalForm(Form):
     reason = StringField("Reason", description=_WHO_READS, **_REASON)
 
 
-def _services(listed: Listed) -> str:
-    return some([*listed.records], service_label)
+def _services(listed: ExcuseOrCorrection) -> str:
+    return abridged([*listed.records], service_label)
 
 
 @pages.get("/corrections", Needs(*_READ), slow=True)
@@ -100,7 +100,7 @@ def new() -> Response:
     )
 
 
-def _correction(form: CorrectionForm, roster: Roster) -> tuple[CorrectionRequest, dict[str, Values]]:
+def _correction(form: CorrectionForm, roster: Roster) -> tuple[CorrectionRequest, dict[str, CorrectedValues]]:
     """Return the correction and its values by service, and refuse each field that is invalid."""
     services, begin, values = [], 0, _values(form, roster)
     with refusals(form, form.services):
@@ -115,7 +115,7 @@ def _correction(form: CorrectionForm, roster: Roster) -> tuple[CorrectionRequest
     return correction, dict.fromkeys(services, values)
 
 
-def _values(form: CorrectionForm, roster: Roster) -> Values:
+def _values(form: CorrectionForm, roster: Roster) -> CorrectedValues:
     weight = owner = None
     if typed := (form.weight.data or "").strip():
         with refusals(form, form.weight):
@@ -126,8 +126,8 @@ def _values(form: CorrectionForm, roster: Roster) -> Values:
     group = roster.spelled((form.group.data or "").strip())
     if group and form.no_group.data:
         refuse(form, form.group, "Enter a group or choose no group, but not both.")
-    values = Values(weight, "" if form.no_group.data else group or None, owner, form.enrolled.data)
-    if values == Values() and not form.errors:
+    values = CorrectedValues(weight, "" if form.no_group.data else group or None, owner, form.enrolled.data)
+    if values == CorrectedValues() and not form.errors:
         refuse(form, form.weight, "Enter a weight, a group or an owner, or tick a box.")
     return values
 

@@ -12,9 +12,9 @@ import msgspec
 from super_node.commands import RefusedError
 from super_node.ledger.node_invitations import NodeInvitation
 from super_node.operations.joining import (
-    Application,
     Grant,
     Greeting,
+    JoinApplication,
     Offer,
     invitation_key,
     unreachable_ports,
@@ -90,15 +90,15 @@ def _require_direct() -> None:
         raise PageError(NOT_FOUND)
 
 
-def _application() -> tuple[Application, NodeInvitation]:
+def _application() -> tuple[JoinApplication, NodeInvitation]:
     """Raises RefusedError unless the token is valid. An invalid token costs only a read."""
     _require_direct()
     try:
-        application = msgspec.json.decode(visit.http.body or b"", type=Application)
+        application = msgspec.json.decode(visit.http.body or b"", type=JoinApplication)
     except (ValueError, RecursionError):
         raise RefusedError("ERR the request is not from `join` of this release") from None
     return application, sessions.client.node.invitation(*_hashes(application))
 
 
-def _hashes(application: Application) -> tuple[str, str]:
+def _hashes(application: JoinApplication) -> tuple[str, str]:
     return invitation_key(application.secret, visit.site.status().cluster_id), hash_of(application.claim)

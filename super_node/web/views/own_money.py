@@ -20,6 +20,7 @@ from super_node.operations.yearly_statement import read_year
 from super_node.web.forms import Form, Paged, done, one_line, refusals, show
 from super_node.web.owners import is_id
 from super_node.web.pages import NOT_FOUND, PageError, number
+from super_node.web.payment_labels import OWNER_LABELS
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -54,6 +55,7 @@ def payments(owner: str) -> Response:
         balances=money.all_balances(owner=owner),
         payments=Paged(money.all_payments(owner=owner)[::-1]),
         waiting=requests.open_requests(visit.cluster, owner, RequestKind.ACCOUNT),
+        state_labels=OWNER_LABELS,
     )
 
 

@@ -22,8 +22,8 @@ from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.back_pay import waiting_back_pay
 from super_node.operations.payouts.concerns import concerns, of_undoing
 from super_node.operations.payouts.lookups import totals_of
-from super_node.operations.payouts.overview import read_overview
 from super_node.operations.payouts.owed_payout import pay_owed
+from super_node.operations.payouts.payout_overview import read_overview
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.operations.people import read_proposals
 from super_node.pay.compute import PlanError

@@ -20,16 +20,16 @@ from super_node.ledger.measurement.check_types import TYPES
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet import single
 from super_node.operations.fleet.apply import warn_of_addresses
-from super_node.operations.fleet.cells import OPTION_COLUMNS
 from super_node.operations.fleet.export import owner_cells
 from super_node.operations.fleet.forecast import NewTerms, forecast
 from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, owner_column
 from super_node.operations.fleet.pay_changes import add_previews
-from super_node.operations.fleet.plan import Plan
+from super_node.operations.fleet.planning import FleetPlan
 from super_node.operations.fleet.roster import Roster, read_roster
-from super_node.operations.fleet.sheet import Problem
+from super_node.operations.fleet.sheet import SheetProblem
+from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
 from super_node.operations.fleet.single import CHECK_COLUMNS, CHECK_NUMBERS, Cells, CellsError, numbered
-from super_node.operations.fleet.trial import Seen, decide
+from super_node.operations.fleet.trial import TrialResult, decide
 from super_node.web.forms import SUGGESTED, Previewed, done, refusals, refuse, sentence, show
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
@@ -193,8 +193,8 @@ def edit(follower: str) -> Response:
 def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
     form = ServiceForm()
     form.depends_on([service] if service else [])
-    seen: list[Seen] = []
-    warnings: list[Problem] = []
+    seen: list[TrialResult] = []
+    warnings: list[SheetProblem] = []
     changed = form.merge(single.service_cells(service or ListedFollower(""), roster))
     if form.is_submitted() and not form.errors:
         with form.refusals():
@@ -224,7 +224,7 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
     )
 
 
-def _save(plan: Plan, name: Field, url: str) -> Response:
+def _save(plan: FleetPlan, name: Field, url: str) -> Response:
     single.save(visit.cluster, plan)
     outcome = f"{name.data} is saved." if plan.changes else "Nothing has changed."
     return done(" ".join([outcome, *(sentence(each.message) for each in plan.warnings)]), url)

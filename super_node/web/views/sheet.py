@@ -28,10 +28,10 @@ from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.corrections import CorrectionRequest, unpaid_periods
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
-from super_node.operations.fleet.plan import Plan
-from super_node.operations.fleet.review import review_file, sections_of, summary
+from super_node.operations.fleet.planning import FleetPlan
 from super_node.operations.fleet.roster import read_roster
-from super_node.operations.fleet.sheet import Sheet, SheetError, parse_encoding, parse_factor, read_sheet
+from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
+from super_node.operations.fleet.sheet_review import review_file, sections_of, summary
 from super_node.operations.own_maintenance import local_ms
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.progress import begin_step
@@ -52,7 +52,7 @@ from super_node.web.history import CSV
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
-MOST_LINES = 200  # of each section of a preview; its download has all
+MAX_LINES = 200  # of each section of a preview; its download has all
 _READ = Needs("FLEET LIST", "OWNER LIST")
 _APPLY = Needs(*_READ.commands, "FLEET LEASE", "FLEET APPLY", "FOLLOWER SET", "FOLLOWER RETIRE", "OWNER SET")
 _TYPES = {"csv": CSV, "xlsx": XLSX, "yaml": "application/yaml"}
@@ -148,7 +148,7 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
     try:
         sheet = _read(form, name, content)
     except SheetError as error:
-        sheet, plan = Sheet(), Plan(errors=error.problems)
+        sheet, plan = FleetSheet(), FleetPlan(errors=error.problems)
     else:
         applied = _apply(form, sheet) if action == "apply" else None
         plan = applied or _run(plan_sheet, form, sheet)
@@ -171,11 +171,11 @@ def _review(form: SheetForm, name: str, content: bytes) -> Response:
         conflicts=sorted(plan.conflicts, key=lambda conflict: conflict.edit.field != OwnerField.ACCOUNT),
         sections={} if plan.errors else sections_of(plan, prune=prune),
         summary=summary(plan, prune=prune),
-        most=MOST_LINES,
+        most=MAX_LINES,
     )
 
 
-def _read(form: SheetForm, name: str, content: bytes) -> Sheet:
+def _read(form: SheetForm, name: str, content: bytes) -> FleetSheet:
     return read_sheet(
         content,
         name,
@@ -188,7 +188,7 @@ def _read(form: SheetForm, name: str, content: bytes) -> Sheet:
     )
 
 
-def _run(operation: Callable[..., Plan], form: SheetForm, sheet: Sheet) -> Plan:
+def _run(operation: Callable[..., FleetPlan], form: SheetForm, sheet: FleetSheet) -> FleetPlan:
     chosen = set(request.form.getlist("overwrite"))
     begin = local_ms(form.since.data, visit.zone) if form.since.data else 0
     correction = (
@@ -208,10 +208,10 @@ def _run(operation: Callable[..., Plan], form: SheetForm, sheet: Sheet) -> Plan:
     )
 
 
-def _apply(form: SheetForm, sheet: Sheet) -> Plan | None:
+def _apply(form: SheetForm, sheet: FleetSheet) -> FleetPlan | None:
     """Return the applied plan, or None if the user must review the sheet again."""
 
-    def require_shown(plan: Plan) -> None:
+    def require_shown(plan: FleetPlan) -> None:
         if plan.digest() != form.shown.data:
             raise _OutdatedError
 

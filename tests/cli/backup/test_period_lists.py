@@ -17,7 +17,7 @@ from super_node.cli.backup.report import recovered_changes
 from super_node.cli.payouts import payout
 from super_node.commands import Error, RefusedError
 from super_node.ledger.invariants import check_ledger
-from super_node.operations.payouts.old_books import read_doubts
+from super_node.ledger_client import LedgerClient
 from super_node.operations.reconcile import reconcile
 from super_node.remote.cluster import ClusterError
 from super_node.restore.from_lists.listed_payouts import PeriodList
@@ -246,7 +246,7 @@ def test_a_list_that_may_hide_a_return_names_the_owner_until_their_next_payment(
 
 def other_doubts(book: Book, *payout: str) -> list[tuple[str, list[str]]]:
     """Return the doubts apart from the one that every list from before the export causes."""
-    return [each for each in read_doubts(book, *payout) if each.kind != "maybe unsent"]
+    return [each for each in LedgerClient(book).money.all_doubts(*payout) if each.kind != "maybe unsent"]
 
 
 @pytest.mark.parametrize("is_paid", [True, False])
@@ -256,7 +256,7 @@ def test_a_list_from_before_the_export_names_its_owners(tmp_path: Path, is_paid:
     if is_paid:
         lost.payout("nov", "--paid")
     restored.restore(lost.write(tmp_path / "list.xlsx", "nov"))
-    assert read_doubts(restored) == ([] if is_paid else [("maybe unsent", ["ann"])])
+    assert LedgerClient(restored).money.all_doubts() == ([] if is_paid else [("maybe unsent", ["ann"])])
 
 
 @pytest.mark.parametrize("is_newer", [True, False])

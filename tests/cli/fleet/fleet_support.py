@@ -7,7 +7,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-from super_node.operations.fleet.plan import Plan, make_plan
+from super_node.operations.fleet.planning import FleetPlan, make_plan
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import validate
 from super_node.tables.reader import Table
@@ -22,7 +22,7 @@ def guide_sheets() -> list[tuple[str, str]]:
     return re.findall(r"```(yaml|csv)\n(.*?)```", guide.read_text(), re.DOTALL)
 
 
-def plan_of(cluster: LocalCluster, table: Table, *, prune: bool = False) -> Plan:
+def plan_of(cluster: LocalCluster, table: Table, *, prune: bool = False) -> FleetPlan:
     """Return what applying the table would change."""
     return make_plan(validate(table, {}), read_roster(cluster), prune=prune)
 

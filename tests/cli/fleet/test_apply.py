@@ -9,7 +9,7 @@ from pathlib import Path
 import openpyxl
 import pytest
 
-from super_node.operations.fleet.lease import LEASE_MS, Lease
+from super_node.operations.fleet.lease import LEASE_MS, FleetLease
 from super_node.operations.fleet.roster import read_roster
 from super_node.remote.cluster import ClusterError
 from super_node.remote.link import LinkLost
@@ -213,7 +213,7 @@ def test_retired_followers_give_up_their_checks_for_room(
 ) -> None:
     for module in (
         "super_node.operations.fleet.sheet",
-        "super_node.operations.fleet.plan",
+        "super_node.operations.fleet.planning",
         "super_node.ledger.enrollment.services",
     ):
         monkeypatch.setattr(f"{module}.MAX_CHECKS", 2)
@@ -349,7 +349,7 @@ def test_a_second_run_waits_and_a_stalled_run_is_stopped() -> None:
     def sleep(seconds: float) -> None:
         cluster.now_ms += int(seconds * 1000)
 
-    first, second = (Lease(cluster, lambda: cluster.now_ms / 1000, sleep) for _ in range(2))
+    first, second = (FleetLease(cluster, lambda: cluster.now_ms / 1000, sleep) for _ in range(2))
     began = cluster.now_ms
     first.hold(list, lambda: waited.append("first"))
     second.hold(list, lambda: waited.append("second"))
@@ -370,5 +370,5 @@ def test_a_run_reads_again_if_another_may_have_come_and_gone() -> None:
             cluster.ok("FLEET", "LEASE", "other", 0)
         lease.renew()
 
-    lease = Lease(cluster, lambda: cluster.now_ms / 1000)
+    lease = FleetLease(cluster, lambda: cluster.now_ms / 1000)
     assert [*lease.hold(lambda: read_roster(cluster, stall_once), print).followers] == ["a"]

@@ -8,7 +8,7 @@ import pytest
 from openpyxl import Workbook
 
 from super_node.operations.fleet.roster import read_roster
-from super_node.tables.cells import Limits
+from super_node.tables.cells import TableLimits
 from tests.cli.fleet.fleet_support import HOST, Admin
 from tests.support.local_cluster import IBAN, OTHER_IBAN, LocalCluster, Result
 from tests.support.workbooks import text_cell, text_row, workbook_parts, zipped
@@ -166,10 +166,10 @@ def test_a_formula_for_an_empty_cell_makes_no_owner(admin: Admin) -> None:
 def test_too_many_rows_of_yaml_are_refused_before_the_end(
     admin: Admin, monkeypatch: pytest.MonkeyPatch, text: str
 ) -> None:
-    monkeypatch.setattr("super_node.operations.fleet.yaml_table.LIMITS", Limits(rows=2))
+    monkeypatch.setattr("super_node.operations.fleet.yaml_table.LIMITS", TableLimits(rows=2))
     assert "2 rows" in admin.errors(text, suffix=".yaml")[None, None]
 
 
 def test_another_list_in_yaml_does_not_count_as_rows(admin: Admin, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("super_node.operations.fleet.yaml_table.LIMITS", Limits(rows=2))
+    monkeypatch.setattr("super_node.operations.fleet.yaml_table.LIMITS", TableLimits(rows=2))
     admin.apply("followers:\n- name: a\n- name: b\nnotes:\n- new\n", suffix=".yaml")

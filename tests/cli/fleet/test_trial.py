@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import super_node
-from super_node.operations.fleet.trial import UNREACHABLE, Seen, decide
+from super_node.operations.fleet.trial import UNREACHABLE, TrialResult, decide
 from tests.support.cluster import Cluster
 
 
@@ -23,8 +23,8 @@ from tests.support.cluster import Cluster
     ],
 )
 def test_the_majority_of_the_voters_decides(codes: tuple[str, ...], result: str) -> None:
-    voters = [Seen(node, True, code, "") for node, code in enumerate(codes, 1)]
-    assert decide(voters) == decide([*voters, Seen(9, False, "status", "")]) == result
+    voters = [TrialResult(node, True, code, "") for node, code in enumerate(codes, 1)]
+    assert decide(voters) == decide([*voters, TrialResult(9, False, "status", "")]) == result
 
 
 def test_nodes_that_are_down_are_listed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

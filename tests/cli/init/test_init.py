@@ -17,7 +17,7 @@ import yaml
 import super_node
 from super_node.cli.init.answers import members
 from super_node.cli.replace import ReplaceError, replace
-from super_node.operations.fleet.plan import make_plan
+from super_node.operations.fleet.planning import make_plan
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import read_sheet
 from super_node.remote.reports import NodeReport

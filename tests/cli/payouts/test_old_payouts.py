@@ -12,11 +12,11 @@ from super_node.ledger.money import period_commands
 from super_node.ledger.money.payments import PageRow
 from super_node.ledger.points import payouts
 from super_node.ledger.projection import rewrite_batch
+from super_node.ledger_client import LedgerClient
 from super_node.ledger_client import period as period_client
 from super_node.ledger_client import reward as reward_client
 from super_node.machine import snapshot
 from super_node.machine.machine import Machine
-from super_node.operations.payouts import lookups
 from super_node.runtime import page_file
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office
@@ -39,7 +39,7 @@ def test_an_old_payout_has_the_same_statements(office: Office, monkeypatch: pyte
     for number in range(2, 9):
         office.pay(str(number), "--period", office.day())
     assert b"spare disk" in then["ann.html"] and statements(office, "1", office.folder / "now") == then
-    assert [each.name for each in lookups.list_payouts(office.cluster)] == list("876543210")
+    assert [each.name for each in LedgerClient(office.cluster).reward.all_payouts()] == list("876543210")
 
 
 def test_a_wiped_mongodb_gets_the_results_a_few_pages_at_a_time(office: Office) -> None:

@@ -19,18 +19,18 @@ from super_node.ledger.money.transfer_count import TransferCount
 from super_node.ledger_client import LedgerClient
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.concerns.bank import overpayments, unsettled
-from super_node.pay.bank_replies import BankReply, Report
+from super_node.pay.bank_replies import BankReply, BankReport
 from tests.cli.payouts.test_books import balances, payments, shown
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office
 from tests.support.local_cluster import OTHER_IBAN
 
 FILE, BOB = (identifier(ID_LENGTH, "first", each) for each in (1, "bob"))
-DEBIT_BOB = Report(outcome="debited", payment_id=BOB, amount="200.00", currency="EUR")
-RETURN_BOB = Report(outcome="returned", payment_id=BOB, amount="200", currency="EUR", reason="AC04")
-REJECT_BOB = Report(outcome="rejected", payment_id=BOB, reason="AC01")
-DEBIT_FILE = Report(outcome="debited", file_id=FILE, whole_file=True, amount="300.00", currency="EUR")
-REJECT_FILE = Report(outcome="rejected", file_id=FILE, whole_file=True, reason="FF01")
+DEBIT_BOB = BankReport(outcome="debited", payment_id=BOB, amount="200.00", currency="EUR")
+RETURN_BOB = BankReport(outcome="returned", payment_id=BOB, amount="200", currency="EUR", reason="AC04")
+REJECT_BOB = BankReport(outcome="rejected", payment_id=BOB, reason="AC01")
+DEBIT_FILE = BankReport(outcome="debited", file_id=FILE, whole_file=True, amount="300.00", currency="EUR")
+REJECT_FILE = BankReport(outcome="rejected", file_id=FILE, whole_file=True, reason="FF01")
 EXPORTED = {"ann": "exported", "bob": "exported"}
 
 
@@ -40,12 +40,12 @@ def exported(office: Office, monkeypatch: pytest.MonkeyPatch) -> None:
     office.pay("first", "--period", office.day(), "--sepa", "first.xml")
 
 
-def read(office: Office, *reports: Report, options: tuple[str, ...] = (), kind: str = "camt.053") -> Any:
+def read(office: Office, *reports: BankReport, options: tuple[str, ...] = (), kind: str = "camt.053") -> Any:
     with mock.patch("super_node.pay.bank_replies.parse", return_value=BankReply(kind, [*reports])):
         return shown(office, "money", "reconcile", "first.xml", *options)
 
 
-def on(day: str, report: Report = DEBIT_BOB, reference: str = "") -> Report:
+def on(day: str, report: BankReport = DEBIT_BOB, reference: str = "") -> BankReport:
     return replace(report, date=day, reference=reference)
 
 
@@ -59,7 +59,7 @@ def paid_to_bob(office: Office, *options: str) -> str:
 
 
 @pytest.mark.parametrize("replies", [*permutations((DEBIT_FILE, DEBIT_BOB, RETURN_BOB))])
-def test_replies_count_once_in_any_order(office: Office, replies: tuple[Report, ...]) -> None:
+def test_replies_count_once_in_any_order(office: Office, replies: tuple[BankReport, ...]) -> None:
     assert read(office, *replies, options=("--dry-run",))["changes"] and payments(office, "first") == EXPORTED
     assert not any(read(office, each)["unmatched"] for each in replies)
     journal = len(office.ledger.books.journal)
@@ -72,7 +72,7 @@ def test_replies_count_once_in_any_order(office: Office, replies: tuple[Report, 
 
 
 def test_a_batch_is_debited_without_its_rejected_payment(office: Office) -> None:
-    smaller = Report(outcome="debited", file_id=FILE, whole_file=True, amount="100.00")
+    smaller = BankReport(outcome="debited", file_id=FILE, whole_file=True, amount="100.00")
     assert read(office, smaller)["unmatched"]
     read(office, REJECT_BOB)
     assert not read(office, smaller)["unmatched"]
@@ -90,21 +90,21 @@ def test_a_rejected_file_is_owed_again_even_after_the_mark(office: Office) -> No
 @pytest.mark.parametrize(
     "report",
     [
-        Report(outcome="duplicate", file_id=FILE, whole_file=True, reason="DU01"),
-        Report(outcome="returned", amount="200.00", account=OTHER_IBAN),
-        Report(outcome="returned", payment_id=BOB, amount="195.00"),
-        Report(outcome="returned", payment_id=BOB, amount="200.00", reason="AM05 duplicate payment"),
-        Report(outcome="debited", payment_id=BOB, amount="200.00", currency="USD"),
-        Report(outcome="debited", payment_id="rent", amount="200.00"),
-        Report(outcome="debited", file_id=FILE, whole_file=True),
-        Report(outcome="other", payment_id=BOB, amount="200.00"),
-        Report(outcome="other", payment_id="own", mentioned=BOB[-17:], amount="200.00"),
-        Report(outcome="other", file_id=FILE, amount="200.00"),
-        Report(outcome="unverified", payment_id=BOB),
+        BankReport(outcome="duplicate", file_id=FILE, whole_file=True, reason="DU01"),
+        BankReport(outcome="returned", amount="200.00", account=OTHER_IBAN),
+        BankReport(outcome="returned", payment_id=BOB, amount="195.00"),
+        BankReport(outcome="returned", payment_id=BOB, amount="200.00", reason="AM05 duplicate payment"),
+        BankReport(outcome="debited", payment_id=BOB, amount="200.00", currency="USD"),
+        BankReport(outcome="debited", payment_id="rent", amount="200.00"),
+        BankReport(outcome="debited", file_id=FILE, whole_file=True),
+        BankReport(outcome="other", payment_id=BOB, amount="200.00"),
+        BankReport(outcome="other", payment_id="own", mentioned=BOB[-17:], amount="200.00"),
+        BankReport(outcome="other", file_id=FILE, amount="200.00"),
+        BankReport(outcome="unverified", payment_id=BOB),
         replace(DEBIT_BOB, account="BE68539007547034"),
     ],
 )
-def test_what_is_not_certain_is_listed(office: Office, report: Report) -> None:
+def test_what_is_not_certain_is_listed(office: Office, report: BankReport) -> None:
     found = read(office, report)
     assert (len(found["unmatched"]), found["changes"], payments(office, "first")) == (1, [], EXPORTED)
 
@@ -306,7 +306,7 @@ def in_review(office: Office) -> list[list[str]]:
     ],
 )
 def test_a_lost_debit_is_in_the_review_until_it_is_deducted(
-    office: Office, debit: Report, owners: list[str]
+    office: Office, debit: BankReport, owners: list[str]
 ) -> None:
     assert differences(read(office, debit)) == [debit.amount]
     office.cluster.machine = Machine.load("test", office.cluster.machine.dump())
@@ -321,7 +321,7 @@ def test_a_lost_debit_is_in_the_review_until_it_is_deducted(
 
 
 @pytest.mark.parametrize("reports", [*permutations((LOST, LOST_RETURN))])
-def test_a_return_settles_a_lost_debit(office: Office, reports: tuple[Report, Report]) -> None:
+def test_a_return_settles_a_lost_debit(office: Office, reports: tuple[BankReport, BankReport]) -> None:
     read(office, reports[0])
     adjust(office, "ann", "-200")
     assert in_review(office) == [["bob"]]

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 import super_node
 from super_node.cli.setup.inviter import Inviter, UnavailableMemberError
-from super_node.operations.joining import Application, Token, parse_token
+from super_node.operations.joining import JoinApplication, Token, parse_token
 from super_node.remote.cluster import connect
 from super_node.remote.reports import NodeReport, ask_cluster, ask_node
 from super_node.runtime.asking import ClusterError
@@ -160,7 +160,7 @@ def test_join_goes_on_with_the_next_member_that_can_serve(machines: Machines, re
 def test_only_the_inviter_must_be_able_to_dial_back(
     machines: Machines, refused: Refused, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def dial_back(member: Inviter, application: Application) -> list[int]:
+    def dial_back(member: Inviter, application: JoinApplication) -> list[int]:
         if member.address in unavailable:
             raise UnavailableMemberError("it has no leader")
         return []

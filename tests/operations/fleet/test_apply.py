@@ -8,7 +8,7 @@ import pytest
 
 from super_node.clients.asker import UserAsker
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
-from super_node.operations.fleet.plan import Plan
+from super_node.operations.fleet.planning import FleetPlan
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import SheetError, read_sheet
 from super_node.runtime.rules import NEWEST
@@ -74,7 +74,7 @@ def test_variables_come_only_from_the_caller(cluster: UserAsker, monkeypatch: py
 
 
 def test_a_rejected_change_names_its_row(cluster: UserAsker) -> None:
-    def spoil(plan: Plan) -> None:
+    def spoil(plan: FleetPlan) -> None:
         plan.changes[-1].command += ["WEIGHT", "none"]
 
     with pytest.raises(PartlyAppliedError) as raised:

@@ -14,12 +14,12 @@ from hypothesis import strategies as st
 from super_node.commands import Error
 from super_node.ledger.measurement.check_spelling import check_warnings
 from super_node.ledger.measurement.check_types import Check
-from super_node.operations.fleet.cells import COLUMNS, decode
 from super_node.operations.fleet.export import export
 from super_node.operations.fleet.pairing import stored_checks
-from super_node.operations.fleet.plan import make_plan
+from super_node.operations.fleet.planning import make_plan
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import SheetError, read_fleet_table, validate
+from super_node.operations.fleet.sheet_cells import COLUMNS, decode
 from super_node.tables.reader import Row, Table
 from tests.cli.fleet.fleet_support import HOST, plan_of
 from tests.support.examples import examples

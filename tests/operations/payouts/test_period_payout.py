@@ -14,8 +14,8 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.period_commands import due_closing
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.exports import draft_files, record_files
-from super_node.operations.payouts.overview import read_overview
 from super_node.operations.payouts.payment_files import FileRequest, PaymentFileError
+from super_node.operations.payouts.payout_overview import read_overview
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.operations.payouts.statements import assemble_statements
 from super_node.pay.compute import PlanError

@@ -13,7 +13,7 @@ from super_node.commands import INTERNAL, READ, Command, Error, lookup
 from super_node.ledger.money import journal
 from super_node.ledger.money.bank_lines import BankLine
 from super_node.ledger.money.book_replies import Recipient
-from super_node.ledger.money.payments import Page, Share
+from super_node.ledger.money.payments import ResultPage, Share
 from super_node.ledger.money.plans import Plan, PlanFile
 from super_node.ledger.settings_commands import Update
 from super_node.machine.machine import Machine
@@ -101,7 +101,7 @@ PLAN SET 0 {_json(PlanFile(plan=_json(PLAN)))}
 PERIOD START p 0 {_json(PLAN)} run
 PERIOD OVERRIDE p 0 {_json(PLAN)} run
 REWARD PAYOUT p 0
-PERIOD RECORD p {HASH} 0 {_json(Page(tuple(RESULT.lines), (), tuple(RESULT.payments)))}
+PERIOD RECORD p {HASH} 0 {_json(ResultPage(tuple(RESULT.lines), (), tuple(RESULT.payments)))}
 PERIOD COMMIT p {HASH} 1 {_json(RESULT.totals)}"""
 _UPDATE = Update(
     version=0, files={}, agreed={}, configured=PlanFile(), values={"web.title": '"a"'}, plan=None

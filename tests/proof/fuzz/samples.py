@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from super_node.commands import COMMANDS, Kind
-from super_node.ledger.measurement.findings import Findings, Saw, pack
+from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import encode_batch, encode_commands, encode_transaction
 from super_node.raft.core.configuration import Configuration, Server, encode_configuration
@@ -44,12 +44,12 @@ MEMBERS = b'[{"id":"node-1","address":"a:1"},{"id":"node-2","address":"a:2"}]'
 BUDGET = b'{"away_budget_s":3600,"away_budget_per":"month","away_notice_s":0}'
 SEEN = {  # by node and follower
     1: {
-        "f1": pack(Saw.STATUS, 200, 5, 84),
-        "web": pack(Saw.SLOW, 200, 7, 900),
-        "node-2": pack(Saw.PONG, 0, 1, 1),
+        "f1": pack(FindingCode.STATUS, 200, 5, 84),
+        "web": pack(FindingCode.SLOW, 200, 7, 900),
+        "node-2": pack(FindingCode.PONG, 0, 1, 1),
     },
-    2: {"f1": pack(Saw.CONNECTED, 0, 9, 3), "web": pack(Saw.BAD_CERTIFICATE, 10, 0, 0)},
-    3: {"f1": pack(Saw.TIMEOUT, 0, 9, 999), "web": pack(Saw.NO_ROUTE, 0, 0, 0)},
+    2: {"f1": pack(FindingCode.CONNECTED, 0, 9, 3), "web": pack(FindingCode.BAD_CERTIFICATE, 10, 0, 0)},
+    3: {"f1": pack(FindingCode.TIMEOUT, 0, 9, 999), "web": pack(FindingCode.NO_ROUTE, 0, 0, 0)},
 }
 FINDINGS = msgspec.msgpack.encode(Findings.of(["node-2", "f1", "web"], SEEN))
 

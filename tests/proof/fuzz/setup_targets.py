@@ -19,18 +19,19 @@ from super_node.cli.setup.errors import SetupError
 from super_node.commands import Error, RefusedError
 from super_node.operations import joining
 from super_node.operations import settings as shared
-from super_node.operations.joining import Application, Grant, Greeting, Offer, Token
+from super_node.operations.joining import Grant, Greeting, JoinApplication, Offer, Token
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import ConfigError, DatabaseSettings, Member, Settings, settings_from
 from super_node.settings.shared import DEFAULTS, SHARED_KEYS, to_json, typed_value, valid_value
+from super_node.web.reader import client_for
 from super_node.web.views import join
 from tests.proof.fuzz.money_targets import IBAN, SCRIPTS, _machine, _project, _run
 from tests.proof.fuzz.target import Feed, FuzzFailure, Target, check
 
 NODE = Member(id=1, host="a.invalid", raft_port=1, client_port=2, http_port=3)
 TOKEN = Token(b"s" * 16, joining.pin_of(b"ca"), (("a.invalid", 3), ("2001:db8::1", 443)), 1_900_000_000)
-APPLICATION = Application(TOKEN.secret, "c" * 32, b"b" * 16, NODE, "Bern")
+APPLICATION = JoinApplication(TOKEN.secret, "c" * 32, b"b" * 16, NODE, "Bern")
 NOW_S = 1_800_000_000.0
 
 
@@ -68,7 +69,9 @@ def join_request(data: bytes) -> None:
 
     site = SimpleNamespace(status=lambda: SimpleNamespace(cluster_id="c"))
     visit = SimpleNamespace(http=SimpleNamespace(body=data), site=site)
-    with mock.patch.dict(vars(join), visit=visit, sessions=SimpleNamespace(ask=ask), _require_direct=list):
+    with mock.patch.dict(
+        vars(join), visit=visit, sessions=SimpleNamespace(client=client_for(ask)), _require_direct=list
+    ):
         application, _ = join._application()
         words = "~NODEJOIN", *join._hashes(application), application.site, "1"
     check(application.secret == TOKEN.secret, "another secret is accepted")

@@ -57,8 +57,8 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/measurement/findings.py",
-        "codes.count(Saw.PONG) + (Saw.PONG in codes),",
-        "codes.count(Saw.PONG),",
+        "codes.count(FindingCode.PONG) + (FindingCode.PONG in codes),",
+        "codes.count(FindingCode.PONG),",
         "one broken link costs a member its pay",
     ),
     Mutant(

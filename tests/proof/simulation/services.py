@@ -15,7 +15,7 @@ from super_node.ledger.measurement.findings import (
     NOT_DIALED,
     NOT_MOVED,
     REFERENCE_ANSWERED,
-    Saw,
+    FindingCode,
     join_skipped,
     pack,
 )
@@ -37,8 +37,9 @@ FAULTS = {  # weights; "dark" is the one fault of the services: none of them ans
     "dark": 0.3,
 }  # fmt: skip
 WRONGLY_SEEN = {
-    "praises": Saw.STATUS, "blames": Saw.WRONG_STATUS, "cut_off": Saw.NO_ROUTE, "pongs": Saw.PONG,
-    "undialable": Saw.UNDIALABLE,
+    "praises": FindingCode.STATUS, "blames": FindingCode.WRONG_STATUS,
+    "cut_off": FindingCode.NO_ROUTE, "pongs": FindingCode.PONG,
+    "undialable": FindingCode.UNDIALABLE,
 }  # fmt: skip
 
 
@@ -181,12 +182,12 @@ class SimulatedTester:
             if check.url != opened.tested(name):
                 violated(f"{node_id} tests {name} in {tests.interval} by other terms than {opened.of(name)}")
             saw = WRONGLY_SEEN.get(fault) or truth(check.url, node_id, tests.interval, dark=dark)
-            saw = Saw.FORBIDDEN if saw == Saw.UNDIALABLE and not tests.seed else saw
+            saw = FindingCode.FORBIDDEN if saw == FindingCode.UNDIALABLE and not tests.seed else saw
             number = REFERENCE_ANSWERED * online if saw in UNHEARD else 200
             if tests.rules >= Rules.PARTIAL_CHECKS and saw in NOT_DIALED:
                 number = NOT_MOVED if fault == "undialable" else MOVED
-            elif tests.rules >= Rules.PARTIAL_CHECKS and saw == Saw.STATUS and check.url == FLAKY:
-                saw, number = Saw.PARTLY_PASSED, join_skipped(Saw.UNUSABLE, [2])
+            elif tests.rules >= Rules.PARTIAL_CHECKS and saw == FindingCode.STATUS and check.url == FLAKY:
+                saw, number = FindingCode.PARTLY_PASSED, join_skipped(FindingCode.UNUSABLE, [2])
             findings.append((name, pack(saw, number, tests.passed_ms, rng.randrange(60_000))))
         first = rng.randint(1, len(findings))
         for part in filter(None, (findings[:first], [] if fault == "dies" else findings[first:])):

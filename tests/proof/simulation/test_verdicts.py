@@ -5,17 +5,17 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from super_node.ledger.measurement.findings import Findings, Saw, pack
+from super_node.ledger.measurement.findings import FindingCode, Findings, pack
 from tests.proof.simulation.checker import SafetyViolation
 from tests.proof.simulation.terms import Agreed, Opened
 from tests.proof.simulation.verdicts import FORBIDDEN, Verdicts
 
 NAMES = ("hidden", "other-1", "other-2")
-REACHING = (Saw.FORBIDDEN, Saw.STATUS, Saw.STATUS)
-ABSENT = (Saw.NOTHING,) * 3
+REACHING = (FindingCode.FORBIDDEN, FindingCode.STATUS, FindingCode.STATUS)
+ABSENT = (FindingCode.NOTHING,) * 3
 
 
-def measure(health: str, *nodes: tuple[Saw, ...]) -> None:
+def measure(health: str, *nodes: tuple[FindingCode, ...]) -> None:
     """Check this health of "hidden" in an interval in which each node saw this of NAMES."""
     verdicts = Verdicts(passed={"hidden"}, answered={"hidden"})
     found = {
@@ -37,15 +37,19 @@ def test_it_has_to_be_down_if_most_nodes_do_not_dial_it() -> None:
         measure("unmeasured", REACHING, REACHING, ABSENT)
 
 
-@pytest.mark.parametrize("last", [Saw.TIMEOUT, Saw.REFUSED, Saw.NOTHING])
-def test_a_node_that_is_cut_off_does_not_count_toward_that_majority(last: Saw) -> None:
-    measure("unmeasured", REACHING, (Saw.FORBIDDEN, Saw.TIMEOUT, last), ABSENT)
+@pytest.mark.parametrize("last", [FindingCode.TIMEOUT, FindingCode.REFUSED, FindingCode.NOTHING])
+def test_a_node_that_is_cut_off_does_not_count_toward_that_majority(last: FindingCode) -> None:
+    measure("unmeasured", REACHING, (FindingCode.FORBIDDEN, FindingCode.TIMEOUT, last), ABSENT)
 
 
-@pytest.mark.parametrize("others", [(Saw.REFUSED, Saw.REFUSED), (Saw.TIMEOUT, Saw.NOTHING)])
-def test_a_refusal_or_one_silent_service_cuts_no_node_off_if_all_see_it(others: tuple[Saw, ...]) -> None:
+@pytest.mark.parametrize(
+    "others", [(FindingCode.REFUSED, FindingCode.REFUSED), (FindingCode.TIMEOUT, FindingCode.NOTHING)]
+)
+def test_a_refusal_or_one_silent_service_cuts_no_node_off_if_all_see_it(
+    others: tuple[FindingCode, ...],
+) -> None:
     with pytest.raises(SafetyViolation, match="it has passed before"):
-        measure("unmeasured", *[(Saw.FORBIDDEN, *others)] * 3)
+        measure("unmeasured", *[(FindingCode.FORBIDDEN, *others)] * 3)
 
 
 def test_it_must_not_be_down_because_one_node_does_not_dial_it() -> None:

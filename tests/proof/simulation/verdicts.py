@@ -7,40 +7,45 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from super_node.ledger.measurement.findings import FINDING, NOT_MOVED, REFERENCE_ANSWERED, Saw
+from super_node.ledger.measurement.findings import FINDING, NOT_MOVED, REFERENCE_ANSWERED, FindingCode
 from tests.proof.simulation.checker import violated
 from tests.proof.simulation.terms import Opened
 
 UP, DOWN, SILENT, SLOW, FLAKY = (f"http://{host}/" for host in ("up", "down", "silent", "slow", "flaky"))
 FORBIDDEN = "http://forbidden/"  # its name resolves to an address that no node may dial
 NEAR = "http://near/"  # and the number of the one node that reaches it
-UNHEARD = frozenset({Saw.TIMEOUT, Saw.NO_ROUTE})  # what a node finds that reaches nothing
-_FAILED = UNHEARD | {Saw.REFUSED, Saw.SLOW, Saw.WRONG_STATUS}
-_ANSWERS = frozenset({Saw.STATUS, Saw.SLOW, Saw.WRONG_STATUS})
-_NOT_DIALED = frozenset({Saw.FORBIDDEN, Saw.UNDIALABLE})
+UNHEARD = frozenset({FindingCode.TIMEOUT, FindingCode.NO_ROUTE})  # what a node finds that reaches nothing
+_FAILED = UNHEARD | {FindingCode.REFUSED, FindingCode.SLOW, FindingCode.WRONG_STATUS}
+_ANSWERS = frozenset({FindingCode.STATUS, FindingCode.SLOW, FindingCode.WRONG_STATUS})
+_NOT_DIALED = frozenset({FindingCode.FORBIDDEN, FindingCode.UNDIALABLE})
 _AS_OUTCOME = {"up": "hit", "down": "missed", "unmeasured": "excused"}
 Words = dict[int, int]  # of one turn: by voting node, the code of what it saw
 
 
-def truth(url: str, node: int, interval: int, *, dark: bool) -> Saw:
+def truth(url: str, node: int, interval: int, *, dark: bool) -> FindingCode:
     """What a sound node sees of a service. dark: the whole fleet is down."""
     if url == FORBIDDEN:
-        return Saw.FORBIDDEN
+        return FindingCode.FORBIDDEN
     if dark:
-        return Saw.TIMEOUT
+        return FindingCode.TIMEOUT
     if url == FLAKY:  # so a finding of the interval before is a wrong one
-        return Saw.STATUS if interval % 2 else Saw.WRONG_STATUS
+        return FindingCode.STATUS if interval % 2 else FindingCode.WRONG_STATUS
     if url.startswith(NEAR):
-        return Saw.STATUS if url == f"{NEAR}{node}" else Saw.TIMEOUT
-    return {UP: Saw.STATUS, DOWN: Saw.REFUSED, SILENT: Saw.TIMEOUT, SLOW: Saw.SLOW}[url]
+        return FindingCode.STATUS if url == f"{NEAR}{node}" else FindingCode.TIMEOUT
+    return {
+        UP: FindingCode.STATUS,
+        DOWN: FindingCode.REFUSED,
+        SILENT: FindingCode.TIMEOUT,
+        SLOW: FindingCode.SLOW,
+    }[url]
 
 
 def _meaning(finding: bytes) -> int:
     """Return a finding's code. A partial pass is a pass, and a node's own fault is a plain abstention."""
     code, number, _, _ = FINDING.unpack(finding)
     if code in _NOT_DIALED and number == NOT_MOVED:
-        return Saw.UNUSABLE
-    return Saw.STATUS if code == Saw.PARTLY_PASSED else code
+        return FindingCode.UNUSABLE
+    return FindingCode.STATUS if code == FindingCode.PARTLY_PASSED else code
 
 
 @dataclass(slots=True)
@@ -82,9 +87,9 @@ class Verdicts:
                 finding = packed[place * FINDING.size : (place + 1) * FINDING.size]
                 code = self.words.setdefault(name, {})[node] = _meaning(finding)
                 if name.startswith("node-"):
-                    if code == Saw.PONG and (node, int(name[5:])) not in self.ponged:
+                    if code == FindingCode.PONG and (node, int(name[5:])) not in self.ponged:
                         violated(f"interval {number} has a pong of {name}, which {node} has not heard in it")
-                elif code != Saw.NOTHING:
+                elif code != FindingCode.NOTHING:
                     tests[node] += [code] * (finding[0] not in _NOT_DIALED)
                     if code in UNHEARD and FINDING.unpack(finding)[1] == REFERENCE_ANSWERED:
                         online.add(node)
@@ -113,7 +118,7 @@ class Verdicts:
                 self.cases.update(self._by_truth(turn, outcome, self.words[name], url, number))
             elif self._is_pinged(name):
                 self._member(turn, outcome, self.words[name], lenient=lenient)
-                unheard = self.words[name].get(self.leader) == Saw.NO_PONG
+                unheard = self.words[name].get(self.leader) == FindingCode.NO_PONG
                 self.cases["members paid that the leader did not hear"] += outcome == "hit" and unheard
                 self.cases["members fined by a majority"] += outcome == "missed"
         self.ponged.clear()
@@ -141,14 +146,16 @@ class Verdicts:
             elif self._is_pinged(name):
                 self._member(turn, found, self.words[name], lenient=False)
         self.answered.update(name for name, outcome in outcomes.items() if outcome == "hit")
-        self.answered.update(name for name, words in self.words.items() if Saw.STATUS in words.values())
+        self.answered.update(
+            name for name, words in self.words.items() if FindingCode.STATUS in words.values()
+        )
 
     def _is_hidden(self, turn: str, health: str, name: str) -> bool:
         """Whether the turn is downtime because nodes do not dial a service that has passed before."""
         words = self.words[name]
         not_dialed = {node for node, code in words.items() if code in _NOT_DIALED}
         failed = {node for node, code in words.items() if code in _FAILED} - self.unreaching
-        if not not_dialed or Saw.STATUS in words.values():
+        if not not_dialed or FindingCode.STATUS in words.values():
             return False
         surely_against = (not_dialed - self.doubtful) | (failed & self.reaching)  # cut off: it has no say
         if name in self.passed and len(surely_against) > len(words) / 2:
@@ -159,7 +166,7 @@ class Verdicts:
 
     def _by_majority(self, turn: str, outcome: str, words: Words, *, lenient: bool) -> None:
         """Nothing but the nodes' words decides a checked turn, a report least of all."""
-        passed = {node for node, code in words.items() if code == Saw.STATUS}
+        passed = {node for node, code in words.items() if code == FindingCode.STATUS}
         failed = {node for node, code in words.items() if code in _FAILED} - self.unreaching
         surely_failed, half = failed & self.reaching, len(words) / 2
         if outcome != "excused" and len(passed | failed) <= half:
@@ -182,8 +189,8 @@ class Verdicts:
         Returns the cases that the turn is an example of."""
         if url.startswith(NEAR):
             return ["turns of services that one node sees"]
-        is_up = truth(url, 0, number, dark=self.dark.get(number, False)) == Saw.STATUS
-        untrue = _FAILED if is_up else {Saw.STATUS}
+        is_up = truth(url, 0, number, dark=self.dark.get(number, False)) == FindingCode.STATUS
+        untrue = _FAILED if is_up else {FindingCode.STATUS}
         wrong = {node for node, code in words.items() if code in untrue} - self.unreaching
         undialing = {node for node, code in words.items() if code in _NOT_DIALED and is_up and of_time}
         if len(wrong | undialing) > 1 or len(words) < 3:
@@ -194,7 +201,9 @@ class Verdicts:
 
     def _member(self, turn: str, outcome: str, words: Words, *, lenient: bool) -> None:
         """A member is paid if it was heard, whichever one link is broken."""
-        pongs, silences = (sum(code == saw for code in words.values()) for saw in (Saw.PONG, Saw.NO_PONG))
+        pongs, silences = (
+            sum(code == saw for code in words.values()) for saw in (FindingCode.PONG, FindingCode.NO_PONG)
+        )
         if outcome == "hit" and not pongs:
             violated(f"{turn}, though no node has heard it: {words}")
         if outcome != "hit" and pongs and silences <= 1:

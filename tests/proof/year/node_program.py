@@ -25,7 +25,7 @@ import time_machine
 from super_node.checks.process import ChildTester
 from super_node.checks.rounds import Round
 from super_node.cli.main import main
-from super_node.ledger.measurement.findings import Saw, pack
+from super_node.ledger.measurement.findings import FindingCode, pack
 from super_node.machine.snapshot import GETTERS, REPLICATED
 from super_node.raft.node import RaftNode
 from super_node.raft.worker import child
@@ -113,7 +113,10 @@ class FastForward:
     def _report_probes(self, down: set[str]) -> None:
         if self._round is not None:
             (tester, tests), self._round = self._round, None
-            passed, failed = pack(Saw.STATUS, 200, 0, 20 + tests.interval % 30), pack(Saw.REFUSED, 0, 0, 5)
+            passed, failed = (
+                pack(FindingCode.STATUS, 200, 0, 20 + tests.interval % 30),
+                pack(FindingCode.REFUSED, 0, 0, 5),
+            )
             tester.found.append(
                 (tests.interval, {it: failed if it in down else passed for it in tests.checks})
             )

@@ -33,8 +33,8 @@ def test_five_years(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         (audit, "MAX_AUDIT_ENTRIES", 500),
         (audit, "_DROPPED_AT_ONCE", 50),
         (notices, "MAX_NOTICES", 500),
-        (outbox, "MOST_ROWS", 8000),
-        (outbox, "MOST_RECORDS", 1000),
+        (outbox, "MAX_ROWS", 8000),
+        (outbox, "MAX_RECORDS", 1000),
         (paged_list, "new_pages", partial(PageFile, tmp_path)),
     ):
         monkeypatch.setattr(module, name, value)

@@ -173,7 +173,11 @@ PROCESS_STATE = {
 }
 
 
-@pytest.mark.parametrize("path", sorted((PACKAGE / "operations").rglob("*.py")), ids=name_of)
+def sources_in(*folders: str) -> list[Path]:
+    return sorted(path for folder in folders for path in (PACKAGE / folder).rglob("*.py"))
+
+
+@pytest.mark.parametrize("path", sources_in("operations", "pay", "restore"), ids=name_of)
 def test_an_operation_uses_neither_the_terminal_nor_the_environment(path: Path) -> None:
     tree = parse(path)
     used = {ast.unparse(node) for node in ast.walk(tree) if isinstance(node, ast.Attribute)}
@@ -181,6 +185,20 @@ def test_an_operation_uses_neither_the_terminal_nor_the_environment(path: Path) 
     for module, names in imports(tree):
         used |= {module.partition(".")[0], *(f"{module}.{name}" for name in names)}
     assert used & {"argparse", "rich", "print", "input", *PROCESS_STATE} == set()
+
+
+def test_pay_never_asks_the_cluster() -> None:
+    for path in sources_in("pay"):
+        assert "runtime.asking" not in import_graph()[name_of(path)], name_of(path)
+
+
+def test_a_result_flows_from_measurement_to_points_to_money() -> None:
+    """An interval stores the policy, because that has the interval's length."""
+    graph = import_graph()
+    for path in sources_in("ledger/measurement"):
+        later = {name for name in graph[name_of(path)] if name.startswith(("ledger.points", "ledger.money"))}
+        assert later <= {"ledger.points.policy"}, name_of(path)
+    assert not [name for name in graph["ledger.points.scoring"] if name.startswith("ledger.money")]
 
 
 def test_the_interfaces_only_render_a_payouts_concerns() -> None:

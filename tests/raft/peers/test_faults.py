@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from super_node.raft.peers import dialer as dialer_module
-from super_node.raft.peers.dialer import Backoff, Handover, Incoming, News, Outgoing
+from super_node.raft.peers.dialer import Backoff, Handover, IncomingConnection, News, Outgoing
 from super_node.raft.peers.frames import FrameType, encode_frame
 from super_node.raft.peers.handshake import PeerAddress
 from super_node.raft.peers.messages import Ping
@@ -208,7 +208,7 @@ def test_an_impossible_address_is_logged_not_fatal(net: Any, caplog: Any, addres
 def test_a_newer_handover_closes_the_older_and_a_closed_one_closes_all() -> None:
     handover = Handover(lambda: None)
     pairs = [socket.socketpair() for _ in range(3)]
-    first, second, third = (Incoming(2, "run", ours) for ours, _ in pairs)
+    first, second, third = (IncomingConnection(2, "run", ours) for ours, _ in pairs)
     handover.put(2, first)
     handover.put(2, second)
     assert first.sock.fileno() == -1

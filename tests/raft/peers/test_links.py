@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from super_node.raft.core.messages import AppendEntries, Entry
-from super_node.raft.peers.dialer import Incoming
+from super_node.raft.peers.dialer import IncomingConnection
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.links import MESSAGES_A_READ, IncomingLink, PeerStatistics
 from super_node.raft.peers.messages import PeerMessage, Ping
@@ -25,7 +25,7 @@ class Peer:
         ours.setblocking(False)
         self._theirs.setblocking(False)
         self.statistics = PeerStatistics()
-        self.link = IncomingLink(Incoming(2, "run", ours), self.statistics)
+        self.link = IncomingLink(IncomingConnection(2, "run", ours), self.statistics)
         self._buffer = Buffer(READ_BYTES)
         self._codec = MessageCodec()
         self._waiting = bytearray()

@@ -18,7 +18,7 @@ import pytest
 from super_node.machine.machine import Machine
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.child import ChildSnapshot, Outcome, Result, fork_result, take_snapshot
+from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, fork_result, take_snapshot
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.process
@@ -74,7 +74,7 @@ def test_the_snapshot_is_the_state_at_the_fork(tmp_path: Path) -> None:
         machine.apply_commands(index, 1, 1000, [[b"SET", b"key %d" % index, b"new"], [b"DEL", b"key 7"]])
     outcome = child.poll()
     assert outcome is not None
-    assert (outcome.result, outcome.message) == (Result.DONE, "")
+    assert (outcome.result, outcome.message) == (ChildResult.DONE, "")
     info = store.adopt(1)
     assert (info.index, info.term, info.configuration) == (1, 1, b"configuration")
     loaded = Machine.load("test", store.open_chunks(info))
@@ -94,7 +94,7 @@ def test_errors_are_told_with_their_kind(tmp_path: Path) -> None:
             return os.pwrite(fd, data, offset)
 
     machine = filled()
-    for error, result in ((errno.ENOSPC, Result.DISK_FULL), (errno.EIO, Result.FAILED)):
+    for error, result in ((errno.ENOSPC, ChildResult.DISK_FULL), (errno.EIO, ChildResult.FAILED)):
         store = SnapshotStore.open(tmp_path, "test", disk=FullDisk(error))
         child = take_snapshot(machine, store, b"")
         children.append(child)
@@ -103,7 +103,7 @@ def test_errors_are_told_with_their_kind(tmp_path: Path) -> None:
         assert "snapshot-0000000000000001.taking.tmp" in outcome.message
         assert names(tmp_path) == [], "a failed child cleans up"
     outcome = end_of(take_snapshot(machine, SnapshotStore.open(tmp_path, "test"), b""))
-    assert outcome.result is Result.DONE
+    assert outcome.result is ChildResult.DONE
 
 
 def raise_it(error: BaseException) -> Callable[[], None]:
@@ -124,7 +124,7 @@ def raise_it(error: BaseException) -> Callable[[], None]:
 )
 def test_any_exception_is_a_failure(error: BaseException, message: str) -> None:
     outcome = end_of(start(raise_it(error)))
-    assert outcome.result is Result.FAILED
+    assert outcome.result is ChildResult.FAILED
     assert outcome.message.startswith(message)
     assert len(outcome.message) < 2100
 
@@ -132,11 +132,11 @@ def test_any_exception_is_a_failure(error: BaseException, message: str) -> None:
 def test_a_child_may_hand_back_a_few_bytes() -> None:
     child = fork_result(lambda: bytes(range(256)) * 7)
     children.append(child)
-    assert end_of(child).result is Result.DONE
+    assert end_of(child).result is ChildResult.DONE
     assert child.result == bytes(range(256)) * 7
     empty = fork_result(lambda: b"")
     children.append(empty)
-    assert end_of(empty).result is Result.DONE and empty.result == b""
+    assert end_of(empty).result is ChildResult.DONE and empty.result == b""
 
 
 @pytest.mark.parametrize("compute", [lambda: b"x" * 3000, lambda: [][0]])
@@ -144,7 +144,7 @@ def test_a_child_without_a_result_has_failed(compute: Callable[[], bytes]) -> No
     child = fork_result(compute)
     children.append(child)
     outcome = end_of(child)
-    assert outcome.result is Result.FAILED and outcome.message != ""
+    assert outcome.result is ChildResult.FAILED and outcome.message != ""
     assert child.result is None
 
 
@@ -160,7 +160,7 @@ def test_a_killed_child_is_told_and_what_it_left_is_removed(tmp_path: Path) -> N
     eventually(lambda: child.poll() is None and names(tmp_path))
     os.kill(child.pid, signal.SIGKILL)
     outcome = end_of(child)
-    assert (outcome.result, outcome.message) == (Result.KILLED, "killed by signal 9")
+    assert (outcome.result, outcome.message) == (ChildResult.KILLED, "killed by signal 9")
     assert names(tmp_path) != []
     store.discard_unfinished()
     assert names(tmp_path) == []
@@ -169,17 +169,17 @@ def test_a_killed_child_is_told_and_what_it_left_is_removed(tmp_path: Path) -> N
 
 def test_a_child_over_its_time_is_killed() -> None:
     outcome = end_of(start(lambda: time.sleep(60), timeout_s=0.1))
-    assert (outcome.result, outcome.message) == (Result.TIMEOUT, "took too long")
+    assert (outcome.result, outcome.message) == (ChildResult.TIMEOUT, "took too long")
     assert outcome.seconds < 10
 
 
 def test_a_child_can_be_cancelled() -> None:
     child = start(lambda: time.sleep(60))
-    assert child.cancel().result is Result.CANCELLED
-    assert child.cancel().result is Result.CANCELLED
+    assert child.cancel().result is ChildResult.CANCELLED
+    assert child.cancel().result is ChildResult.CANCELLED
     done = start(lambda: None)
     end_of(done)
-    assert done.cancel().result is Result.DONE
+    assert done.cancel().result is ChildResult.DONE
 
 
 def test_the_child_has_none_of_the_parents_descriptors_and_a_low_priority(tmp_path: Path) -> None:
@@ -233,7 +233,7 @@ def test_it_works_beside_threads_that_hold_locks(tmp_path: Path) -> None:
     stop.set()
     for thread in threads:
         thread.join()
-    assert [outcome.result for outcome in outcomes] == [Result.DONE] * 10
+    assert [outcome.result for outcome in outcomes] == [ChildResult.DONE] * 10
 
 
 def test_the_child_dies_with_its_parent() -> None:
@@ -273,5 +273,5 @@ def test_the_child_is_the_first_to_end_when_memory_runs_out() -> None:
     before = score.read_bytes()
     child = fork_result(score.read_bytes)
     children.append(child)
-    assert end_of(child).result is Result.DONE
+    assert end_of(child).result is ChildResult.DONE
     assert (child.result, score.read_bytes()) == (b"1000\n", before)

@@ -17,7 +17,7 @@ from super_node.raft.core.state import Role
 from super_node.raft.peers.frames import MessageCodec
 from super_node.raft.peers.messages import DigestReport, Ping
 from super_node.raft.worker import digests as digesting_module
-from super_node.raft.worker.child import ChildSnapshot, Outcome, Result
+from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome
 from super_node.raft.worker.digests import (
     INLINE_BYTES,
     INLINE_WEIGHT,
@@ -617,7 +617,7 @@ def test_no_child_no_digest(caplog: pytest.LogCaptureFixture) -> None:
 def test_a_killed_child_is_a_warning(forks: Forks, caplog: pytest.LogCaptureFixture) -> None:
     digesting = Digesting(machine_of(INLINE_WEIGHT), forks)
     digesting.begin()
-    outcome = Outcome(Result.KILLED, "killed by signal 9", 0.1)
+    outcome = Outcome(ChildResult.KILLED, "killed by signal 9", 0.1)
     forks.children[0].cancel()
     forks.children[0]._outcome = outcome
     assert taken_by(digesting) is None
@@ -645,5 +645,5 @@ def test_close_ends_the_child(forks: Forks) -> None:
     digesting.begin()
     digesting.close()
     outcome = forks.children[0].poll()
-    assert outcome is not None and outcome.result in (Result.CANCELLED, Result.DONE)
+    assert outcome is not None and outcome.result in (ChildResult.CANCELLED, ChildResult.DONE)
     digesting.close()

@@ -30,7 +30,7 @@ from super_node.raft.peers.messages import Forward
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker import snapshots as snapshots_module
-from super_node.raft.worker.child import ChildSnapshot, Outcome, Result, fork_result
+from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, fork_result
 from super_node.raft.worker.snapshots import POLL_MS, REPLAY_MS, RETRY_MS
 from super_node.runtime.rules import NEWEST
 from tests.raft.worker.runtime_support import Bench, Waiter, is_error
@@ -115,7 +115,7 @@ class Script:
                 self._writer.write(self._data[0])
 
             def poll(self) -> Outcome | None:
-                if script.outcome is not None and script.outcome.result is Result.DONE:
+                if script.outcome is not None and script.outcome.result is ChildResult.DONE:
                     latest = store.latest()
                     for piece in self._data[1:]:
                         self._writer.write(piece)
@@ -124,13 +124,13 @@ class Script:
                 return script.outcome
 
             def cancel(self) -> Outcome:
-                return Outcome(Result.CANCELLED, "cancelled", 0.0)
+                return Outcome(ChildResult.CANCELLED, "cancelled", 0.0)
 
         child: Any = Child()
         return child
 
 
-DONE = Outcome(Result.DONE, "", 0.1)
+DONE = Outcome(ChildResult.DONE, "", 0.1)
 
 
 def test_after_each_fork_the_probed_services_are_touched_once_in_batches(
@@ -218,7 +218,7 @@ def test_a_slow_snapshot_delays_the_next_one_but_only_to_three_times_the_limit(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     script = Script()
-    script.outcome = Outcome(Result.DONE, "", 5.0)
+    script.outcome = Outcome(ChildResult.DONE, "", 5.0)
     bench = leading(tmp_path, fork=script)
     spend_on_each_entry(REPLAY_MS / 9.5, lambda: bench, monkeypatch)
     write(bench, 45)
@@ -340,13 +340,13 @@ def test_the_answer_comes_after_the_status(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("result", "message", "advice"),
     [
-        (Result.DISK_FULL, "x: the disk is full", "free some space"),
-        (Result.KILLED, "killed by signal 9", "memory"),
-        (Result.TIMEOUT, "took too long", "overloaded"),
+        (ChildResult.DISK_FULL, "x: the disk is full", "free some space"),
+        (ChildResult.KILLED, "killed by signal 9", "memory"),
+        (ChildResult.TIMEOUT, "took too long", "overloaded"),
     ],
 )
 def test_a_failure_to_outlive(
-    tmp_path: Path, caplog: pytest.LogCaptureFixture, result: Result, message: str, advice: str
+    tmp_path: Path, caplog: pytest.LogCaptureFixture, result: ChildResult, message: str, advice: str
 ) -> None:
     script = Script()
     bench = leading(tmp_path, every_entries=3, fork=script)
@@ -371,7 +371,7 @@ def test_a_failure_to_outlive(
 def test_a_client_need_not_wait_for_the_next_try(tmp_path: Path) -> None:
     bench = leading(tmp_path, every_entries=3, fork=(script := Script()))
     write(bench, 4)
-    script.outcome = Outcome(Result.DISK_FULL, "x: the disk is full", 0.1)
+    script.outcome = Outcome(ChildResult.DISK_FULL, "x: the disk is full", 0.1)
     bench.turn(after_ms=25)
     script.outcome = DONE
     take(bench)
@@ -383,7 +383,7 @@ def test_an_error_is_told_to_those_who_asked(tmp_path: Path) -> None:
     waiter = bench.ask(ASK)
     write(bench, 1)
     later = bench.ask(ASK)
-    script.outcome = Outcome(Result.DISK_FULL, "x: the disk is full", 0.1)
+    script.outcome = Outcome(ChildResult.DISK_FULL, "x: the disk is full", 0.1)
     bench.turn(after_ms=25)
     index = script.begun[0]
     assert waiter.answer == b"-ERR no snapshot of entry %d: x: the disk is full\r\n" % index
@@ -393,7 +393,7 @@ def test_an_error_is_told_to_those_who_asked(tmp_path: Path) -> None:
 def test_a_failure_not_to_outlive(tmp_path: Path) -> None:
     bench = leading(tmp_path, every_entries=3, fork=(script := Script()))
     write(bench, 4)
-    script.outcome = Outcome(Result.FAILED, "StorageError: cannot write: Input/output error", 0.1)
+    script.outcome = Outcome(ChildResult.FAILED, "StorageError: cannot write: Input/output error", 0.1)
     with pytest.raises(StorageError, match=r"snapshot of entry .* failed: .* Input/output error"):
         bench.turn(after_ms=25)
 

@@ -108,8 +108,8 @@ class SteppedNode:
         if self._round is not None:
             (tester, tests), self._round = self._round, None
             findings = module("ledger.measurement.findings", in_0_9="ledger.findings")
-            passed = findings.pack(findings.Saw.STATUS, 200, 0, 20)
-            failed = findings.pack(findings.Saw.REFUSED, 0, 0, 5)
+            passed = findings.pack(findings.FindingCode.STATUS, 200, 0, 20)
+            failed = findings.pack(findings.FindingCode.REFUSED, 0, 0, 5)
             found = {each: failed if each in down else passed for each in tests.checks}
             tester.found.append((tests.interval, found))
 

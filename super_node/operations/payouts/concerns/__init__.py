@@ -18,11 +18,11 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import runs
-from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.concerns import amounts, bank, changes, payees
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
-from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.runs import RunState
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
@@ -83,11 +83,13 @@ def _look_up(scope: Scope, progress: Progress) -> Iterator[Concern]:
         except NoPermissionError:
             yield _forbidden(subject, permission)
         except OldRulesError:
-            yield Concern(Code.UNKNOWN, f"{subject} are not checked until all nodes are upgraded")
+            yield Concern(ConcernCode.UNKNOWN, f"{subject} are not checked until all nodes are upgraded")
 
 
 def _forbidden(subject: str, permission: str) -> Concern:
-    return Concern(Code.UNKNOWN, f"this user may not read {subject}: an operator can grant {permission}")
+    return Concern(
+        ConcernCode.UNKNOWN, f"this user may not read {subject}: an operator can grant {permission}"
+    )
 
 
 def with_files(about_payout: Sequence[Concern], draft: Draft, settings: PayoutSettings) -> list[Concern]:
@@ -101,25 +103,25 @@ def with_files(about_payout: Sequence[Concern], draft: Draft, settings: PayoutSe
 def _of_files(draft: Draft, today: date) -> Iterator[Concern]:
     payout = draft.payout
     for text in draft.files.export.warnings:
-        yield Concern(Code.FILE, text)
+        yield Concern(ConcernCode.FILE, text)
     if payout.books and payout.books.is_imported:
         text = "this payout was restored or made by an earlier release, so it may have been sent already"
-        yield Concern(Code.IMPORTED, text)
+        yield Concern(ConcernCode.IMPORTED, text)
 
     owners = {transfer.owner for transfer in draft.files.all_transfers}
     in_files = [payment for payment in payout.payments if payment.owner in owners]
     paid = [payment.owner for payment in in_files if payment.state == PaymentState.PAID]
     if paid:
-        text = f"the file has transfers that are already marked as paid: {some(paid, owner_label)}"
+        text = f"the file has transfers that are already marked as paid: {abridged(paid, owner_label)}"
         if not payout.period.name:
             text += worded(". To pay what is owed now, give --owed a new name", page="")
-        yield Concern(Code.ALREADY_PAID, text, paid)
+        yield Concern(ConcernCode.ALREADY_PAID, text, paid)
 
     for file in draft.unrecorded:
         if file.format == "sepa" and date.fromisoformat(file.execute_on) < today:
             fix = worded("--execute-on DATE writes a file with another date", page="enter another date")
             text = f"the execution date {file.execute_on} has passed, so the bank may refuse the file: {fix}"
-            yield Concern(Code.PAST_DATE, text)
+            yield Concern(ConcernCode.PAST_DATE, text)
 
 
 def before_paying(cluster: Asker, period: str, name: str) -> list[Concern]:
@@ -129,7 +131,7 @@ def before_paying(cluster: Asker, period: str, name: str) -> list[Concern]:
 
 def of_undoing(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list[Concern]:
     """Return the concerns about payouts that are undone, or are about to be."""
-    return [warning(Code.UNDONE_EXPORT, text) for text in runs.uploaded_files(cluster, payouts)]
+    return [warning(ConcernCode.UNDONE_EXPORT, text) for text in runs.uploaded_files(cluster, payouts)]
 
 
 def of_points(cluster: Asker, settings: PayoutSettings) -> list[Concern]:
@@ -139,7 +141,7 @@ def of_points(cluster: Asker, settings: PayoutSettings) -> list[Concern]:
         "period's payout then pays for the same time again"
     )
     if settings.currency:
-        return [Concern(Code.NO_PERIOD, f"config.yaml {problem}")]
+        return [Concern(ConcernCode.NO_PERIOD, f"config.yaml {problem}")]
 
     client = LedgerClient(cluster)
     try:
@@ -152,4 +154,4 @@ def of_points(cluster: Asker, settings: PayoutSettings) -> list[Concern]:
     if not any(period_plan.plan for period_plan in latest if period_plan):
         return []
     text = f"the cluster {problem}. With `basis: points`, it pays nothing for them; --undo returns the points"
-    return [Concern(Code.NO_PERIOD, text)]
+    return [Concern(ConcernCode.NO_PERIOD, text)]

@@ -10,13 +10,13 @@ from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import BackPay, Line
-from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.concerns.scope import Scope
-from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.unmeasured import parse_unmeasured
 from super_node.pay.compute import base_of
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, thresholds
 from super_node.runtime.asking import parse_info
 from super_node.runtime.formatting import counted
@@ -38,7 +38,7 @@ def _partial_period(payout: PeriodPayout) -> Iterator[Concern]:
     if period.is_partial and payout.plan.pool is not None:
         part = math.floor(1000 * (period.until - period.begins_at) / period.length_ms) / 10
         text = f"period {period.name} has only {part}% of its full length, but the pool is not reduced"
-        yield warning(Code.PLAN, text + worded("; --pool sets another amount", page=""))
+        yield warning(ConcernCode.PLAN, text + worded("; --pool sets another amount", page=""))
 
 
 def _unmatched_budgets(payout: PeriodPayout) -> Iterator[Concern]:
@@ -46,21 +46,21 @@ def _unmatched_budgets(payout: PeriodPayout) -> Iterator[Concern]:
     groups = {line.group for line in payout.result.lines}
     unused = [group for group in budgets if group and group not in groups]
     if unused:
-        text = f"no service is in these groups, so their budgets stay unspent: {some(unused)}"
-        yield warning(Code.PLAN, text)
+        text = f"no service is in these groups, so their budgets stay unspent: {abridged(unused)}"
+        yield warning(ConcernCode.PLAN, text)
 
     if budgets[""].pool == "0" and "" in groups:
         outside = [line for line in payout.result.lines if not line.group]
         text = f"{counted(len(outside), 'service')} in no group with a budget, and so not paid: "
-        yield warning(Code.NO_BUDGET, text + _services(outside), _owners(outside))
+        yield warning(ConcernCode.NO_BUDGET, text + _services(outside), _owners(outside))
 
 
 def _withheld_debts(payout: PeriodPayout) -> Iterator[Concern]:
     in_debt = [payment for payment in payout.result.payments if payment.debt != "0"]
     if in_debt:
-        named = some([f"{payment.name} {display(payment.debt)}" for payment in in_debt])
+        named = abridged([f"{payment.name} {display(payment.debt)}" for payment in in_debt])
         text = f"negative balances are withheld from this payout: {named}"
-        yield warning(Code.DEBT, text, [payment.owner for payment in in_debt])
+        yield warning(ConcernCode.DEBT, text, [payment.owner for payment in in_debt])
 
 
 def _low_steps(plan: Plan) -> Iterator[Concern]:
@@ -70,7 +70,7 @@ def _low_steps(plan: Plan) -> Iterator[Concern]:
             if 0 < Decimal(step.uptime_percent) < 1 and step not in reported:
                 reported.add(step)
                 text = f"the step at {step.uptime_percent}% uptime pays a service that is almost always down"
-                yield warning(Code.PLAN, text)
+                yield warning(ConcernCode.PLAN, text)
 
 
 def _flagged_services(payout: PeriodPayout) -> Iterator[Concern]:
@@ -86,7 +86,7 @@ def _flagged_services(payout: PeriodPayout) -> Iterator[Concern]:
     required = payout.plan.min_measured_percent
     limit = worded(f"payouts.min_measured_percent is {required}", page=f"the plan requires {required}%")
     text = f"{counted(len(flagged), 'service')} flagged and not paid, because too little time was measured"
-    yield warning(Code.FLAGGED, f"{text} ({limit}): {some(named)}", _owners(flagged))
+    yield warning(ConcernCode.FLAGGED, f"{text} ({limit}): {abridged(named)}", _owners(flagged))
 
 
 def _claimed_points(payout: PeriodPayout) -> Iterator[Concern]:
@@ -98,11 +98,11 @@ def _claimed_points(payout: PeriodPayout) -> Iterator[Concern]:
     if payout.plan.basis == "points":
         effect = "are not paid again"
     text = f"other claims have taken points of this period, which {effect}: {_services(claimed)}"
-    yield warning(Code.CLAIMED_POINTS, text, _owners(claimed))
+    yield warning(ConcernCode.CLAIMED_POINTS, text, _owners(claimed))
 
 
 def _services(lines: Iterable[Line]) -> str:
-    return some([line.follower for line in lines], service_label)
+    return abridged([line.follower for line in lines], service_label)
 
 
 def _owners(rows: Iterable[Line | BackPay]) -> list[str]:
@@ -121,7 +121,7 @@ def unpaid_services(payout: PeriodPayout) -> Iterator[Concern]:
 
     if len(unpaid) > 1:
         text = f"{len(unpaid):,} of {len(lines):,} services earn nothing"
-        yield Concern(Code.EARNS_NOTHING, text, _owners(unpaid))
+        yield Concern(ConcernCode.EARNS_NOTHING, text, _owners(unpaid))
 
     steps = thresholds(payout.plan)
     for line in unpaid:
@@ -134,7 +134,7 @@ def unpaid_services(payout: PeriodPayout) -> Iterator[Concern]:
             text += ", because it has no weight"
         else:
             text += ", because it has no points to pay"
-        yield Concern(Code.EARNS_NOTHING, text, _owners([line]))
+        yield Concern(ConcernCode.EARNS_NOTHING, text, _owners([line]))
 
 
 def corrections(payout: PeriodPayout) -> Iterator[Concern]:
@@ -144,17 +144,17 @@ def corrections(payout: PeriodPayout) -> Iterator[Concern]:
         owners = _owners(result.back_pay)
         periods = sorted({row.period for row in result.back_pay})
         amount = display(result.totals.back_pay, result.totals.currency)
-        text = f"the payout includes {amount} of back pay for {some(periods)}"
+        text = f"the payout includes {amount} of back pay for {abridged(periods)}"
         if not payout.period.name:
             text += ". No later pool bears it, so that time may cost more than its own pool"
-        yield Concern(Code.BACK_PAY, text, owners)
+        yield Concern(ConcernCode.BACK_PAY, text, owners)
 
     if payout.recorded is None or payout.books is None or payout.books.is_imported:
         return
     is_unsent = all(payment.state == PaymentState.DUE for payment in payout.payments)
     if is_unsent and (payout.period.corrected_at or -1) >= (payout.recorded.begun_at or 0):
         yield Concern(
-            Code.LATE_EXCUSE,
+            ConcernCode.LATE_EXCUSE,
             "downtime in this period was excused after the payout was made. If no money is sent yet, undo "
             "the payout and make it again. Otherwise the next payout has the back pay, which can reduce "
             "its pool",
@@ -170,7 +170,7 @@ def skipped_checks(scope: Scope) -> Iterator[Concern]:
     for skipped in parse_unmeasured(info.get("unmeasured", "")):
         if skipped.is_partial:
             yield Concern(
-                Code.SKIPPED_CHECKS,
+                ConcernCode.SKIPPED_CHECKS,
                 f"at present, {skipped.problem()}. Such a service is paid by its other checks, and the "
                 "cluster does not record whether that happened in this period",
             )

@@ -7,14 +7,14 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
-from super_node.ledger.money.journal import Booking, Entry, hash_in
+from super_node.ledger.money.journal import Booking, JournalEntry, hash_in
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction
 from super_node.ledger.money.transfer_count import TransferCount
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.concern import Code, Concern
+from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns.lost_payments import in_journal
 from super_node.operations.payouts.concerns.scope import Scope
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker
 from super_node.runtime.wording import owner_label
 
@@ -44,20 +44,20 @@ def in_books(scope: Scope) -> Iterator[Concern]:
             f"{owner_label(entry.owner)} is owed {display(entry.amount, currency)} less: the bank has "
             f"executed a payment of payout {transaction.payout} that was already paid, returned or cancelled"
         )
-        yield Concern(Code.OVERPAID, text, [entry.owner])
+        yield Concern(ConcernCode.OVERPAID, text, [entry.owner])
 
     for transaction, booking, owner in unsettled(scope.cluster, transactions):
         amount = display(booking.amount, currency) if booking.amount else "an unknown amount"
         day = booking.day or "an unknown day"
         text = f"the bank's booking of {amount} on {day} is in no balance: {transaction.reason}"
-        yield Concern(Code.UNMATCHED_BOOKING, text, [owner] if owner else [])
+        yield Concern(ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [])
 
     yield from in_journal(transactions, currency)
 
 
 def _not_withheld(
-    scope: Scope, overpaid: list[tuple[ListedTransaction, Entry]]
-) -> list[tuple[ListedTransaction, Entry]]:
+    scope: Scope, overpaid: list[tuple[ListedTransaction, JournalEntry]]
+) -> list[tuple[ListedTransaction, JournalEntry]]:
     """Return the overpayments that concern this payout, unless a sent payout has paid their owner since."""
     if not overpaid:
         return []
@@ -75,9 +75,9 @@ def _not_withheld(
     return remaining
 
 
-def overpayments(transactions: Iterable[ListedTransaction]) -> list[tuple[ListedTransaction, Entry]]:
+def overpayments(transactions: Iterable[ListedTransaction]) -> list[tuple[ListedTransaction, JournalEntry]]:
     """Return the debits of payments that were already paid, returned or cancelled, unless they came back."""
-    by_payment: dict[str, list[tuple[ListedTransaction, Entry]]] = defaultdict(list)
+    by_payment: dict[str, list[tuple[ListedTransaction, JournalEntry]]] = defaultdict(list)
     for transaction in transactions:
         for entry in transaction.entries:
             came_back = entry.debit == BookAccount.PAID and entry.credit == BookAccount.OWED

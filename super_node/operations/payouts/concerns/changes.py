@@ -12,21 +12,21 @@ from msgspec.structs import replace
 
 from super_node.commands import MOST
 from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_replies import ListedTransaction
-from super_node.ledger.money.journal_kinds import BookAccount, EntryKind, JournalAction
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.plan_replies import ListedPlanChange
 from super_node.ledger.money.plans import read_plan
-from super_node.operations.payouts.concern import Code, Concern
-from super_node.operations.payouts.concerns.corrections import corrections_in, overlaps
+from super_node.operations.payouts.concern import Concern, ConcernCode
+from super_node.operations.payouts.concerns.corrections import corrections_in
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import recorded_details
 from super_node.operations.payouts.lookups import frozen_plan, totals_of
-from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
-from super_node.pay.history import Entry
-from super_node.pay.money import display
+from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, in_words
 from super_node.runtime.formatting import duration
 from super_node.runtime.threads import free_in_steps
@@ -41,7 +41,7 @@ _BY_HAND = (
 )
 
 
-def _by(change: ListedTransaction | Entry | ListedPlanChange) -> str:
+def _by(change: ListedTransaction | ListedAuditEntry | ListedPlanChange) -> str:
     return f"by {change.user} on {moment_label(change.at)}"
 
 
@@ -77,7 +77,7 @@ def _is_by_hand(transaction: ListedTransaction) -> bool:
     return transaction.action in _BY_HAND
 
 
-def _entered(transaction: ListedTransaction) -> tuple[Code, str]:
+def _entered(transaction: ListedTransaction) -> tuple[ConcernCode, str]:
     """Return the code and the description of a transaction that was entered by hand."""
     entry = transaction.entries[0]
     amount = display(entry.amount, transaction.currency)
@@ -86,12 +86,12 @@ def _entered(transaction: ListedTransaction) -> tuple[Code, str]:
 
     if transaction.action == JournalAction.ADJUST:
         kind = "bonus" if is_credit else "deduction"
-        return Code.ADJUSTMENT, f"a {kind} of {amount} for {owner} was entered"
+        return ConcernCode.ADJUSTMENT, f"a {kind} of {amount} for {owner} was entered"
 
     if transaction.action == JournalAction.MOVE:
         kind = "debt" if is_credit else "balance"
         target = owner_label(transaction.entries[1].owner)
-        return Code.MOVE, f"a {kind} of {amount} was moved from {owner} to {target}"
+        return ConcernCode.MOVE, f"a {kind} of {amount} was moved from {owner} to {target}"
 
     if transaction.action == JournalAction.TAKE_BACK:
         state = "returned"
@@ -99,10 +99,10 @@ def _entered(transaction: ListedTransaction) -> tuple[Code, str]:
         state = "pending instead of paid"
     else:
         state = "paid after all"
-    if entry.kind == EntryKind.REFUNDED:
+    if entry.kind == JournalEntryKind.REFUNDED:
         amount = f"overpaid {amount}"
     text = f"the {amount} for {owner} in payout {transaction.payout} were marked as {state}"
-    return Code.SETTLED_BY_HAND, text
+    return ConcernCode.SETTLED_BY_HAND, text
 
 
 def unapproved_credits(scope: Scope) -> Iterator[Concern]:
@@ -123,7 +123,7 @@ def unapproved_credits(scope: Scope) -> Iterator[Concern]:
         carries_everything = not any(books.states.values())  # such a payout requires no approval
         if books.lacks_approval or carries_everything:
             text = f"the balances may come from payout {payout.name}, which was made {_by(books.opened)}"
-            yield Concern(Code.EARLIER_PERIODS, f"{text} and is not approved: review that payout too")
+            yield Concern(ConcernCode.EARLIER_PERIODS, f"{text} and is not approved: review that payout too")
 
 
 def of_token(scope: Scope) -> Iterator[Concern]:
@@ -138,7 +138,7 @@ def of_token(scope: Scope) -> Iterator[Concern]:
     if before.lower() != latest:
         first = next(approval for approval in approvals if approval.token.lower() == latest)
         text = f"the token was changed from {before} to {first.token} by {first.user}"
-        yield Concern(Code.CHANGED_TOKEN, text)
+        yield Concern(ConcernCode.CHANGED_TOKEN, text)
 
 
 def _previous_token(scope: Scope) -> str | None:
@@ -166,21 +166,21 @@ def of_plan(scope: Scope) -> Iterator[Concern]:
     if period_plan is None or period_plan.change is None or (plan := period_plan.plan) is None:
         if before and before != payout.plan:
             text = f"{subject} differs from the previous one: {_difference(before, payout.plan, period.kind)}"
-            yield Concern(Code.CHANGED_PLAN, text)
+            yield Concern(ConcernCode.CHANGED_PLAN, text)
         return
 
     if payout.plan != plan:
         text = f"{subject} overrides the period's plan: {_difference(plan, payout.plan, period.kind)}"
-        yield Concern(Code.OVERRIDDEN_PLAN, text)
+        yield Concern(ConcernCode.OVERRIDDEN_PLAN, text)
     if before and before != plan:
         yield _changed_plan(period_plan.change, before, plan, period)
 
 
 def _changed_plan(
-    change: ListedPlanChange | Entry, before: Plan, after: Plan, period: ListedPeriod
+    change: ListedPlanChange | ListedAuditEntry, before: Plan, after: Plan, period: ListedPeriod
 ) -> Concern:
     text = f"the plan was changed {_by(change)}: {_difference(before, after, period.kind)}"
-    return Concern(Code.CHANGED_PLAN, text)
+    return Concern(ConcernCode.CHANGED_PLAN, text)
 
 
 def _previous_plan(scope: Scope) -> Plan | None:
@@ -214,7 +214,7 @@ def in_audit_trail(scope: Scope) -> Iterator[Concern]:
     entries, known_from = read_audit(scope.cluster, since)
     if known_from:
         yield Concern(
-            Code.UNKNOWN,
+            ConcernCode.UNKNOWN,
             f"the cluster's audit trail begins on {moment_label(known_from)}, so earlier excuses and changes "
             "of services and owners are not listed",
         )
@@ -234,17 +234,17 @@ def in_audit_trail(scope: Scope) -> Iterator[Concern]:
     free_in_steps(entries)
 
 
-def _changed_payees(scope: Scope, entries: Sequence[Entry], since: int) -> Iterator[Concern]:
+def _changed_payees(scope: Scope, entries: Sequence[ListedAuditEntry], since: int) -> Iterator[Concern]:
     fields = {AuditAction.OWNER_ACCOUNT: "account", AuditAction.OWNER_HOLDER: "account holder"}
     for entry in entries:
         if entry.action not in fields or entry.at < since:
             continue
         if entry.owner and entry.owner in scope.unsent:
             text = f"the {fields[entry.action]} of {owner_label(entry.owner)} {_from_to(entry)} {_by(entry)}"
-            yield Concern(Code.PAYEE, text, [entry.owner])
+            yield Concern(ConcernCode.PAYEE, text, [entry.owner])
 
 
-def _changed_services(scope: Scope, entries: Sequence[Entry]) -> Iterator[Concern]:
+def _changed_services(scope: Scope, entries: Sequence[ListedAuditEntry]) -> Iterator[Concern]:
     period = scope.payout.period
     services = {line.follower for line in scope.payout.result.lines}
     for entry in entries:
@@ -257,7 +257,7 @@ def _changed_services(scope: Scope, entries: Sequence[Entry]) -> Iterator[Concer
             yield concern
 
 
-def _replaced_plans(period: ListedPeriod, entries: Sequence[Entry]) -> Iterator[Concern]:
+def _replaced_plans(period: ListedPeriod, entries: Sequence[ListedAuditEntry]) -> Iterator[Concern]:
     for entry in entries:
         if entry.action == AuditAction.PLAN and entry.old and entry.new["period"] == period.name:
             before = read_plan(entry.old["plan"] or "")
@@ -266,31 +266,31 @@ def _replaced_plans(period: ListedPeriod, entries: Sequence[Entry]) -> Iterator[
                 yield _changed_plan(entry, before, after, period)
 
 
-def _from_to(entry: Entry) -> str:
+def _from_to(entry: ListedAuditEntry) -> str:
     return f"was changed from {entry.old or 'none'} to {entry.new or 'none'}"
 
 
-def _of_service(scope: Scope, entry: Entry) -> Concern | None:
+def _of_service(scope: Scope, entry: ListedAuditEntry) -> Concern | None:
     owners = [entry.owner] if entry.owner else []
     match entry.action:
         case AuditAction.WEIGHT | AuditAction.GROUP:
-            code = Code.WEIGHT if entry.action == AuditAction.WEIGHT else Code.GROUP
+            code = ConcernCode.WEIGHT if entry.action == AuditAction.WEIGHT else ConcernCode.GROUP
             text = f"the {entry.action} of {_service(entry)} {_from_to(entry)} {_by(entry)}"
         case AuditAction.OWNER:
-            code = Code.TRANSFER
+            code = ConcernCode.TRANSFER
             owners = [owner for owner in (entry.old, entry.new) if owner]
             target = owner_label(entry.new) if entry.new else "nobody"
             text = f"service {_service(entry)} was transferred to {target} {_by(entry)}"
         case AuditAction.ADD if scope.earlier:  # for the first payout, every service is new
-            code = Code.ENROLLMENT
+            code = ConcernCode.ENROLLMENT
             text = (
                 f"service {_service(entry)} was added with weight {entry.new.get('weight', 1)} {_by(entry)}"
             )
         case AuditAction.RETIRE | AuditAction.REMOVE:
-            code = Code.ENROLLMENT
+            code = ConcernCode.ENROLLMENT
             text = f"service {_service(entry)} was {entry.new} {_by(entry)}"
         case AuditAction.POINTS_ADJUST if scope.payout.plan.basis == "points":
-            code = Code.POINTS
+            code = ConcernCode.POINTS
             points = entry.new["balance"] - entry.old["balance"]
             text = (
                 f"service {_service(entry)} was given {points:+,} points {_by(entry)}: {entry.new['reason']}"
@@ -300,12 +300,12 @@ def _of_service(scope: Scope, entry: Entry) -> Concern | None:
     return Concern(code, text, owners)
 
 
-def _service(entry: Entry) -> str:
+def _service(entry: ListedAuditEntry) -> str:
     owner = owner_label(entry.owner) if entry.owner else "no owner"
     return f"{service_label(entry.follower or '')} ({owner})"
 
 
-def _excuses(scope: Scope, entries: Sequence[Entry], previous_at: int) -> Iterator[Concern]:
+def _excuses(scope: Scope, entries: Sequence[ListedAuditEntry], previous_at: int) -> Iterator[Concern]:
     """Yield one concern for each excuse that has changed this period or given back pay."""
     period = scope.payout.period
     excuses = {}  # by id
@@ -320,23 +320,23 @@ def _excuses(scope: Scope, entries: Sequence[Entry], previous_at: int) -> Iterat
             withdrawn.add((entry.new["id"], entry.follower))
 
     with_back_pay = {row.follower for row in scope.payout.result.back_pay}
-    by_excuse: dict[str, list[Entry]] = defaultdict(list)
+    by_excuse: dict[str, list[ListedAuditEntry]] = defaultdict(list)
     for effect in effects:
         excuse = excuses.get(effect.new["id"])
         if excuse is None:
             continue
         gives_back_pay = effect.follower in with_back_pay and effect.at >= previous_at
-        if overlaps(excuse, period) or gives_back_pay:
+        if excuse.concerns(period) or gives_back_pay:
             by_excuse[effect.new["id"]].append(effect)
 
     for excuse_id, parts in by_excuse.items():
         excuse = excuses[excuse_id]
         excused_s = sum(part.old["down_s"] - part.new["down_s"] for part in parts)
-        services = some([_service(part) for part in parts])
+        services = abridged([_service(part) for part in parts])
         text = (
             f"{duration(str(excused_s))} of downtime of {services} "
             f"since {moment_label(excuse.new['from'])} was excused {_by(excuse)}: {excuse.new['reason']}"
         )
         if all((excuse_id, part.follower) in withdrawn for part in parts):
             text += " (withdrawn later)"
-        yield Concern(Code.EXCUSE, text, sorted({part.owner for part in parts if part.owner}))
+        yield Concern(ConcernCode.EXCUSE, text, sorted({part.owner for part in parts if part.owner}))

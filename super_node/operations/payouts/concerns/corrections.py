@@ -8,28 +8,27 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
-from super_node.ledger.money.corrections import Values
-from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.operations.payouts.concern import Code, Concern
-from super_node.operations.payouts.money_list import some
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.money.corrections import CorrectedValues
+from super_node.operations.payouts.concern import Concern, ConcernCode
+from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.pay.history import Entry
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
 _LONG_PERCENT = 10  # of a service's time; less maintenance is routine
 
 
-def corrections_in(payout: PeriodPayout, entries: Sequence[Entry]) -> Iterator[Concern]:
+def corrections_in(payout: PeriodPayout, entries: Sequence[ListedAuditEntry]) -> Iterator[Concern]:
     """Yield one concern for all services that got the same correction or withdrawal."""
     period = payout.period
-    alike: dict[tuple[str, str], list[Entry]] = defaultdict(list)
+    alike: dict[tuple[str, str], list[ListedAuditEntry]] = defaultdict(list)
     for entry in entries:
-        if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW) and overlaps(entry, period):
+        if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW) and entry.concerns(period):
             alike[entry.new["id"], _describe(entry)].append(entry)
 
     for (_, description), parts in alike.items():
         first = parts[0]
-        services = some([part.follower or "" for part in parts], service_label)
+        services = abridged([part.follower or "" for part in parts], service_label)
         text = f"for {services}"
         if first.new["from"] > period.begins_at:
             text += f" since {moment_label(first.new['from'])}"
@@ -38,20 +37,16 @@ def corrections_in(payout: PeriodPayout, entries: Sequence[Entry]) -> Iterator[C
         owners = {part.owner for part in parts if part.owner}
         if new_owner := first.new.get("values", {}).get("owner"):
             owners.add(new_owner)
-        yield Concern(Code.CORRECTION, text, sorted(owners))
+        yield Concern(ConcernCode.CORRECTION, text, sorted(owners))
 
     yield from _long_maintenance(payout)
 
 
-def overlaps(entry: Entry, period: ListedPeriod) -> bool:
-    """Whether the time of an excuse, a correction or a withdrawal reaches into a period."""
-    return bool(entry.new["from"] < period.until and period.begins_at < entry.new["until"])
-
-
-def _describe(entry: Entry) -> str:
+def _describe(entry: ListedAuditEntry) -> str:
     if entry.action == AuditAction.WITHDRAW:
         return f"the {entry.new['kind']} was withdrawn"
-    return f"the period was corrected ({msgspec.convert(entry.new['values'], Values).in_words(owner_label)})"
+    values = msgspec.convert(entry.new["values"], CorrectedValues)
+    return f"the period was corrected ({values.in_words(owner_label)})"
 
 
 def _long_maintenance(payout: PeriodPayout) -> Iterator[Concern]:
@@ -64,4 +59,4 @@ def _long_maintenance(payout: PeriodPayout) -> Iterator[Concern]:
         if percent >= _LONG_PERCENT:
             effect = "earns nothing, and had" if line.factor == "0" else "is paid for"
             text = f"service {service_label(line.follower)} {effect} maintenance in {percent}% of its time"
-            yield Concern(Code.MAINTENANCE, text, [line.owner] if line.owner else [])
+            yield Concern(ConcernCode.MAINTENANCE, text, [line.owner] if line.owner else [])

@@ -13,8 +13,8 @@ from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.journal import Booking, exact, hash_in
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.operations.bank_matching import lost_advice
-from super_node.operations.payouts.concern import Code, Concern
-from super_node.pay.money import display
+from super_node.operations.payouts.concern import Concern, ConcernCode
+from super_node.pay.currency_units import display
 from super_node.runtime.wording import owner_label
 
 
@@ -27,7 +27,7 @@ def in_journal(transactions: Sequence[ListedTransaction], currency: str) -> Iter
             amount = display(booking.amount, currency)
             advice = lost_advice(booking)
             text = f"the bank has {verb} {amount} for {recipient} on {booking.day}, but {advice}"
-            yield Concern(Code.UNMATCHED_BOOKING, text, [owner] if owner else [])
+            yield Concern(ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [])
 
 
 def _unsettled(transactions: Sequence[ListedTransaction]) -> dict[str, list[Booking]]:

@@ -12,21 +12,21 @@ from super_node.ledger.money.journal import exact, is_zero
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, HoldReason
-from super_node.operations.payouts.concern import Code, Concern, warning
+from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import overdrawn
-from super_node.operations.payouts.money_list import some
+from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.requests import all_open_requests
-from super_node.pay.compute import Result
-from super_node.pay.money import display
+from super_node.pay.compute import PayoutResult
+from super_node.pay.currency_units import display
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import moment_label, owner_label, service_label, worded
 
 _MAX_ASKED = 200  # owners whose payments are read one by one; for more, all payments are read
 
 
-def warnings(result: Result) -> Iterator[Concern]:
+def warnings(result: PayoutResult) -> Iterator[Concern]:
     """Yield the accounts that have changed lately, and the amounts that have no account to go to."""
     services = []
     owners = []
@@ -43,15 +43,15 @@ def warnings(result: Result) -> Iterator[Concern]:
     effect = worded("the money is carried", page="the money stays owed")
     if services:
         text = f"{counted(len(services), 'service')} without an owner; {effect}: "
-        yield warning(Code.NO_OWNER, text + some(services, service_label))
+        yield warning(ConcernCode.NO_OWNER, text + abridged(services, service_label))
     if owners:
         text = f"{counted(len(owners), 'owner')} without an account; {effect}: "
-        yield warning(Code.NO_ACCOUNT, text + some(owners, owner_label), owners)
+        yield warning(ConcernCode.NO_ACCOUNT, text + abridged(owners, owner_label), owners)
 
 
 def _changed(owner: str, name: str, account: str, at_ms: int) -> Concern:
     text = f"the account of {name} changed on {moment_label(at_ms)}: confirm {account} with the owner"
-    return warning(Code.CHANGED_ACCOUNT, text, [owner])
+    return warning(ConcernCode.CHANGED_ACCOUNT, text, [owner])
 
 
 def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
@@ -68,7 +68,7 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
         )
         if row.account.startswith(OTHER):
             text += f". If you have already paid {row.account}, enter it again until the payment is confirmed"
-        yield warning(Code.REPLACED_ACCOUNT, text, [payment.owner])
+        yield warning(ConcernCode.REPLACED_ACCOUNT, text, [payment.owner])
 
     if due and payout.recorded and payout.recorded.paid_at:
         named = [
@@ -81,8 +81,8 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
             "--reason TEXT`",
             page="mark it as paid; to pay it with a later payout, mark it as returned",
         )
-        text = f"{state}: {some(named)}. If you have paid one by hand, {fix}"
-        yield warning(Code.STILL_DUE, text, [payment.owner for payment in due])
+        text = f"{state}: {abridged(named)}. If you have paid one by hand, {fix}"
+        yield warning(ConcernCode.STILL_DUE, text, [payment.owner for payment in due])
 
 
 def reopened_payments(payout: PeriodPayout) -> Iterator[Concern]:
@@ -94,7 +94,7 @@ def reopened_payments(payout: PeriodPayout) -> Iterator[Concern]:
                 f"check that {owner_label(payment.owner)} has not received {amount}, which {payment.user} "
                 f"put back from paid to pending on {moment_label(payment.at)}: {payment.reason}"
             )
-            yield Concern(Code.REOPENED, text, [payment.owner])
+            yield Concern(ConcernCode.REOPENED, text, [payment.owner])
 
 
 def former_accounts(scope: Scope) -> Iterator[Concern]:
@@ -110,7 +110,7 @@ def former_accounts(scope: Scope) -> Iterator[Concern]:
                 f"this payout keeps {kept}, the former account of {owner.name}: if the payment is not sent "
                 "yet, return it, and pay what is owed"
             )
-            yield Concern(Code.REPLACED_ACCOUNT, text, [owner.id])
+            yield Concern(ConcernCode.REPLACED_ACCOUNT, text, [owner.id])
 
 
 def forgotten_payments(scope: Scope) -> Iterator[Concern]:
@@ -126,8 +126,8 @@ def forgotten_payments(scope: Scope) -> Iterator[Concern]:
     for name, owners in due.items():
         if owners:
             state = worded("due to", page="pending for")
-            text = f"payout {name} is still {state} {some(owners, owner_label)}: send or confirm it there"
-            yield Concern(Code.FORGOTTEN, text, owners)
+            text = f"payout {name} is still {state} {abridged(owners, owner_label)}: send or confirm it there"
+            yield Concern(ConcernCode.FORGOTTEN, text, owners)
 
 
 def unproven_accounts(scope: Scope) -> Iterator[Concern]:
@@ -138,7 +138,9 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
         if payment := latest.get(row.owner):
             if payment.state == PaymentState.RETURNED:
                 text = "the last payment came back, but the account is still the same"
-                yield Concern(Code.FAILED_ACCOUNT, f"{text}: {row.name} ({payment.reason})", [row.owner])
+                yield Concern(
+                    ConcernCode.FAILED_ACCOUNT, f"{text}: {row.name} ({payment.reason})", [row.owner]
+                )
         elif scope.unsent.get(row.owner) == row.account and not row.account_changed_at:
             new.append(row)  # any other row has a warning already
     if not new:
@@ -151,11 +153,11 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
             yield _changed(row.owner, row.name, row.account, owner.account_changed_at)
         elif scope.sent:
             text = f"the account of {row.name} has never been paid: confirm {row.account} with the owner"
-            yield Concern(Code.NEW_ACCOUNT, text, [row.owner])
+            yield Concern(ConcernCode.NEW_ACCOUNT, text, [row.owner])
 
     if not scope.sent:
         text = f"no earlier payout was sent, so check {counted(len(new), 'account')} for the first time"
-        yield Concern(Code.NEW_ACCOUNT, text, [row.owner for row in new])
+        yield Concern(ConcernCode.NEW_ACCOUNT, text, [row.owner for row in new])
 
 
 def _latest_transfers(scope: Scope) -> dict[str, ListedPayment]:
@@ -219,7 +221,7 @@ def negative_balances(scope: Scope) -> Iterator[Concern]:
                 f"which a payout in {currency} does not withhold: to convert it, enter a bonus in "
                 f"{balance.currency} and a deduction in {currency}"
             )
-            yield Concern(Code.DEBT, text, [balance.owner])
+            yield Concern(ConcernCode.DEBT, text, [balance.owner])
 
 
 def open_requests(scope: Scope) -> Iterator[Concern]:
@@ -228,16 +230,16 @@ def open_requests(scope: Scope) -> Iterator[Concern]:
     for request in all_open_requests(scope.cluster):
         owner = request.owner_name
         if request.kind == RequestKind.ACCOUNT and request.owner in scope.owners:
-            code = Code.PROPOSED_ACCOUNT
+            code = ConcernCode.PROPOSED_ACCOUNT
             text = f"a new account, {request.value}, was proposed by {owner}, but is not accepted yet"
         elif request.kind == RequestKind.DISPUTE and request.begins_at < until:
-            code = Code.DISPUTE
+            code = ConcernCode.DISPUTE
             text = (
                 f"an open dispute of {owner} is about {request.name}, {moment_label(request.begins_at)} "
                 f"to {moment_label(request.until)}; if it is accepted after the payout, it gives back pay"
             )
         elif request.kind == RequestKind.URL and request.at < until:
-            code = Code.PROPOSED_URL
+            code = ConcernCode.PROPOSED_URL
             text = f"a new URL for {request.name} was proposed by {owner}, but is not accepted yet"
         else:
             continue
@@ -252,5 +254,5 @@ def restored_books(scope: Scope) -> Iterator[Concern]:
     payout = scope.payout.name if scope.payout.books else None
     for kind, doubted in scope.client.money.all_doubts(payout):
         if owners := [owner for owner in doubted if owner in scope.owners]:
-            text = f"a restore could not establish the books of {some(owners, owner_label)}, because "
-            yield Concern(Code.RESTORED, text + EXPLANATIONS[kind], owners)
+            text = f"a restore could not establish the books of {abridged(owners, owner_label)}, because "
+            yield Concern(ConcernCode.RESTORED, text + EXPLANATIONS[kind], owners)

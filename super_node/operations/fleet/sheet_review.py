@@ -11,7 +11,7 @@ from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.fleet.check_change import COUNT, Fields
 from super_node.operations.fleet.export import as_csv
-from super_node.operations.fleet.plan import Change, ChangeAction, Plan
+from super_node.operations.fleet.planning import ChangeAction, FleetChange, FleetPlan
 from super_node.operations.fleet.sheet import follower_noun
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import moment_label
@@ -41,7 +41,7 @@ _TITLES: dict[tuple[EditSubject, str], str] = {
 }
 
 
-class Line(NamedTuple):
+class ReviewLine(NamedTuple):
     """A service or an owner in a section. is_new: its fields have no old values."""
 
     name: str
@@ -50,18 +50,20 @@ class Line(NamedTuple):
     is_new: bool = False
 
 
-def sections_of(plan: Plan, *, prune: bool) -> dict[str, list[Line]]:
+def sections_of(plan: FleetPlan, *, prune: bool) -> dict[str, list[ReviewLine]]:
     """Return the lines of each section that has any, by its title."""
-    sections: dict[tuple[EditSubject, str], list[Line]] = {key: [] for key in _TITLES}
+    sections: dict[tuple[EditSubject, str], list[ReviewLine]] = {key: [] for key in _TITLES}
     for change in plan.changes:
         for key, fields in _parts(change):
-            sections[change.kind, key].append(Line(change.name, change.row, fields, key == ChangeAction.ADD))
+            sections[change.kind, key].append(
+                ReviewLine(change.name, change.row, fields, key == ChangeAction.ADD)
+            )
     if not prune:
-        sections[EditSubject.FOLLOWER, _MISSING] = [Line(each.name, None, {}) for each in plan.missing]
+        sections[EditSubject.FOLLOWER, _MISSING] = [ReviewLine(each.name, None, {}) for each in plan.missing]
     return {_TITLES[key]: lines for key, lines in sections.items() if lines}
 
 
-def _parts(change: Change) -> Iterator[tuple[str, Fields]]:
+def _parts(change: FleetChange) -> Iterator[tuple[str, Fields]]:
     if change.action == ChangeAction.ADD:
         yield (
             ChangeAction.ADD,
@@ -78,7 +80,7 @@ def _parts(change: Change) -> Iterator[tuple[str, Fields]]:
         yield change.action, rest
 
 
-def summary(plan: Plan, *, prune: bool) -> str:
+def summary(plan: FleetPlan, *, prune: bool) -> str:
     """Return the plan in one line, such as "3 followers added, 1 owner changed, 20 unchanged"."""
     counts = Counter((change.kind, change.action) for change in plan.changes)
     verbs = {
@@ -100,7 +102,7 @@ def summary(plan: Plan, *, prune: bool) -> str:
     return ", ".join(parts)
 
 
-def review_file(plan: Plan, *, prune: bool) -> bytes:
+def review_file(plan: FleetPlan, *, prune: bool) -> bytes:
     """Return all problems, conflicts and changes as a CSV file for a spreadsheet."""
     rows: list[list[str | int]] = [
         [title, each.row or "", "", each.column or "", "", "", each.message]
@@ -108,13 +110,17 @@ def review_file(plan: Plan, *, prune: bool) -> bytes:
         for each in problems
     ]
 
-    def add(title: str, line: Line, note: str = "") -> None:
+    def add(title: str, line: ReviewLine, note: str = "") -> None:
         for field, (old, new) in (line.fields or {"": ("", "")}).items():
             rows.append([title, line.row or "", line.name, field, old or "", new or "", note])
 
     for each in plan.conflicts:
         title = f"Changed in the browser, {'kept' if each.is_kept else 'overwritten'}"
-        add(title, Line(each.name, each.row, each.fields), f"{each.edit.user}, {moment_label(each.edit.at)}")
+        add(
+            title,
+            ReviewLine(each.name, each.row, each.fields),
+            f"{each.edit.user}, {moment_label(each.edit.at)}",
+        )
     for title, lines in () if plan.errors else sections_of(plan, prune=prune).items():
         for line in lines:
             add(title, line)

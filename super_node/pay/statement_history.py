@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
-from super_node.ledger.money.corrections import Values
-from super_node.pay.compute import Result
+from super_node.ledger.money.corrections import CorrectedValues
+from super_node.pay.compute import PayoutResult
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Change, Downtime, total_ms
 
@@ -43,10 +43,7 @@ _SETTINGS = {
 _PRIVATE_SETTINGS = {AuditAction.OWNER_ACCOUNT: "Account", AuditAction.OWNER_EMAIL: "E-mail address"}
 
 
-Entry = ListedAuditEntry  # TRANSITIONAL
-
-
-class History:
+class StatementHistory:
     """The audit trail as one payout's statements see it.
 
     entries: oldest first, from the period's beginning until now; with back pay, all of them. known_from: the
@@ -55,7 +52,7 @@ class History:
     def __init__(
         self,
         period: PeriodInfo,
-        result: Result,
+        result: PayoutResult,
         entries: Sequence[ListedAuditEntry],
         known_from: int,
         complete_at: int | None,
@@ -154,7 +151,7 @@ class History:
         follower = entry.follower or ""
         new = entry.new
         span = max(new["from"], self._period.begins_at), min(new["until"], self._period.until)
-        values = msgspec.convert(new.get("values", {}), Values)
+        values = msgspec.convert(new.get("values", {}), CorrectedValues)
 
         owners = {
             owner for owner in self._owners.get(follower, ()) if _within(self.spans(follower, owner), *span)

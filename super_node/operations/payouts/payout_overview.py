@@ -15,7 +15,7 @@ from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 
 
-class Overview(NamedTuple):
+class PayoutOverview(NamedTuple):
     """Payouts and periods are newest first, and claims oldest first."""
 
     payouts: list[PayoutDescription]
@@ -25,7 +25,7 @@ class Overview(NamedTuple):
     owed: list[ListedBalance]
 
 
-def read_overview(cluster: Asker, progress: Progress = quiet) -> Overview:
+def read_overview(cluster: Asker, progress: Progress = quiet) -> PayoutOverview:
     """Return what has been paid, and what waits for payment."""
     reward = LedgerClient(cluster).reward
     progress("reading payouts", 0, 0)
@@ -39,7 +39,7 @@ def read_overview(cluster: Asker, progress: Progress = quiet) -> Overview:
     unpaid_periods = _unpaid_periods(cluster)
     own_claims = _waiting_claims(cluster, progress)
     left_due, owed = _open_money(cluster, payouts)
-    return Overview(payouts, unpaid_periods, own_claims, left_due, owed)
+    return PayoutOverview(payouts, unpaid_periods, own_claims, left_due, owed)
 
 
 def open_steps(cluster: Asker, payouts: list[PayoutDescription]) -> dict[str, PayoutStep]:

@@ -18,7 +18,7 @@ from super_node.notify.addresses import Addresses
 from super_node.notify.alerts import AlertTracker
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer
 from super_node.notify.marks import Marks
-from super_node.operations.sender import CANNOT_SEND, EMBEDDED, SENDER_MARK, Failure, Sender
+from super_node.operations.sender import CANNOT_SEND, EMBEDDED, SENDER_MARK, DeliveryFailure, Sender
 from super_node.runtime.asking import ClusterError
 from super_node.status.problems import Code
 
@@ -74,9 +74,9 @@ class Health:
         if server.works or not addresses.mail_server:
             mail = None
         elif server.is_down:
-            mail = Failure(mail.since if mail else now_ms, server.fault)
+            mail = DeliveryFailure(mail.since if mail else now_ms, server.fault)
         if why := self._why_no_alerts(addresses):
-            alerts = Failure(alerts.since if alerts else now_ms, why)
+            alerts = DeliveryFailure(alerts.since if alerts else now_ms, why)
         elif self._reached_operator or not addresses.operators:
             alerts = None
         self._reached_operator = False

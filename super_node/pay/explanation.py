@@ -16,15 +16,15 @@ from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import decimals_of
 from super_node.ledger.money.payments import Line, Payment
 from super_node.ledger.money.plans import Budget
-from super_node.pay.compute import FACTOR_DECIMALS, Result, base_of, charged, is_flagged
-from super_node.pay.money import display, to_money, to_units, trimmed
+from super_node.pay.compute import FACTOR_DECIMALS, PayoutResult, base_of, charged, is_flagged
+from super_node.pay.currency_units import display, to_money, to_units, trimmed
 from super_node.pay.plan import Plan, thresholds
 from super_node.runtime.formatting import duration
 
 _DIGITS = 10  # of a figure that is not money: enough to recompute an amount to the cent
 
 
-class Terms(NamedTuple):
+class FormulaTerms(NamedTuple):
     """What the three terms of base × factor × price are under a plan."""
 
     base: str
@@ -50,7 +50,7 @@ class _Price(NamedTuple):
 class Calculation:
     """Explains the result of a period whose calendar length is `length_ms`."""
 
-    def __init__(self, plan: Plan, length_ms: int, result: Result) -> None:
+    def __init__(self, plan: Plan, length_ms: int, result: PayoutResult) -> None:
         self._plan = plan
         self._length_ms = length_ms
         self._budgets = plan.by_group()
@@ -66,7 +66,7 @@ class Calculation:
             for group, budget in self._budgets.items()
         }
 
-    def terms(self, lines: Iterable[Line]) -> Terms:
+    def terms(self, lines: Iterable[Line]) -> FormulaTerms:
         """Explain the terms for an owner's lines. With several budgets, each text names its group."""
         base = "the period's points, not below zero, less those that were already claimed."
         if self._plan.basis == "time":
@@ -83,7 +83,7 @@ class Calculation:
                 title = "other services: "
             factors.append(title + _steps_in_words(self._budgets[group]))
             prices.append(title + self._prices[group].explanation)
-        return Terms(base=base, factor=" ".join(factors), price=" ".join(prices))
+        return FormulaTerms(base=base, factor=" ".join(factors), price=" ".join(prices))
 
     def of(self, line: Line) -> Explained:
         """Explain what one service has earned."""

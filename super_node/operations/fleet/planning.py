@@ -27,7 +27,7 @@ from super_node.ledger_client import owner as owner_commands
 from super_node.ledger_client.section import CommandWords
 from super_node.operations.effects import Preview
 from super_node.operations.fleet.ambiguous import ignored_options, ignored_payee_columns, without
-from super_node.operations.fleet.cells import has_variable
+from super_node.operations.fleet.browser_conflicts import Conflict, Conflicts, Overwrite, keep_all, replaced
 from super_node.operations.fleet.check_change import (
     HIDDEN,
     CheckChange,
@@ -37,7 +37,6 @@ from super_node.operations.fleet.check_change import (
     spelling_warnings,
 )
 from super_node.operations.fleet.comparisons import Compared, comparison_warnings
-from super_node.operations.fleet.conflicts import Conflict, Conflicts, Overwrite, keep_all, replaced
 from super_node.operations.fleet.forecast import SAME_TERMS, NewTerms
 from super_node.operations.fleet.handover import (
     inherited,
@@ -48,11 +47,11 @@ from super_node.operations.fleet.handover import (
 )
 from super_node.operations.fleet.ids import new_ids
 from super_node.operations.fleet.matching import (
-    Kind,
-    Known,
+    MatchedKind,
     Matching,
     Spelling,
-    Wanted,
+    SubjectInCluster,
+    SubjectInFile,
     grouped,
     likeness,
     similar,
@@ -62,13 +61,14 @@ from super_node.operations.fleet.pairing import current_check
 from super_node.operations.fleet.payees import payee_fields
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.rows import doubtful_join, join_rows
-from super_node.operations.fleet.sheet import STEP, Entry, Problem, Sheet, follower_noun
+from super_node.operations.fleet.sheet import STEP, FleetSheet, SheetEntry, SheetProblem, follower_noun
+from super_node.operations.fleet.sheet_cells import has_variable
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import worded
 from super_node.tables.encodings import SAVE_AS_UTF_8, depends_on_guess
 
-_FOLLOWERS = Kind(EditSubject.FOLLOWER, "name", "id", "URL", arguments.outside_id)
-_OWNERS = Kind(EditSubject.OWNER, "owner", "owner id", "e-mail address", arguments.owner_id)
+_FOLLOWERS = MatchedKind(EditSubject.FOLLOWER, "name", "id", "URL", arguments.outside_id)
+_OWNERS = MatchedKind(EditSubject.OWNER, "owner", "owner id", "e-mail address", arguments.owner_id)
 
 
 class ChangeAction(StrEnum):
@@ -81,7 +81,7 @@ class ChangeAction(StrEnum):
     REMOVE_CHECK = "remove_check"  # of a retired follower, to make room for new checks
 
 
-class Change(msgspec.Struct, gc=False):
+class FleetChange(msgspec.Struct, gc=False):
     """One command and what it does. `command` and `check` have secrets; `fields` may be printed."""
 
     kind: EditSubject
@@ -99,14 +99,14 @@ class Change(msgspec.Struct, gc=False):
         return f"Change({self.action} {self.kind} {self.id})"
 
 
-class Plan(msgspec.Struct):
+class FleetPlan(msgspec.Struct):
     """`changes` are in the order in which they must run, and must not run if there are `errors`."""
 
-    changes: list[Change] = []
+    changes: list[FleetChange] = []
     missing: list[ListedFollower] = []  # enrolled, but not in the file
     unchanged: int = 0  # rows
-    errors: list[Problem] = []
-    warnings: list[Problem] = []
+    errors: list[SheetProblem] = []
+    warnings: list[SheetProblem] = []
     conflicts: list[Conflict] = []  # `changes` lacks those that are kept
     previews: list[Preview] = []  # see pay_changes.py
 
@@ -121,10 +121,10 @@ class Plan(msgspec.Struct):
         return digest.hexdigest()
 
 
-class _Row(msgspec.Struct, gc=False):
+class _MatchedRow(msgspec.Struct, gc=False):
     """An entry with its follower as the cluster has it, if it exists, and its owner as the file has it."""
 
-    entry: Entry
+    entry: SheetEntry
     id: str
     current: ListedFollower | None
     owner: ListedOwner | None
@@ -133,7 +133,7 @@ class _Row(msgspec.Struct, gc=False):
 
 
 def make_plan(
-    sheet: Sheet,
+    sheet: FleetSheet,
     roster: Roster,
     *,
     prune: bool = False,
@@ -142,13 +142,13 @@ def make_plan(
     sharing: Collection[str] = (),
     overwrite: Overwrite = keep_all,
     advance: Callable[[int], None] = lambda _count: None,
-) -> Plan:
+) -> FleetPlan:
     """Return the plan, with the sheet's own errors and warnings. `advance` counts rows.
 
     is_upgraded: see Roster.
     sharing: the names or ids of owners that may get the account or e-mail address of a former owner.
     overwrite: decides which changes from the browser the file replaces."""
-    plan = Plan(errors=list(sheet.errors), warnings=list(sheet.warnings))
+    plan = FleetPlan(errors=list(sheet.errors), warnings=list(sheet.warnings))
     conflicts = Conflicts(plan.conflicts, overwrite)
     entries = [each for each in sheet.entries if each.fields.get("name") or each.fields.get("id")]
     entries = _without_other_data(plan, sheet, join_rows(entries, roster, plan.errors), roster)
@@ -157,7 +157,7 @@ def make_plan(
     matching = _match_followers(plan, entries, roster, prune=prune)
     _refuse_wrong_sheet(plan, sheet, [each in roster.followers for each in matching.ids], prune=prune)
     rows = [
-        _Row(entry, follower_id, roster.followers.get(follower_id), owner, at in matching.by_trait)
+        _MatchedRow(entry, follower_id, roster.followers.get(follower_id), owner, at in matching.by_trait)
         for at, (entry, follower_id, owner) in enumerate(zip(entries, matching.ids, owners, strict=True))
     ]
     _check_transfers(plan, rows, roster, sharing)  # a buyer's details apply even if the transfer does not
@@ -181,15 +181,15 @@ def make_plan(
     return plan
 
 
-def _match_followers(plan: Plan, entries: list[Entry], roster: Roster, *, prune: bool) -> Matching:
+def _match_followers(plan: FleetPlan, entries: list[SheetEntry], roster: Roster, *, prune: bool) -> Matching:
     """Find each entry's follower, and add the followers without an entry to `plan.missing`."""
     in_file, in_cluster = _traits(entries, roster.followers.values())
     wanted = [
-        Wanted(each.row, each.fields.get("id", ""), each.fields.get("name", ""), trait)
+        SubjectInFile(each.row, each.fields.get("id", ""), each.fields.get("name", ""), trait)
         for each, trait in zip(entries, in_file, strict=True)
     ]
     known = (
-        Known(each.id, each.name, trait, each.retired, replaced(each, "name"))
+        SubjectInCluster(each.id, each.name, trait, each.retired, replaced(each, "name"))
         for each, trait in zip(roster.followers.values(), in_cluster, strict=True)
     )
     matching = _note(plan, Matching(_FOLLOWERS._replace(noun=follower_noun()), wanted, known, prune=prune))
@@ -197,7 +197,7 @@ def _match_followers(plan: Plan, entries: list[Entry], roster: Roster, *, prune:
     return matching
 
 
-def _traits(entries: list[Entry], followers: Collection[ListedFollower]) -> tuple[list[str], list[str]]:
+def _traits(entries: list[SheetEntry], followers: Collection[ListedFollower]) -> tuple[list[str], list[str]]:
     """Return what identifies each entry and each follower after a rename: the URLs, and also CONNECT unless
     an entry with those URLs lacks that column."""
     in_file = [_trait([it.url for it in each.rows]) if each.also else each.url for each in entries]
@@ -220,13 +220,17 @@ def _trait(checks: list[str]) -> str:
     return "\n".join(sorted(checks))
 
 
-def _without_other_data(plan: Plan, sheet: Sheet, entries: list[Entry], roster: Roster) -> list[Entry]:
+def _without_other_data(
+    plan: FleetPlan, sheet: FleetSheet, entries: list[SheetEntry], roster: Roster
+) -> list[SheetEntry]:
     """Remove the columns that hold the operator's own data. Until then, CONNECT cannot be matched."""
     has_old_services = any(each.from_0_9 for each in roster.followers.values())
     doubts_payees = has_old_services and any(each in sheet.headers for each in PAYEE_COLUMNS)
     if not doubts_payees and not any(row.doubts for each in entries for row in each.rows):
         return entries
-    ids = _match_followers(Plan(), [without(each, {"connect"}) for each in entries], roster, prune=False).ids
+    ids = _match_followers(
+        FleetPlan(), [without(each, {"connect"}) for each in entries], roster, prune=False
+    ).ids
     current = (roster.followers.get(each) or ListedFollower(each) for each in ids)
     services = list(zip(entries, current, strict=True))
     ignored = ignored_options(services, sheet.explicit, plan.errors, plan.warnings)
@@ -234,7 +238,7 @@ def _without_other_data(plan: Plan, sheet: Sheet, entries: list[Entry], roster: 
     return [without(each, ignored) for each in entries] if ignored else entries
 
 
-def _compared(plan: Plan, rows: list[_Row], roster: Roster) -> Iterator[Compared]:
+def _compared(plan: FleetPlan, rows: list[_MatchedRow], roster: Roster) -> Iterator[Compared]:
     """Yield the services that may have FRESH after the plan, including those that the file lacks."""
     changes = {change.id: change for change in plan.changes if change.kind == EditSubject.FOLLOWER}
     row_numbers = {row.id: row.entry.row for row in rows}
@@ -244,7 +248,7 @@ def _compared(plan: Plan, rows: list[_Row], roster: Roster) -> Iterator[Compared
         if not had_fresh and follower_id not in changes:
             continue
 
-        change = changes.get(follower_id) or Change(
+        change = changes.get(follower_id) or FleetChange(
             EditSubject.FOLLOWER, ChangeAction.CHANGE, follower_id, old.name, []
         )
         if change.action in (ChangeAction.RETIRE, ChangeAction.REMOVE_CHECK):
@@ -267,10 +271,10 @@ def _compared(plan: Plan, rows: list[_Row], roster: Roster) -> Iterator[Compared
             )
 
 
-def _keep_edits(row: _Row, current: ListedFollower, roster: Roster, conflicts: Conflicts) -> None:
+def _keep_edits(row: _MatchedRow, current: ListedFollower, roster: Roster, conflicts: Conflicts) -> None:
     """Remove the cells from a row that must not replace a change from the browser."""
     row.entry = entry = msgspec.structs.replace(row.entry, fields=dict(row.entry.fields))
-    trial = Plan()
+    trial = FleetPlan()
     change = _plan_follower(trial, row, roster)
     if change.action == ChangeAction.ENROLL:
         row.stays_retired = conflicts.keeps(current, RETIRED, entry.row, {"state": (RETIRED, ENROLLED)})
@@ -296,7 +300,7 @@ def _keep_edits(row: _Row, current: ListedFollower, roster: Roster, conflicts: C
         entry.whole_send = ""
 
 
-def _keep_additions(plan: Plan, matching: Matching, conflicts: Conflicts) -> None:
+def _keep_additions(plan: FleetPlan, matching: Matching, conflicts: Conflicts) -> None:
     """Exempt the followers that were enrolled in the browser from retirement."""
     for each in plan.missing:
         if conflicts.keeps(each, ENROLLED, None, {"state": (ENROLLED, RETIRED)}):
@@ -304,7 +308,9 @@ def _keep_additions(plan: Plan, matching: Matching, conflicts: Conflicts) -> Non
     plan.missing = [each for each in plan.missing if each.id in matching.absent]
 
 
-def _check_transfers(plan: Plan, rows: list[_Row], roster: Roster, sharing: Collection[str]) -> None:
+def _check_transfers(
+    plan: FleetPlan, rows: list[_MatchedRow], roster: Roster, sharing: Collection[str]
+) -> None:
     moves = [(each.entry.row, each.current, each.owner) for each in rows]
     plan.errors += inherited(moves, roster, sharing)
     if not plan.errors:
@@ -313,13 +319,13 @@ def _check_transfers(plan: Plan, rows: list[_Row], roster: Roster, sharing: Coll
 
 
 def _plan_followers(
-    plan: Plan,
-    rows: list[_Row],
+    plan: FleetPlan,
+    rows: list[_MatchedRow],
     roster: Roster,
     max_weight: int,
     is_upgraded: bool,
     advance: Callable[[int], None],
-) -> dict[int, Change]:
+) -> dict[int, FleetChange]:
     """Return the changes by the index of their rows, and count the other rows in `plan.unchanged`."""
     changes = {}
     for at, row in enumerate(rows):
@@ -332,12 +338,12 @@ def _plan_followers(
                 f"transfer that {follower_noun()}, enter {current.id} in the column id; "
                 "to add one, enter a new id"
             )
-            plan.errors.append(Problem(entry.row, "name", message))
+            plan.errors.append(SheetProblem(entry.row, "name", message))
         if problem := doubtful_join(entry, current):  # 0.9.0 refuses it, and 0.10.0 accepts it
             (plan.errors if current and current.from_0_9 else plan.warnings).append(problem)
         if "weight" in change.fields and (entry.weight or 0) > max_weight:
             message = f"is too high: the maximum is {max_weight:,} until all nodes are upgraded to 0.10.0"
-            plan.errors.append(Problem(entry.row, "weight", message))
+            plan.errors.append(SheetProblem(entry.row, "weight", message))
         if change.fields or change.action != ChangeAction.CHANGE:
             changes[at] = change
         if at % STEP == STEP - 1:
@@ -346,12 +352,12 @@ def _plan_followers(
     return changes
 
 
-def _refuse_wrong_sheet(plan: Plan, sheet: Sheet, known: list[bool], *, prune: bool) -> None:
+def _refuse_wrong_sheet(plan: FleetPlan, sheet: FleetSheet, known: list[bool], *, prune: bool) -> None:
     """Refuse a table that is probably not the fleet. known: whether each row is an existing follower."""
     option, noun = worded("--prune", page="“Retire missing services”"), follower_noun()
     if prune and plan.missing and not sheet.entries:
         message = f"has no rows, so {option} would retire every {noun}: list the {noun}s to keep"
-        plan.errors.append(Problem(None, None, message))
+        plan.errors.append(SheetProblem(None, None, message))
     if not sheet.rivals or 2 * sum(known) > len(known):
         return
     best = max(sheet.rivals, key=lambda name: _fleet_columns(sheet.rivals[name]))
@@ -364,7 +370,7 @@ def _refuse_wrong_sheet(plan: Plan, sheet: Sheet, known: list[bool], *, prune: b
         return
     message = f"the sheet {sheet.name!r} comes first and {doubt}, so the fleet may be on the sheet {best!r}"
     fix = worded("choose one with --sheet NAME", page="enter the “Worksheet” under “More options”")
-    plan.errors.append(Problem(None, None, f"{message}: {fix}"))
+    plan.errors.append(SheetProblem(None, None, f"{message}: {fix}"))
 
 
 def _fleet_columns(columns: Collection[str]) -> tuple[bool, bool]:
@@ -372,7 +378,7 @@ def _fleet_columns(columns: Collection[str]) -> tuple[bool, bool]:
     return "url" in columns, "name" in columns and ("owner" in columns or "owner id" in columns)
 
 
-def _refuse_guessed_letters(plan: Plan) -> None:
+def _refuse_guessed_letters(plan: FleetPlan) -> None:
     """Refuse to store text in a doubtful encoding. Text that the cluster already has does no harm."""
     change = next((each for each in plan.changes if depends_on_guess("".join(each.command))), None)
     if change is not None:
@@ -383,10 +389,10 @@ def _refuse_guessed_letters(plan: Plan) -> None:
             f"{SAVE_AS_UTF_8}, or {choose} windows-1250 (Central European), "
             "windows-1254 (Turkish), windows-1257 (Baltic) or windows-1252 (Western European)"
         )
-        plan.errors.append(Problem(change.row, None, message))
+        plan.errors.append(SheetProblem(change.row, None, message))
 
 
-def _warn_of_visible_urls(plan: Plan, rows: list[_Row], changes: Iterable[Change]) -> None:
+def _warn_of_visible_urls(plan: FleetPlan, rows: list[_MatchedRow], changes: Iterable[FleetChange]) -> None:
     """Warn once if the plan stores a URL from a variable, which the file's author may take for a secret."""
     stored = {change.row for change in changes if change.check}
     entries = [entry for row in rows if row.entry.row in stored for entry in row.entry.rows]
@@ -400,10 +406,10 @@ def _warn_of_visible_urls(plan: Plan, rows: list[_Row], changes: Iterable[Change
         "`fleet export`, the service's page, the audit trail and MongoDB, but not in notifications or on the "
         "public page. If the service allows it, put the key into the column `header`"
     )
-    plan.warnings.append(Problem(min(numbers), "url", message))
+    plan.warnings.append(SheetProblem(min(numbers), "url", message))
 
 
-def _warn_of_missing_urls(plan: Plan, changes: Iterable[Change]) -> None:
+def _warn_of_missing_urls(plan: FleetPlan, changes: Iterable[FleetChange]) -> None:
     """A note below the table looks like such a row."""
     added = [each for each in changes if each.action == ChangeAction.ADD and not each.check]
     if added and not plan.errors:
@@ -413,22 +419,22 @@ def _warn_of_missing_urls(plan: Plan, changes: Iterable[Change]) -> None:
             f"{added[0].name!r}{others} is new and has no URL, so it must send its own reports and is down "
             f"until then: to get a cron line, {how}"
         )
-        plan.warnings.append(Problem(added[0].row, None, message))
+        plan.warnings.append(SheetProblem(added[0].row, None, message))
 
 
-def _note(plan: Plan, matching: Matching) -> Matching:
+def _note(plan: FleetPlan, matching: Matching) -> Matching:
     plan.errors += matching.errors
     plan.warnings += matching.warnings
     return matching
 
 
 def plan_owners(
-    plan: Plan, entries: list[Entry], roster: Roster, sharing: Collection[str], overwrite: Overwrite
+    plan: FleetPlan, entries: list[SheetEntry], roster: Roster, sharing: Collection[str], overwrite: Overwrite
 ) -> list[ListedOwner | None]:
     """Add the owners' changes to the plan, and return each entry's owner as it will be."""
     id_by_name = _owner_ids_by_name(entries)
 
-    def identity(entry: Entry) -> tuple[str, str]:
+    def identity(entry: SheetEntry) -> tuple[str, str]:
         owner_id = entry.fields.get("owner id") or id_by_name.get(_owner_name(entry), "")
         return owner_id, "" if owner_id else _owner_name(entry)
 
@@ -444,7 +450,7 @@ def plan_owners(
         # An owner that shares an e-mail address is not the address's other owner under a new name.
         if may_share(ListedOwner(owner_id, name), sharing):
             email = ""
-        wanted.append(Wanted(rows_of[key][0].row, owner_id, name, email))
+        wanted.append(SubjectInFile(rows_of[key][0].row, owner_id, name, email))
 
     owners = {}
     for key, owner_id in zip(rows_of, _match_owners(plan, wanted, roster), strict=True):
@@ -452,7 +458,7 @@ def plan_owners(
     return [owners.get(identity(entry)) for entry in entries]
 
 
-def _owner_ids_by_name(entries: list[Entry]) -> dict[str, str]:
+def _owner_ids_by_name(entries: list[SheetEntry]) -> dict[str, str]:
     """Return the id of each owner's name that has exactly one id in the file."""
     with_ids = [entry for entry in entries if entry.fields.get("owner id")]
     id_by_name = {}
@@ -463,21 +469,26 @@ def _owner_ids_by_name(entries: list[Entry]) -> dict[str, str]:
     return id_by_name
 
 
-def _match_owners(plan: Plan, wanted: list[Wanted], roster: Roster) -> list[str]:
+def _match_owners(plan: FleetPlan, wanted: list[SubjectInFile], roster: Roster) -> list[str]:
     """Return the existing or new id of each owner in the file."""
     in_cluster = (
-        Known(owner.id, owner.name, owner.email.lower(), former_names=replaced(owner, "name"))
+        SubjectInCluster(owner.id, owner.name, owner.email.lower(), former_names=replaced(owner, "name"))
         for owner in roster.owners.values()
     )
     matching = _note(plan, Matching(_OWNERS, wanted, in_cluster, prune=False))
     if len(roster.owners.keys() | matching.ids) > MAX_OWNERS:
         message = f"exceeds the limit of {MAX_OWNERS:,} owners: split the fleet"
-        plan.errors.append(Problem(None, "owner", message))
+        plan.errors.append(SheetProblem(None, "owner", message))
     return matching.ids
 
 
 def _plan_owner(
-    plan: Plan, owner_id: str, rows: list[Entry], cells: dict[str, str], roster: Roster, overwrite: Overwrite
+    plan: FleetPlan,
+    owner_id: str,
+    rows: list[SheetEntry],
+    cells: dict[str, str],
+    roster: Roster,
+    overwrite: Overwrite,
 ) -> ListedOwner:
     """Add one owner's change to the plan, and return the owner as they will be. cells: see _owner_cells."""
     row = rows[0].row
@@ -496,7 +507,7 @@ def _plan_owner(
     if not is_new:
         plan.warnings += renamed(row, old, new)
     if changed or is_new:
-        change = Change(
+        change = FleetChange(
             kind=EditSubject.OWNER,
             action=ChangeAction.ADD if is_new else ChangeAction.CHANGE,
             id=owner_id,
@@ -510,7 +521,7 @@ def _plan_owner(
     return new
 
 
-def _returning(row: int, new: ListedOwner, roster: Roster) -> Iterator[Problem]:
+def _returning(row: int, new: ListedOwner, roster: Roster) -> Iterator[SheetProblem]:
     """Warn if a row seems to have an erased owner's details. Only the id is left to compare."""
     former = roster.owners.get(new.id) or roster.owners.get(new_ids([new.name], (), arguments.owner_id)[0])
     if former and former.erased:
@@ -518,7 +529,7 @@ def _returning(row: int, new: ListedOwner, roster: Roster) -> Iterator[Problem]:
             f"{new.name!r} may be the erased owner {former.id}, whose details this row stores again: "
             "remove their rows unless they have returned"
         )
-        yield Problem(row, "owner", message)
+        yield SheetProblem(row, "owner", message)
 
 
 def _without_kept(
@@ -538,11 +549,11 @@ def _owner_differences(old: ListedOwner, changed: dict[OwnerField, str]) -> Fiel
     return {str(field): (field.of(old) or None, value or None) for field, value in changed.items()}
 
 
-def _owner_name(entry: Entry) -> str:
+def _owner_name(entry: SheetEntry) -> str:
     return entry.fields.get("owner", "")
 
 
-def _owner_cells(plan: Plan, rows: list[Entry]) -> dict[str, str]:
+def _owner_cells(plan: FleetPlan, rows: list[SheetEntry]) -> dict[str, str]:
     """Return what an owner's rows say about it. One filled cell suffices, and filled cells must agree."""
     cells = {}
     for column in ("owner", "email", "account"):
@@ -556,11 +567,13 @@ def _owner_cells(plan: Plan, rows: list[Entry]) -> dict[str, str]:
             elif value and value != cells[column]:
                 fix = "or change the owner id" if column == "owner" else "because an owner has only one"
                 message = f"{value!r} differs from {cells[column]!r} in row {first_row} for the same owner"
-                plan.errors.append(Problem(entry.row, column, f"{message}: use the same value, {fix}"))
+                plan.errors.append(SheetProblem(entry.row, column, f"{message}: use the same value, {fix}"))
     return cells
 
 
-def _plan_follower(plan: Plan, row: _Row, roster: Roster, is_upgraded: bool = True) -> Change:
+def _plan_follower(
+    plan: FleetPlan, row: _MatchedRow, roster: Roster, is_upgraded: bool = True
+) -> FleetChange:
     """Return a row's change, which may be empty, and add its problems to the plan."""
     old = row.current or ListedFollower(row.id)
     name = row.entry.fields.get("name") or old.name
@@ -573,7 +586,7 @@ def _plan_follower(plan: Plan, row: _Row, roster: Roster, is_upgraded: bool = Tr
     else:
         action = ChangeAction.CHANGE
         if not row.stays_retired and (old.removed or old.state == LEFT):
-            plan.warnings.append(Problem(row.entry.row, None, _why_not_scored(old, name)))
+            plan.warnings.append(SheetProblem(row.entry.row, None, _why_not_scored(old, name)))
 
     fields: Fields = {}
     if name != old.name:
@@ -597,7 +610,7 @@ def _plan_follower(plan: Plan, row: _Row, roster: Roster, is_upgraded: bool = Tr
         keep_secrets=checks.keeps_secrets,
         check=checks.arguments,
     )
-    return Change(
+    return FleetChange(
         kind=EditSubject.FOLLOWER,
         action=action,
         id=row.id,
@@ -610,7 +623,7 @@ def _plan_follower(plan: Plan, row: _Row, roster: Roster, is_upgraded: bool = Tr
     )
 
 
-def _new_terms(row: _Row, old: ListedFollower) -> NewTerms:
+def _new_terms(row: _MatchedRow, old: ListedFollower) -> NewTerms:
     """Return what a row changes of the values that decide its follower's pay."""
     cells = row.entry.fields
     weight = row.entry.weight
@@ -644,7 +657,9 @@ def _why_not_scored(follower: ListedFollower, name: str) -> str:
     return f"{name!r} {how} and is not scored: to reinstate it, {fix}"
 
 
-def _plan_checks(plan: Plan, entry: Entry, old: ListedFollower, name: str, is_upgraded: bool) -> CheckChange:
+def _plan_checks(
+    plan: FleetPlan, entry: SheetEntry, old: ListedFollower, name: str, is_upgraded: bool
+) -> CheckChange:
     """Return how a follower's checks change, and add their problems to the plan."""
     if any(row.has_invalid_url for row in entry.rows):
         return CheckChange(None, [], {})
@@ -657,11 +672,11 @@ def _plan_checks(plan: Plan, entry: Entry, old: ListedFollower, name: str, is_up
     plan.warnings += spelling_warnings(entry, old)
     if change.check and not change.arguments and old.check and old.check.secrets_lost:
         message = f"a restore lost the secrets of {name!r}, so it is not probed: enter all again"
-        plan.warnings.append(Problem(entry.row, None, message))
+        plan.warnings.append(SheetProblem(entry.row, None, message))
     return change
 
 
-def _refuse_similar_groups(plan: Plan, rows: list[_Row], roster: Roster, *, prune: bool) -> None:
+def _refuse_similar_groups(plan: FleetPlan, rows: list[_MatchedRow], roster: Roster, *, prune: bool) -> None:
     spellings: dict[str, Spelling] = {}
     others = {each.id: each.group for each in roster.followers.values() if not (prune or each.retired)}
     for row in rows:
@@ -675,11 +690,11 @@ def _refuse_similar_groups(plan: Plan, rows: list[_Row], roster: Roster, *, prun
     for each, other in similar(new, outside):
         where = f"in row {other.row}" if other.row else "in the cluster"
         message = f"{each.text!r} {likeness(each, other)} {where}: use one spelling"
-        plan.errors.append(Problem(each.row, "group", message))
+        plan.errors.append(SheetProblem(each.row, "group", message))
 
 
 def _order(
-    plan: Plan, changes: dict[int, Change], matching: Matching, roster: Roster, *, prune: bool
+    plan: FleetPlan, changes: dict[int, FleetChange], matching: Matching, roster: Roster, *, prune: bool
 ) -> None:
     """Add the followers' changes to the plan, so that the number of checks never exceeds its limit."""
     checked = {follower.id for follower in roster.followers.values() if follower.check}
@@ -701,7 +716,7 @@ def _order(
         fix = "split the fleet" if prune else retire
         needed = MAX_CHECKS + excess - len(spare)
         message = f"the cluster would have {needed:,} checks, but the limit is {MAX_CHECKS:,}: {fix}"
-        plan.errors.append(Problem(None, None, message))
+        plan.errors.append(SheetProblem(None, None, message))
 
     # Once some followers with its URL are retired, a doubtful row could look like a rename of the last one.
     room = max(0, MAX_CHECKS - len(checked))
@@ -713,8 +728,8 @@ def _order(
     plan.changes += changes.values()
 
 
-def _retirement(follower: ListedFollower) -> Change:
-    return Change(
+def _retirement(follower: ListedFollower) -> FleetChange:
+    return FleetChange(
         kind=EditSubject.FOLLOWER,
         action=ChangeAction.RETIRE,
         id=follower.id,
@@ -724,8 +739,8 @@ def _retirement(follower: ListedFollower) -> Change:
     )
 
 
-def _check_removal(follower: ListedFollower) -> Change:
-    return Change(
+def _check_removal(follower: ListedFollower) -> FleetChange:
+    return FleetChange(
         kind=EditSubject.FOLLOWER,
         action=ChangeAction.REMOVE_CHECK,
         id=follower.id,

@@ -6,8 +6,8 @@ import pytest
 
 from super_node.ledger.money.payments import Share
 from super_node.ledger.money.plans import Plan
-from super_node.pay.calculation import Calculation
 from super_node.pay.compute import Payee, compute
+from super_node.pay.explanation import Calculation
 
 LENGTH_MS = 10_000
 

@@ -112,13 +112,15 @@ check: setup  ## run the linter, the format check and the type check
 reference: setup  ## regenerate docs/reference/ from the code
 	$(BIN)/python -m docs.generate
 
-# Builds the source package, and then the wheel from it, as pip does for a user. The wheel is compiled if there is a C compiler.
+# Builds the source package, and then the wheel from it, as pip does for a user: in an environment without our libraries.
+# The wheel is compiled if there is a C compiler.
 dist: $(STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*.pth' \) ! -path 'tests/*' ! -path 'bench/*') \
       pyproject.toml requirements.txt config.yaml super_node/web/openapi.json $(wildcard super_node/web/static/* deploy/*) \
       $(shell find super_node/templates -type f)
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && export PIP_COMPILE=0 && \
 	$(BIN)/python -m build --quiet --sdist --outdir "$$directory/dist" && \
-	$(BIN)/pip wheel --quiet --disable-pip-version-check --no-cache-dir --no-deps --wheel-dir "$$directory/dist" "$$directory"/dist/*.tar.gz && \
+	$(BIN)/python -m venv --without-pip "$$directory/empty" && \
+	$(BIN)/pip --python "$$directory/empty" wheel --quiet --disable-pip-version-check --no-cache-dir --no-deps --wheel-dir "$$directory/dist" "$$directory"/dist/*.tar.gz && \
 	rm -rf dist *.egg-info && mv "$$directory/dist" dist
 
 release: dist  ## build the source package and the wheel in dist/, and test each installation method

@@ -54,7 +54,13 @@ def extensions(directory: Path) -> list[Extension]:
         return []
     from mypyc.build import mypycify
 
-    options = ["--config-file=", "--ignore-missing-imports", f"--cache-dir={directory / 'cache'}"]
+    # A new environment lacks libraries such as Flask, so modules that are not compiled may not type-check.
+    options = [
+        "--config-file=",
+        "--ignore-missing-imports",
+        "--follow-imports=silent",
+        f"--cache-dir={directory / 'cache'}",
+    ]
     compiled: list[Extension] = mypycify(
         [*options, *(f"super_node/{name}" for name in COMPILED)],
         opt_level="2",

@@ -12,10 +12,10 @@ import re
 import zipfile
 from collections.abc import Iterable, Iterator, Sequence
 from decimal import Decimal
+from html import escape
 from itertools import chain, islice
 from pathlib import Path
 from typing import IO
-from xml.sax.saxutils import escape, quoteattr
 
 Cell = str | int | float | Decimal | None  # a Decimal is money, and is shown with all of its decimals
 
@@ -94,6 +94,8 @@ def _package(names: Sequence[str]) -> dict[str, str]:
         f'ContentType="application/vnd.openxmlformats-officedocument.spreadsheetml.{kind}+xml"/>'
         for kind, path in (("sheet.main", "workbook.xml"), *parts)
     )
+    from xml.sax.saxutils import quoteattr  # here, because it imports urllib.request
+
     sheets = "".join(
         f'<sheet name={quoteattr(_NOT_IN_XML.sub("-", name))} sheetId="{n}" r:id="rId{n}"/>'
         for n, name in enumerate(names, 1)
@@ -185,7 +187,7 @@ def _money(value: Decimal) -> str:
 
 def _text(value: str, style: int) -> str:
     """Return a text cell. Excel reads _x0041_ as A, unless the text is split into runs."""
-    pieces = escape(_NOT_IN_XML.sub("\ufffd", value)).replace("_x", "_\0x").split("\0")
+    pieces = escape(_NOT_IN_XML.sub("\ufffd", value), quote=False).replace("_x", "_\0x").split("\0")
     if len(pieces) == 1:
         text = f'<t xml:space="preserve">{pieces[0]}</t>'
     else:

@@ -37,7 +37,7 @@ from super_node.ledger.enrollment import (
     terms,
 )
 from super_node.ledger.enrollment.account_syntax import MAX_EMAIL_BYTES
-from super_node.ledger.enrollment.logins import PROPOSAL_MS
+from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, PROPOSAL_MS
 from super_node.ledger.measurement import (
     away,
     check_options,
@@ -49,7 +49,8 @@ from super_node.ledger.measurement import (
     why,
     windows,
 )
-from super_node.ledger.money import book_commands, corrections, excuse_commands, periods, plan_commands, plans
+from super_node.ledger.money import corrections, excuse_commands, periods, plan_commands, plans
+from super_node.ledger.money.journal import MAX_EXPORTS
 from super_node.ledger.notification import announcement_commands, announcements, notice_commands, notices
 from super_node.machine import logins, scripts, sessions, strings, users
 from super_node.notify import mail_servers, messages, notifier
@@ -275,7 +276,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
     "Pay": [
         ("Pay plan or shared setting, as JSON", _size(plans.MAX_PLAN_BYTES), _REJECTED),
         ("Changes of the plan", plan_commands.MAX_CHANGES, "`plan set` is rejected"),
-        ("Recorded exports of one payout", book_commands.MAX_EXPORTS, "A further export is rejected"),
+        ("Recorded exports of one payout", MAX_EXPORTS, "A further export is rejected"),
         (
             "Periods that are planned ahead",
             calendar.PLANNED - 1,
@@ -465,10 +466,10 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
     "Logins": [
         (
             "Validity of a login link",
-            _time(logins.LINK_S),
+            _time(LINK_S),
             "Request another. `login-link --valid` extends it",
         ),
-        ("Validity of an invitation", _time(logins.INVITATION_S), "Request a login link"),
+        ("Validity of an invitation", _time(INVITATION_S), "Request a login link"),
         ("Validity of a join token", _time(invite.VALID_S), "Run `invite-node` again; `--valid` extends it"),
         ("Length of a session", _time(logins.SESSION_S), "Log in again"),
         (
@@ -477,7 +478,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "The oldest stops working",
         ),
         ("Sessions of a user", logins.MAX_SESSIONS, "The oldest ends"),
-        (f"Mailed links for a user in {_time(logins.LINK_S)}", logins.MAX_MAILS, "No mail is sent"),
+        (f"Mailed links for a user in {_time(LINK_S)}", logins.MAX_MAILS, "No mail is sent"),
         (
             "Invitations that wait for a second user",
             f"{logins.MAX_PROPOSALS}, for {_time(PROPOSAL_MS // 1000)} each",

@@ -30,7 +30,7 @@ from super_node.raft.core.configuration import Configuration, Server
 from super_node.raft.core.core import RaftCore
 from super_node.raft.core.reconfiguration import caught_up, is_promotion_due, may_vote, refuse_removal
 from super_node.raft.core.state import CoreState, Role
-from super_node.raft.storage.snapshots import RawReader, SnapshotStore
+from super_node.raft.storage.snapshots import PIECE_BYTES, RawReader, SnapshotStore
 from super_node.raft.worker.interfaces import Members
 from super_node.raft.worker.requests import NO_SPACE, NOT_LEADER, Requests
 from super_node.settings import Member
@@ -103,7 +103,6 @@ def transfer(core: RaftCore, words: Words, now: float) -> str | None:
 
 # --- RAFT BACKUP ---
 
-PIECE_BYTES = 256 << 10
 MAX_OPEN = 4  # snapshots: each keeps its file's space on the disk, pruned or not
 FORGET_MS = 60_000.0
 

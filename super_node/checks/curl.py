@@ -237,7 +237,7 @@ class CurlTransfer:
 
 
 def judge_expiry(result: Result, check: Endpoint, days_left: int | None) -> Result:
-    """Apply CERT to a result, and return the result. days_left: from Transfer.days_left."""
+    """Apply CERT to a result, and return the result. days_left: from CurlTransfer.days_left."""
     if days_left is not None:
         result.certificate_days = days_left - (check.certificate_days or 0)
         if result.saw in PASSED and check.certificate_days and result.certificate_days < 0:

@@ -17,10 +17,10 @@ class ProbeStream(Protocol):
     """A connection with or without TLS."""
 
     async def transmit(self, data: bytes) -> None:
-        """See Line.transmit."""
+        """See DialedConnection.transmit."""
 
     async def receive(self, most: int = ...) -> bytes:
-        """See Line.receive."""
+        """See DialedConnection.receive."""
 
 
 async def probe(check: Endpoint, target: Target, attempt: Attempt, _client: Client) -> Result:

@@ -35,7 +35,7 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
 
 
 class Tunnel(Handshake):
-    """A TLS connection that stays open after perform(), as a tcp.Stream."""
+    """A TLS connection that stays open after perform(), as a tcp.ProbeStream."""
 
     def start(self, options: Options) -> asyncio.Future[pycurl.Curl]:
         self.configure(options | {pycurl.FORBID_REUSE: 0})  # or libcurl closes it after the handshake
@@ -45,7 +45,7 @@ class Tunnel(Handshake):
         self.client.tunnels.remove(self.curl)
 
     async def transmit(self, data: bytes) -> None:
-        """See Line.transmit."""
+        """See DialedConnection.transmit."""
         while data:
             try:
                 data = data[self.curl.send(data) :]
@@ -55,7 +55,7 @@ class Tunnel(Handshake):
                 raise ConnectionError from error
 
     async def receive(self, most: int = 65_536) -> bytes:
-        """See Line.receive."""
+        """See DialedConnection.receive."""
         await asyncio.sleep(0)  # a service that never pauses must not stall the other probes
         while True:
             try:

@@ -8,7 +8,7 @@ _CHECK = "compare it with the owner's own record"
 
 
 def verify(account: str) -> None:
-    """Raise ValueError for a typing error in an account that ledger.owners.parse_account has returned."""
+    """Raise ValueError for a typing error in an account that account_syntax.parse_account has returned."""
     if IBAN.fullmatch(account):
         _verify_iban(account)
     elif ETHEREUM.fullmatch(account):

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from super_node.demo.sample_fleet import DISPUTED
-from super_node.ledger.enrollment.logins import LoginRole
-from super_node.machine.logins import MAX_LINK_S
+from super_node.ledger.enrollment.logins import MAX_LINK_S, LoginRole
 from super_node.operations import people
 from super_node.runtime.asking import Asker, ClusterError
 

@@ -30,7 +30,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from enum import Enum
 from functools import cache
-from inspect import Parameter, signature
+from inspect import CO_VARARGS, Parameter, signature
 from typing import Annotated, Any, Final, NamedTuple, TypeVar, get_args, get_origin
 
 import msgspec
@@ -101,15 +101,18 @@ class BoundHandler:
         self._parsers: _Parsers | None = None
 
     def word_range(self) -> tuple[int, int]:
-        """Return the minimum and the maximum length of the command."""
-        minimum = maximum = self._name_length
-        for parameter in list(signature(self.function).parameters.values())[2:]:
-            if parameter.kind is Parameter.VAR_POSITIONAL:
-                return minimum, ANY
-            if parameter.default is Parameter.empty:
-                minimum += 1
-            is_option = parameter.kind is Parameter.KEYWORD_ONLY and parameter.default is not False
-            maximum += 2 if is_option else 1
+        """Return the minimum and the maximum length of the command.
+
+        This runs for every handler at the program's start, where inspect.signature would be too slow."""
+        code = self.function.__code__
+        maximum = self._name_length + code.co_argcount - 2  # without the ledger and the context
+        minimum = maximum - len(self.function.__defaults__ or ())
+        if code.co_flags & CO_VARARGS:
+            return minimum, ANY
+
+        for default in (self.function.__kwdefaults__ or {}).values():
+            is_flag = default is False
+            maximum += 1 if is_flag else 2
         return minimum, maximum
 
     def _find_parsers(self) -> _Parsers:

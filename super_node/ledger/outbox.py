@@ -356,7 +356,7 @@ class Outbox:
         """The followers that MongoDB may lack as they are now, in the order of their last changes."""
         return chain.from_iterable(followers.values() for followers in self.touched.values())
 
-    def restored(self, followers: list[Follower]) -> None:
+    def rebuild_derived(self, followers: list[Follower]) -> None:
         """Make what a snapshot leaves out."""
         changed = [each for each in followers if each.applied_index > self.projected_index]
         for follower in sorted(changed, key=lambda each: each.applied_index):

@@ -142,14 +142,14 @@ ATTRIBUTE_OF_PATH = {
 
 def rebuild_derived(ledger: Ledger) -> None:
     """Derive the state that is not REPLICATED, after a snapshot is loaded. Raises InvariantError."""
-    ledger.followers.restored()
-    ledger.terms.restored()
-    ledger.pushes.restored()
-    ledger.requests.restored()
+    ledger.followers.rebuild_derived()
+    ledger.terms.rebuild_derived()
+    ledger.pushes.rebuild_derived()
+    ledger.requests.rebuild_derived()
     ledger.erased_index = max((owner.erased_index for owner in ledger.owners.values()), default=0)
-    ledger.own_claims.restored(ledger.claims.own.values())
-    ledger.periods.restored()
-    ledger.books.restored()
+    ledger.own_claims.rebuild_derived(ledger.claims.own.values())
+    ledger.periods.rebuild_derived()
+    ledger.books.rebuild_derived()
 
     intervals = ledger.intervals
     if intervals.open is not None and intervals.verdict is None:
@@ -158,5 +158,5 @@ def rebuild_derived(ledger: Ledger) -> None:
                 raise InvariantError("the open interval has a turn of an unknown follower")
     intervals.coming, intervals.silent_and_gone = intervals.derived(ledger.followers)
 
-    ledger.outbox.restored(ledger.followers.in_order)
+    ledger.outbox.rebuild_derived(ledger.followers.in_order)
     check_ledger(ledger)

@@ -200,7 +200,7 @@ class ExpiryTimes:
                 self._queue = [(at, each) for each, at in self.at_ms.items()]
                 heapify(self._queue)
 
-    def restored(self) -> None:
+    def rebuild_derived(self) -> None:
         """at_ms has been read from a snapshot: make the queue."""
         self._queue = [(at, key) for key, at in self.at_ms.items()]
         heapify(self._queue)

@@ -19,6 +19,9 @@ from super_node.ledger.enrollment.account_syntax import parse_email
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.login_replies import PROPOSED, LoginPage, LoginRow, LoginState
 from super_node.ledger.enrollment.logins import (
+    INVITATION_S,
+    LINK_S,
+    MAX_LINK_S,
     OWNER_PREFIX,
     PROPOSAL_MS,
     Login,
@@ -40,10 +43,7 @@ from super_node.machine.users import MAX_USERS, UserTable, audited_change, set_u
 from super_node.runtime.rules import Rules
 from super_node.security.rights import NAME, rights_of
 
-LINK_S = 600
-MAX_LINK_S = 86_400
 SESSION_S = 12 * 3600
-INVITATION_S = 7 * 86_400
 MAX_LINKS = 5  # of each user; a new link displaces the oldest
 MAX_SESSIONS = 10  # likewise
 MAX_FORMS = 100  # likewise

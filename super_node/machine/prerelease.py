@@ -189,8 +189,8 @@ def load(cluster: str, chunks: Iterable[bytes]) -> Machine:
         if section != _END:
             raise SnapshotFormatError("the state is cut short")
         kv.buckets = buckets
-        kv.expiry.restored()
-        sessions.restored()
+        kv.expiry.rebuild_derived()
+        sessions.rebuild_derived()
         rebuild_derived(ledger)
     except (msgspec.MsgspecError, struct.error, ValueError, OverflowError, InvariantError) as error:
         raise SnapshotFormatError(f"not a state of {NAME}: {error}") from error

@@ -242,7 +242,7 @@ class SessionTable:
         if not self.hours[0][1]:
             self.hours.popleft()
 
-    def restored(self) -> None:
+    def rebuild_derived(self) -> None:
         """Everything else has been read from a snapshot: make the set."""
         self._dead = set(self.tombstones)
 

@@ -207,8 +207,8 @@ def load(machine: M, chunks: Iterable[bytes], on_progress: Progress | None = Non
     """
     try:
         _read(machine, _frames(chunks), on_progress)
-        machine.kv.expiry.restored()
-        machine.sessions.restored()
+        machine.kv.expiry.rebuild_derived()
+        machine.sessions.rebuild_derived()
         rebuild_derived(machine.ledger)
     except (msgspec.MsgspecError, ValueError, RecursionError, InvariantError) as error:
         if isinstance(error, SnapshotFormatError):

@@ -11,7 +11,8 @@ It notifies owners of outages, certificates and payouts, and alerts the operator
     payments.py              who is notified of a payout
     work.py                  the staff's pending work, and its reminders
     shared_outages.py        whether a message waits for other services
-    delivery.py              sends a message; health.py: whether that works
+    delivery.py              sends a message
+    delivery_health.py       whether that works
     server_check.py          whether a mail server would deliver
     marks.py                 delivery progress, kept in the ledger
 """

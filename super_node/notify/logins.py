@@ -6,9 +6,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from itertools import takewhile
 
-from super_node.ledger.enrollment.logins import OWNER_PREFIX
+from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREFIX
 from super_node.ledger.notification.notice_kinds import OF_LOGIN, LoginNotice, NoticeKind
-from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.notify.delivery import Message
 from super_node.notify.events import Event
 from super_node.notify.marks import Marks

@@ -13,9 +13,8 @@ from itertools import chain
 from typing import NamedTuple
 
 from super_node.ledger.money import journal
-from super_node.ledger.money.book_commands import MAX_EXPORTS
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
-from super_node.ledger.money.journal import Booking, exact, hash_in
+from super_node.ledger.money.journal import MAX_EXPORTS, Booking, exact, hash_in
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.transfer_count import PaymentEvent

@@ -13,9 +13,8 @@ from typing import NamedTuple
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry, ListedFollower
 from super_node.ledger.field_types import LAST_MS
-from super_node.ledger.money.correction_queries import MAX_PREVIEWED
 from super_node.ledger.money.correction_replies import PreviewedShares
-from super_node.ledger.money.corrections import CorrectedValues, Correction
+from super_node.ledger.money.corrections import MAX_PREVIEWED, CorrectedValues, Correction
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import Share
 from super_node.ledger.money.period_replies import ListedPeriod

@@ -133,7 +133,7 @@ class Pricing:
             plan = frozen_plan(payout)
         elif self.settlement.period_plan:
             plan = self.settlement.period_plan.plan
-        if plan is None or (payout and payout.totals and not payout.sha256):
+        if plan is None or (payout and payout.totals and payout.is_from_list):
             raise PlanError("the period has no plan, or its payout was restored from a list")
         self.plan: Plan = plan
 

@@ -9,10 +9,9 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from super_node.ledger.enrollment.login_replies import LoginRow
-from super_node.ledger.enrollment.logins import OWNER_PREFIX, LoginRole, Proposal
+from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREFIX, LoginRole, Proposal
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.login import add_command, invite_command
-from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.runtime.asking import (
     Asker,
     BatchAsker,

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from super_node.ledger.money.journal import MAX_DECIMALS, exact, rounded_down
 from super_node.ledger.money.payments import BackPay, Share
 from super_node.ledger.money.plans import Plan
-from super_node.pay.compute import PayoutResult, charged, earnings_of, payee_of
+from super_node.pay.compute import PayoutResult, back_pay_by_budget, earnings_of, payee_of
 from super_node.pay.currency_units import to_money, to_units
 
 _LineKey = tuple[str, str]  # follower and owner
@@ -42,7 +42,7 @@ def back_pay_of(
 
     plan = replace(plan, min_measured_percent=0)  # a line that was paid is never flagged afterwards
     back_pay = []
-    for line in earnings_of(plan, length_ms, shares, charged(plan, as_paid.back_pay)).lines:
+    for line in earnings_of(plan, length_ms, shares, back_pay_by_budget(plan, as_paid.back_pay)).lines:
         paid = paid_by_line.get((line.follower, line.owner))
         if paid is None:
             continue

@@ -3,6 +3,7 @@
     share     one service's figures, for the time in which it had one owner (ledger/money/shares.py)
     base      the share's weight × time enrolled, or its points                                 base_of
     factor    from 0 to 1: its uptime, or the plan's step that its uptime reaches               factor_rule
+              or 0 if too little of its time was measured                                       is_flagged
     score     base × factor
     price     of one unit of score: the rate, or the pool ÷ all scores, whichever is lower      _price
     earned    score × price, summed over an owner's shares, up to the plan's cap                earnings_of
@@ -69,19 +70,21 @@ def compute(
     payees: Mapping[str, Payee],
     back_pay: Iterable[BackPay] = (),
     *,
-    pays_maintenance: bool = True,
+    counts_maintenance: bool = True,
 ) -> PayoutResult:
     """Return the payout of a period whose calendar length is `length_ms`. Raises PlanError.
 
-    An owner that is not in `payees` has no account. pays_maintenance: false for a record before version 3,
-    in which announced maintenance counts against min_measured_percent."""
+    An owner that is not in `payees` has no account. counts_maintenance: false for a record before
+    version 3, in which announced maintenance counts against min_measured_percent."""
     decimals = plan.decimals
     back_pay_rows = sorted(back_pay, key=_back_pay_order)
     back_pay_by_owner: Counter[str] = Counter()
     for row in back_pay_rows:
         back_pay_by_owner[payee_of(row)] += _units(row.amount, plan, f"the back pay of {row.follower}")
 
-    earnings = earnings_of(plan, length_ms, shares, charged(plan, back_pay_rows), pays_maintenance)
+    earnings = earnings_of(
+        plan, length_ms, shares, back_pay_by_budget(plan, back_pay_rows), counts_maintenance
+    )
 
     carried_in_by_owner = {}
     for owner, payee in payees.items():
@@ -143,11 +146,13 @@ def _budget(plan: Plan, spent: int, cost_of_rates: int, back_pay: Sequence[BackP
 
     all_pools = sum(_units(pool, plan, "the pool") for pool in pools.values())
     all_back_pay = sum(to_units(row.amount, plan.decimals) for row in back_pay)
-    back_pay_from_pools = sum(units for group, units in charged(plan, back_pay).items() if group in pools)
+    back_pay_from_pools = sum(
+        units for group, units in back_pay_by_budget(plan, back_pay).items() if group in pools
+    )
     return all_pools + cost_of_rates + all_back_pay - back_pay_from_pools
 
 
-def charged(plan: Plan, back_pay: Iterable[BackPay]) -> Counter[str]:
+def back_pay_by_budget(plan: Plan, back_pay: Iterable[BackPay]) -> Counter[str]:
     """Return the back pay that each budget of the plan covers, because its own period has left too little."""
     by_group: Counter[str] = Counter()
     for row in back_pay:
@@ -185,7 +190,7 @@ def earnings_of(
     length_ms: int,
     shares: Iterable[Share],
     back_pay_by_group: Mapping[str, int],
-    pays_maintenance: bool = True,
+    counts_maintenance: bool = True,
 ) -> PeriodEarnings:
     """Return what each share and each payee has earned. The back pay comes out of the pools first."""
     shares = sorted(shares, key=attrgetter("payee", "follower"))
@@ -193,7 +198,7 @@ def earnings_of(
         raise PlanError("a follower has two shares with the same owner")
 
     budgets = plan.by_group()
-    factor_rules = {group: factor_rule(plan, budget, pays_maintenance) for group, budget in budgets.items()}
+    factor_rules = {group: factor_rule(plan, budget, counts_maintenance) for group, budget in budgets.items()}
     scored_shares = []
     total_scores = dict.fromkeys(budgets, 0)
     for share in shares:
@@ -248,12 +253,12 @@ def _line(share: Share, group: str, factor: int | None, amount: str) -> Line:
     )
 
 
-def is_flagged(plan: Plan, share: Share, *, pays_maintenance: bool = True) -> bool:
+def is_flagged(plan: Plan, share: Share, *, counts_maintenance: bool = True) -> bool:
     """Whether too little of a share's time is accounted for, so that it earns nothing."""
     enrolled_ms = share.enrolled_ms
     if enrolled_ms == 0:
         return False
-    known_ms = _known_ms(share) if pays_maintenance else _known_ms_before_version_3(share)
+    known_ms = _known_ms(share) if counts_maintenance else _known_ms_before_version_3(share)
     return known_ms == 0 or 100 * known_ms < plan.min_measured_percent * enrolled_ms
 
 
@@ -271,15 +276,15 @@ def _known_ms_before_version_3(share: Share) -> int:
     return share.up_ms + share.down_ms + share.excused_ms
 
 
-def has_paid_maintenance(plan: Plan, lines: Iterable[Line]) -> bool:
-    """Return the value of `pays_maintenance` with which `compute` gives these lines again."""
+def relies_on_maintenance(plan: Plan, lines: Iterable[Line]) -> bool:
+    """Return the value of `counts_maintenance` with which `compute` gives these lines again."""
     for line in lines:
-        if line.maintenance_ms and not line.flagged and is_flagged(plan, line, pays_maintenance=False):
+        if line.maintenance_ms and not line.flagged and is_flagged(plan, line, counts_maintenance=False):
             return True
     return False
 
 
-def factor_rule(plan: Plan, budget: Budget, pays_maintenance: bool = True) -> Callable[[Share], int | None]:
+def factor_rule(plan: Plan, budget: Budget, counts_maintenance: bool = True) -> Callable[[Share], int | None]:
     """Return a function that gives a share's factor in units of 10^-18, or None if the share is flagged.
 
     Maintenance, announced or excused, is paid at the uptime of the other time."""
@@ -294,7 +299,7 @@ def factor_rule(plan: Plan, budget: Budget, pays_maintenance: bool = True) -> Ca
             return _ONE if plan.basis == "points" else 0
 
         measured_ms = share.up_ms + share.down_ms
-        if measured_ms < enrolled_ms and is_flagged(plan, share, pays_maintenance=pays_maintenance):
+        if measured_ms < enrolled_ms and is_flagged(plan, share, counts_maintenance=counts_maintenance):
             return None
 
         uptime_percent = 100 * _ONE  # of a service that was only in maintenance

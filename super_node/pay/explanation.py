@@ -16,7 +16,7 @@ from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import decimals_of
 from super_node.ledger.money.payments import Line, Payment
 from super_node.ledger.money.plans import Budget
-from super_node.pay.compute import FACTOR_DECIMALS, PayoutResult, base_of, charged, is_flagged
+from super_node.pay.compute import FACTOR_DECIMALS, PayoutResult, back_pay_by_budget, base_of, is_flagged
 from super_node.pay.currency_units import display, to_money, to_units, trimmed
 from super_node.pay.plan import Plan, thresholds
 from super_node.runtime.formatting import duration
@@ -60,7 +60,7 @@ class Calculation:
         self._longest_ms = _longest_enrollments(result.lines)
 
         scores = self._scores(result.lines)
-        back_pay = charged(plan, result.back_pay)
+        back_pay = back_pay_by_budget(plan, result.back_pay)
         self._prices = {
             group: self._pricing(budget, scores[group], to_money(back_pay[group], plan.decimals))
             for group, budget in self._budgets.items()

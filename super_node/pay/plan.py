@@ -29,7 +29,7 @@ from super_node.settings.keys import BudgetSettings
 
 
 def thresholds(plan: Plan | PayoutSettings) -> tuple[Fraction, ...]:
-    """Return all steps' uptimes in percent, for ledger.uptime.percent. The settings may be incomplete."""
+    """Return all steps' uptimes in percent, for uptime.percent. The settings may be incomplete."""
     if isinstance(plan, Plan):
         uptimes = []
         for budget in plan.by_group().values():

@@ -26,8 +26,8 @@ from msgspec.structs import replace
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payments import UNOWNED, BackPay, Line, Money, Share, Sums, Text, Unsigned
 from super_node.ledger.money.period_replies import ListedPeriod
-from super_node.pay.compute import Payee, PayoutResult, PlanError, compute, has_paid_maintenance
-from super_node.pay.plan import Plan
+from super_node.ledger.money.plans import Plan
+from super_node.pay.compute import Payee, PayoutResult, PlanError, compute, relies_on_maintenance
 
 FORMAT = "super-node payout record"
 VERSIONS = 1, 2, 3
@@ -163,8 +163,8 @@ def anonymous(payout_name: str, period: PeriodInfo, plan: Plan, result: PayoutRe
     # The text of a correction can name people and services.
     shares = [replace(line, corrections="corrected") if line.corrections else line for line in renamed(lines)]
     back_pay = renamed(result.back_pay)
-    pays_maintenance = has_paid_maintenance(plan, lines)
-    result = compute(plan, period.length_ms, shares, payees, back_pay, pays_maintenance=pays_maintenance)
+    counts_maintenance = relies_on_maintenance(plan, lines)
+    result = compute(plan, period.length_ms, shares, payees, back_pay, counts_maintenance=counts_maintenance)
 
     content = encode(payout_name, period, plan, result)
     return Anonymous(content, sha256_of(content), owners)
@@ -211,7 +211,7 @@ def _recompute(record: Record) -> PayoutResult:
         record.inputs.shares,
         payees,
         record.inputs.back_pay,
-        pays_maintenance=record.version >= 3,
+        counts_maintenance=record.version >= 3,
     )
 
 
@@ -243,7 +243,7 @@ def _record(payout_name: str, period: PeriodInfo, plan: Plan, result: PayoutResu
 
 
 def _version(plan: Plan, result: PayoutResult) -> int:
-    if any(line.corrections for line in result.lines) or has_paid_maintenance(plan, result.lines):
+    if any(line.corrections for line in result.lines) or relies_on_maintenance(plan, result.lines):
         return 3
     needs_version_2 = (
         bool(plan.budgets or plan.cap)

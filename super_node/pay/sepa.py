@@ -141,16 +141,19 @@ def file_id(payout: str, issue: int) -> str:
 
 def encode(order: PaymentOrder, _part: int, payments: Sequence[Transfer]) -> bytes:
     """Return the XML file."""
-    its_id = file_id(order.payout, order.issue)
-    payer, bic = latin(order.settings.payer_name or "", _NAME_LENGTH), compact(order.settings.payer_bic)
-    sums = {"NbOfTxs": str(len(payments)), "CtrlSum": f"{sum(Decimal(each.amount) for each in payments):.2f}"}
+    message_id = file_id(order.payout, order.issue)
+    payer = latin(order.settings.payer_name or "", _NAME_LENGTH)
+    bic = compact(order.settings.payer_bic)
+    total = sum(Decimal(payment.amount) for payment in payments)
+    sums = {"NbOfTxs": str(len(payments)), "CtrlSum": f"{total:.2f}"}
     created = f"{datetime.fromtimestamp(order.begun_at_ms // 1000, UTC):%Y-%m-%dT%H:%M:%SZ}"
+
     document = Element("Document", xmlns=_NAMESPACE)
     message = SubElement(document, "CstmrCdtTrfInitn")
     initiator = _party("InitgPty", payer, None, order.settings.payer_id)
-    _add(message, "GrpHdr", {"MsgId": its_id, "CreDtTm": created, **sums, **initiator})
+    _add(message, "GrpHdr", {"MsgId": message_id, "CreDtTm": created, **sums, **initiator})
     fields = {
-        "PmtInfId": its_id,
+        "PmtInfId": message_id,
         "PmtMtd": "TRF",
         **sums,
         "PmtTpInf/SvcLvl/Cd": "SEPA",
@@ -162,9 +165,11 @@ def encode(order: PaymentOrder, _part: int, payments: Sequence[Transfer]) -> byt
     }
     _add(message, "PmtInf", fields)
     indent(document)
+
+    # The transfers are inserted as text, which is faster: see _template.
     head, end, tail = tostring(document, encoding="unicode").rpartition("\n    </PmtInf>")
     note = latin(order.note, _NOTE_LENGTH)
-    transfers = "".join(_transfer(order, each, note) for each in payments)
+    transfers = "".join(_transfer(order, payment, note) for payment in payments)
     return f'<?xml version="1.0" encoding="UTF-8"?>\n{head}{transfers}{end}{tail}\n'.encode()
 
 

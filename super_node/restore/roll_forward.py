@@ -23,7 +23,7 @@ from super_node.ledger.points.payouts import add_from_list
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
 from super_node.ledger.versioned import rules_needed
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
-from super_node.restore.from_lists.listed_payouts import ListChanges, PeriodList, add_period_from_list
+from super_node.restore.from_lists.listed_payouts import ListChanges, MoneyPayoutList, add_payout_from_list
 from super_node.restore.from_lists.paid_lists import ListReference, PaidListError, read_paid_list
 from super_node.restore.from_mongodb.history import apply_history
 from super_node.restore.from_mongodb.later import LaterRows
@@ -116,12 +116,12 @@ def roll_forward(
     transactions_in_backup = len(ledger.books.journal)
     payouts_in_backup = _completions(ledger)
 
-    later, database, warning = _ask_mongodb(loaded, settings, stage, advance)
+    later, database, why_incomplete = _ask_mongodb(loaded, settings, stage, advance)
     index = max(machine.applied_index, later.last_index if later else 0) + 1
     now_ms = max(machine.at_ms, time.time_ns() // 1_000_000)
     context = Context(index, machine.applied_term, now_ms, _rules(machine.rules, later), Actor("(restore)"))
     context, listed = _apply(ledger, context, later, settings, paid)
-    if warning is not None:
+    if why_incomplete is not None:
         _doubt_due_payments(ledger, context)
 
     new_transactions = ledger.books.journal[transactions_in_backup:]
@@ -143,7 +143,7 @@ def roll_forward(
     adjustments = [adjustment.amount for adjustment in later.adjustments] if later else []
     return RecoveredChanges(
         database=database,
-        warning=warning,
+        warning=why_incomplete,
         predecessor=later.cluster_id if later and database == DatabaseUse.CONTINUED else "",
         known_until=to_date(later.closed[-1].closed_at) if later and later.closed else None,
         payouts=_payouts(ledger, accepted, payouts_in_backup),
@@ -189,7 +189,9 @@ def _rules(in_backup: int, later: LaterRows | None) -> int:
 def _apply(
     ledger: Ledger, context: Context, later: LaterRows | None, settings: Settings, paid: Sequence[str]
 ) -> tuple[Context, ListChanges]:
-    """Apply MongoDB's changes and then the lists. Return what _add_lists does. Raises RollForwardError."""
+    """Apply MongoDB's changes and then the lists.
+
+    Return the context with the rules that the lists need, and the lists' changes. Raises RollForwardError."""
     try:
         if later is not None:
             apply_history(ledger, later, context)
@@ -232,7 +234,7 @@ def _add_lists(
     money_lists = []
     for argument in paid:
         listed = read_paid_list(argument, ledger.followers.by_id, reference)
-        if isinstance(listed, PeriodList):
+        if isinstance(listed, MoneyPayoutList):
             money_lists.append(listed)
         else:
             changes.claims.extend(add_from_list(ledger, context, listed.payout, listed.claims))
@@ -245,7 +247,7 @@ def _add_lists(
     # Each list has the balances after its payout, so the newest list must come last.
     money_lists.sort(key=lambda listed: (listed.serial, not listed.period, listed.period))
     for listed in money_lists:
-        of_list = add_period_from_list(ledger, context, listed)
+        of_list = add_payout_from_list(ledger, context, listed)
         changes.claims.extend(of_list.claims)
         changes.accounts.extend(of_list.accounts)
         changes.undone.extend(of_list.undone)
@@ -299,8 +301,9 @@ def _ask_mongodb(
     database = DatabaseUse.CONTINUED if machine.cluster_name == settings.cluster.name else DatabaseUse.OTHER
     if later.is_half_rewritten:
         return later, database, "MongoDB had lost data, and the cluster had not finished writing it again"
-    nothing = later.last_index == machine.applied_index
-    return later, database, "MongoDB has nothing from after the backup" if nothing else None
+    if later.last_index == machine.applied_index:
+        return later, database, "MongoDB has nothing from after the backup"
+    return later, database, None
 
 
 def _completions(ledger: Ledger) -> set[tuple[str, int | None]]:

@@ -13,9 +13,11 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from super_node.cli.fleet import windows
 from super_node.cli.fleet.moments import moment
 from super_node.follower import access_file
 from super_node.follower.pool import FollowerPool, ReportingFollower
+from super_node.ledger.measurement.uptime_replies import ListedWindow
 from super_node.settings import ConfigError
 from tests.cli.test_follower_access import as_owner
 from tests.cli.test_follower_access import net as net
@@ -121,3 +123,16 @@ def test_times_as_people_type_them(typed: str, meant: str) -> None:
 def test_an_ambiguous_time_is_refused(typed: str, zone: ZoneInfo | None) -> None:
     with pytest.raises(ConfigError, match="add"):
         moment("--from", typed, zone, SATURDAY)
+
+
+def test_a_window_without_a_planned_occurrence_shows_no_past_date() -> None:
+    window = ListedWindow(
+        id="patch",
+        group=None,
+        begins_at=1_700_000_000_000,
+        seconds=60,
+        weekly="UTC",
+        reason="updates",
+        next=None,
+    )
+    assert "2023" not in " ".join(windows._cells(window))

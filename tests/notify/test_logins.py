@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from super_node.commands import INTERNAL, WRITE, Error, lookup
+from super_node.ledger.enrollment.logins import LINK_S
 from super_node.machine import logins
 from super_node.machine.machine import Machine
 from super_node.machine.revocations import after_restore
@@ -100,9 +101,9 @@ def test_links_and_sessions_expire(office: Office) -> None:
         office.request_link()
         secrets = office.secrets()
     assert office.log_in(secrets[0])
-    office.book.at_ms += 1000 * logins.LINK_S
+    office.book.at_ms += 1000 * LINK_S
     assert not office.log_in(secrets[1], "late") and office.has_session()
-    office.book.at_ms += 1000 * (logins.SESSION_S - logins.LINK_S)
+    office.book.at_ms += 1000 * (logins.SESSION_S - LINK_S)
     assert not office.has_session()
 
 

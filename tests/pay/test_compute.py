@@ -317,10 +317,10 @@ def test_splitting_a_service_in_two_gains_nothing(case: Case, percent: int) -> N
 
 
 @given(cases, st.booleans())
-def test_a_record_verifies_under_either_rule_for_maintenance(case: Case, pays_maintenance: bool) -> None:
-    result = compute(*case[:4], pays_maintenance=pays_maintenance)
+def test_a_record_verifies_under_either_rule_for_maintenance(case: Case, counts_maintenance: bool) -> None:
+    result = compute(*case[:4], counts_maintenance=counts_maintenance)
     figures = "p", record.PeriodInfo("2027-01", 0, 1, "UTC", case.length_ms), case.plan, result
     for content in (record.encode(*figures), record.anonymous(*figures).content):
         found = record.verify(content).record
         assert found is not None and found.results.totals == result.totals
-        assert (found.version == 3) == (result != compute(*case[:4], pays_maintenance=False))
+        assert (found.version == 3) == (result != compute(*case[:4], counts_maintenance=False))

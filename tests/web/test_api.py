@@ -73,6 +73,7 @@ def test_followers_come_page_by_page(node: RaftNode) -> None:
         path = f"followers?count=3&cursor={page['cursor']}"
     assert names == ["node-1", "w-1", "w-2", "w-3"]
     assert [each["id"] for each in get(node, "followers?state=active")[1]["followers"]] == ["node-1"]
+    assert get(node, "followers?state=ACTIVE")[0] == 400
 
 
 def test_a_follower_with_its_outcomes_and_the_rules(node: RaftNode) -> None:

@@ -27,8 +27,7 @@ from super_node.raft.storage.disk import Disk, ReadOnlyDisk, ensure_directory
 from super_node.raft.storage.errors import CorruptFileError, DiskFullError, StorageError
 from super_node.raft.storage.retention import drop_oldest, new_name, of_other_clusters, origin_of, set_aside
 from super_node.raft.storage.snapshot_format import SnapshotHeader
-from super_node.raft.storage.snapshots import NewSnapshotFile, SnapshotFile
-from super_node.raft.worker.admin import PIECE_BYTES
+from super_node.raft.storage.snapshots import PIECE_BYTES, NewSnapshotFile, SnapshotFile
 from super_node.remote.cluster import ClusterClient, TryNextNode, UnavailableError, connect
 from super_node.remote.link import (
     OPEN,

@@ -96,7 +96,7 @@ def _cells(window: ListedWindow) -> tuple[str, ...]:
     return (
         window.id,
         window.follower or window.group or "all",
-        utc_minute(window.next or window.begins_at),
+        utc_minute(window.next or None),
         duration(str(window.seconds)),
         repeats,
         window.reason,

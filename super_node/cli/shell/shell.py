@@ -21,7 +21,6 @@ from super_node.cli.output import failed
 from super_node.cli.shell.session import ShellSession
 from super_node.cli.shell.text import escape_unprintable, in_one_line, split_line, to_json, to_text
 from super_node.commands import READ, WRITE, Command, lookup
-from super_node.machine import machine  # noqa: F401  # describes the reads and writes
 from super_node.remote.cluster import UnavailableError
 from super_node.remote.link import Address, LinkLost, client_address, client_settings
 from super_node.remote.nearest import nearest
@@ -30,6 +29,8 @@ from super_node.runtime.program import PROGRAM
 from super_node.settings import ConfigError, Member, SecuritySettings
 
 _OWN_OPTIONS = ("--json", "--node", "--config")
+# Importing a module describes its commands. The last module has all reads and writes, but is slow to import.
+_COMMAND_MODULES = ("machine.keyspace", "ledger.views.queries", "machine.machine")
 
 
 class ShellError(Exception):
@@ -171,8 +172,15 @@ def _suits_any_node(words: list[bytes]) -> bool:
     """Whether the command has the same effect and reply on every node. Unknown for a prompt or a script.
 
     Some admin commands on replicated state also depend on the node, such as ACL SETUSER on its users file."""
-    found = lookup(words)
-    return isinstance(found, Command) and found.kind in (READ, WRITE) and not found.admin
+    if not words:
+        return False
+
+    for module in _COMMAND_MODULES:
+        import_module(f"super_node.{module}")
+        command = lookup(words)
+        if isinstance(command, Command):
+            return command.kind in (READ, WRITE) and not command.admin
+    return False
 
 
 def _command(words: list[str]) -> list[str]:

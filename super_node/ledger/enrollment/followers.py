@@ -219,7 +219,7 @@ class Followers:
         del self.idle[follower.ordinal], self.by_id[follower.id]
         self.counts[follower.state] -= 1
 
-    def restored(self) -> None:
+    def rebuild_derived(self) -> None:
         """Make what a snapshot leaves out."""
         for follower in self.in_order:
             self.by_id[follower.id] = follower

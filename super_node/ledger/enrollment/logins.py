@@ -9,6 +9,9 @@ import msgspec
 from super_node.ledger.field_types import DAY_MS, OpenEnum
 
 OWNER_PREFIX = "owner."  # of the name of an owner's user
+LINK_S = 600
+MAX_LINK_S = 86_400
+INVITATION_S = 7 * 86_400
 PROPOSAL_MS = 7 * DAY_MS
 
 

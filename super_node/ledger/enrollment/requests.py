@@ -82,9 +82,9 @@ class OwnerRequests:
 
     def __init__(self) -> None:
         self.by_id: dict[str, OwnerRequest] = {}
-        self.restored()
+        self.rebuild_derived()
 
-    def restored(self) -> None:
+    def rebuild_derived(self) -> None:
         """Derive what a snapshot leaves out."""
         self.open: dict[str, OwnerRequest] = {}
         self._by_owner: dict[str, dict[str, OwnerRequest]] = {}

@@ -252,7 +252,7 @@ class AllTerms:
         self.at_open.pop(name, None)
         self.checked.discard(name)
 
-    def restored(self) -> None:
+    def rebuild_derived(self) -> None:
         """Make what a snapshot leaves out."""
         self.checked = {name for name, terms in self.latest.items() if terms.check is not None}
         self._index_windows()

@@ -1,4 +1,4 @@
-"""What the nodes have found when they tested a follower, and what a majority of them makes of its turn.
+"""The nodes' findings about a follower, and the majority vote that decides its turn.
 
 A finding is a code and three numbers, packed as FINDING. It has no text, so nothing that a tested machine
 says gets into the log.
@@ -10,7 +10,7 @@ import struct
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import IntEnum
 from functools import cache, cached_property
-from itertools import count, repeat
+from itertools import compress, count, repeat
 
 import msgspec
 
@@ -215,19 +215,23 @@ class Findings(msgspec.Struct, frozen=True, array_like=True, dict=True):
         return zip(*(each[:: FINDING.size] for each in self.by_node.values()), strict=True)
 
     def cut_off(self) -> list[int]:
-        """The nodes that have tested services and reached none, nor a reference: the fault is theirs.
+        """Return the nodes that have probed services, but reached neither a service nor a reference.
 
-        But where no node has reached any, a refusal shows that the network works, and a lone service that is
-        silent is rather down than every node cut off."""
-        tests = {
-            node: each[:: FINDING.size].translate(None, _NO_SERVICE_TESTED)
-            for node, each in self.by_node.items()
-        }
-        in_vain = [node for node, codes in tests.items() if codes and RESPONDED.isdisjoint(codes)]
-        in_vain = [node for node in in_vain if not self._reached_reference(node)]
-        if any(codes and node not in in_vain for node, codes in tests.items()):
-            return in_vain
-        return [node for node in in_vain if len(tests[node]) > 1 and FindingCode.REFUSED not in tests[node]]
+        If no node has reached anything, a node is cut off only if it has probed several services, and none
+        has refused the connection. A refusal shows that the network works, and a single silent service is
+        more likely down than all nodes cut off."""
+        service_codes = {}  # by node, if it has probed any service
+        for node, packed in self.by_node.items():
+            if codes := packed[:: FINDING.size].translate(None, _NO_SERVICE_TESTED):
+                service_codes[node] = codes
+
+        silent = [node for node, codes in service_codes.items() if RESPONDED.isdisjoint(codes)]
+        reached_nothing = [node for node in silent if not self._reached_reference(node)]
+        if len(reached_nothing) < len(service_codes):
+            return reached_nothing
+
+        probed_several = [node for node in reached_nothing if len(service_codes[node]) > 1]
+        return [node for node in probed_several if FindingCode.REFUSED not in service_codes[node]]
 
     def _reached_reference(self, node: int) -> bool:
         findings = FINDING.iter_unpack(self.by_node[node])
@@ -237,28 +241,37 @@ class Findings(msgspec.Struct, frozen=True, array_like=True, dict=True):
         )
 
     def outcomes(self, cut_off: Sequence[int]) -> dict[str, int]:
-        """What the nodes make of each turn."""
-        counts = [node not in cut_off for node in self.by_node]
-        decide = cache(lambda of_member, *codes: _majority(codes, counts, of_member=of_member))
-        by_node = (each[:: FINDING.size] for each in self.by_node.values())
-        return dict(zip(self.names, map(decide, self.is_member, *by_node), strict=True))
+        """Return the outcome of each name's turn."""
+        is_connected = [node not in cut_off for node in self.by_node]
+
+        @cache  # most followers have the same codes
+        def decide(is_member: int, *codes: int) -> int:
+            return _member_outcome(codes) if is_member else _service_outcome(codes, is_connected)
+
+        codes_by_node = [packed[:: FINDING.size] for packed in self.by_node.values()]
+        return dict(zip(self.names, map(decide, self.is_member, *codes_by_node), strict=True))
 
 
-def _majority(codes: Sequence[int], counts: Sequence[bool], *, of_member: bool) -> int:
-    """The outcome of a turn in which the voting nodes saw this. counts: which of them are not cut off.
+def _service_outcome(codes: Sequence[int], is_connected: Sequence[bool]) -> int:
+    """codes: one for each voting node. A node that is cut off has no vote."""
+    votes = [code for code in compress(codes, is_connected) if code in _OF_SERVICES]
+    passed = len([code for code in votes if code in PASSED])
+    failed = len([code for code in votes if code in FAILED])
+    return _majority(passed, failed, voters=len(codes))
 
-    A member that some node has reached has a voice too, its own: so one broken link costs nobody its pay.
-    A tie is excused: so the word of one node alone never costs points."""
-    if of_member:
-        passed, failed = (
-            codes.count(FindingCode.PONG) + (FindingCode.PONG in codes),
-            codes.count(FindingCode.NO_PONG),
-        )
-        if passed > failed:
-            return HIT
-    else:
-        counted = [code for code, does in zip(codes, counts, strict=True) if does and code in _OF_SERVICES]
-        passed, failed = sum(code in PASSED for code in counted), sum(code in FAILED for code in counted)
-    if passed == failed or passed + failed <= len(codes) // 2:
+
+def _member_outcome(codes: Sequence[int]) -> int:
+    """A member that some node has reached votes for itself, so one broken link costs nobody its pay."""
+    passed = codes.count(FindingCode.PONG)
+    if passed:
+        passed += 1
+    failed = codes.count(FindingCode.NO_PONG)
+    return HIT if passed > failed else _majority(passed, failed, voters=len(codes))
+
+
+def _majority(passed: int, failed: int, voters: int) -> int:
+    """The turn is excused on a tie, or if at most half of the voters have a usable finding. So one of several
+    nodes alone never costs points."""
+    if passed == failed or passed + failed <= voters // 2:
         return EXCUSED
     return HIT if passed > failed else MISSED

@@ -1,4 +1,4 @@
-"""Derives a follower's health from what the nodes observed. uptime.py counts it as time."""
+"""Derives a follower's health from what the nodes observed. counting.py counts it as time."""
 
 from __future__ import annotations
 

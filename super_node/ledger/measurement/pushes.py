@@ -361,6 +361,6 @@ class Pushes:
         else:
             self.put(name, new and Job(new["every_s"], new["grace_s"]))
 
-    def restored(self) -> None:
+    def rebuild_derived(self) -> None:
         """Make what a snapshot leaves out."""
         self.by_key = {job.key: name for name, job in self.jobs.items() if job.key}

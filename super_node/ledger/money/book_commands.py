@@ -28,6 +28,7 @@ from super_node.ledger.money.book_replies import Recipient
 from super_node.ledger.money.books import BookedPayment, PayoutBook
 from super_node.ledger.money.journal import (
     ENTRIES_A_PAGE,
+    MAX_EXPORTS,
     Booking,
     JournalEntry,
     PaymentFile,
@@ -44,7 +45,6 @@ from super_node.ledger.settings import FROM_EXPORT, PAYER_IBAN, PAYER_KEYS
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-MAX_EXPORTS = 100  # of one payout
 _AMOUNT = re.compile(rb"[+-]?[0-9]{1,50}(\.[0-9]{1,36})?")
 _CURRENCY = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._-]{0,15}")
 

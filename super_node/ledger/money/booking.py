@@ -147,11 +147,17 @@ def _post_next(ledger: Ledger, context: Context, record: PayoutRecord) -> bool:
 
     if book is None:
         _open(ledger, context, record, of_period)
-    elif book.undone:
-        return _cancel_page(ledger, context.by(book.undone.user), book)
-    elif not book.marked and _book_page(ledger, context.by(book.opened.user), book, of_period):
         return True
-    elif record.undone is not None:
+    if book.undone:
+        return _cancel_page(ledger, context.by(book.undone.user), book)
+
+    if not book.marked:
+        has_booked = _book_page(ledger, context.by(book.opened.user), book, of_period)
+        if has_booked:
+            return True
+
+    # All pages are booked. What remains is an undo, or the mark as paid.
+    if record.undone is not None:
         post_transaction(ledger, context, JournalAction.UNDO, payout=record.name)
     elif book.marked and book.marking:
         _settle_page(ledger, context.by(book.marked.user), book, record, book.marked.date)
@@ -166,7 +172,7 @@ def has_unrecorded_files(context: Context, record: PayoutRecord) -> bool:
     """Whether 0.9.0 made the payout, so that a due payment may be in a file that the books do not know."""
     if context.rules < Rules.IMPORTED_PAYMENTS or record.of_period is None:
         return False
-    return record.of_period.rules < Rules.BOOKS and bool(record.of_period.sha256)
+    return record.of_period.rules < Rules.BOOKS and not record.of_period.is_from_list
 
 
 def _mark(ledger: Ledger, context: Context, record: PayoutRecord, date: int) -> None:
@@ -178,7 +184,7 @@ def _mark(ledger: Ledger, context: Context, record: PayoutRecord, date: int) -> 
 def _open(ledger: Ledger, context: Context, record: PayoutRecord, of_period: OfPeriod) -> None:
     """Open the payout's book. A payout whose pages the books did not check is imported."""
     assert of_period.totals is not None
-    was_checked = of_period.rules >= Rules.BOOKS and bool(of_period.sha256)
+    was_checked = of_period.rules >= Rules.BOOKS and not of_period.is_from_list
     period = ledger.periods.named(of_period.period)
     post_transaction(
         ledger,
@@ -319,7 +325,7 @@ def _imported_entries(
     owed_after = exact(row.carried) - remaining_debt
     to_credit = exact(row.amount) + owed_after - owed_before - exact(row.back_pay)
 
-    if of_period.sha256:
+    if not of_period.is_from_list:
         earned = row.earned
     elif of_period.period:  # a list does not say which part was carried in
         earned = journal.as_decimal(max(to_credit, 0), opened.decimals)
@@ -327,10 +333,10 @@ def _imported_entries(
         earned = "0"
 
     entries = []
-    carried = to_credit - exact(earned)
-    if carried:
+    difference = to_credit - exact(earned)
+    if difference:
         entries.append(
-            credit(JournalEntryKind.CARRIED, row.owner, BookAccount.CLEARING, carried, opened.decimals)
+            credit(JournalEntryKind.CARRIED, row.owner, BookAccount.CLEARING, difference, opened.decimals)
         )
     return entries + _owner_entries(opened.payout, row, earned)
 

@@ -219,13 +219,13 @@ class Books:
         self.journal: list[Transaction] = []
         self.queue: list[str] = []
         self.checked: dict[int, CheckedPage] = {}
-        self.restored()
+        self.rebuild_derived()
 
-    def restored(self) -> None:
+    def rebuild_derived(self) -> None:
         """Derive what a snapshot leaves out."""
         self.balances: dict[str, dict[str, Balance]] = {}  # by currency and owner
         self.in_order: list[Balance] = []
-        self.unowned: dict[str, dict[str, Balance]] = {}  # likewise, of services that are owed something
+        self.unowned: dict[str, dict[str, Balance]] = {}  # likewise, nonzero, of services without an owner
         self.decimals: dict[str, int] = {}  # by currency, the one of the latest payout last
         self.payouts: dict[str, PayoutBook] = {}
         self.payments: list[BookedPayment] = []

@@ -15,7 +15,7 @@ from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.handlers import WithLedger, handler
 from super_node.ledger.money import correction_commands, excuse_commands
 from super_node.ledger.money.correction_replies import CorrectionsPage, FollowerCorrection, PreviewedShares
-from super_node.ledger.money.corrections import Correction, spans_of
+from super_node.ledger.money.corrections import MAX_PREVIEWED, Correction, spans_of
 from super_node.ledger.money.payments import Share
 from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
@@ -24,7 +24,6 @@ from super_node.ledger.money.tally import PeriodFigures
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-MAX_PREVIEWED = 50  # commands
 _RECORDS_A_PAGE = 500
 _Commands = Annotated[
     list[Annotated[list[str], msgspec.Meta(min_length=2, max_length=16)]],

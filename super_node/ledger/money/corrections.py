@@ -19,6 +19,7 @@ from super_node.ledger.measurement.uptime import Timesheet, overlap_ms, without
 from super_node.ledger.money.periods import Period, Periods
 from super_node.ledger.money.tally import Part, PeriodFigures
 
+MAX_PREVIEWED = 50  # commands in one FLEET PREVIEW
 MAX_KEPT = 100  # corrections of one follower, and as many excuses that can be withdrawn
 
 Downtime = tuple[int, int, int]  # the fields of an Outage that has ended

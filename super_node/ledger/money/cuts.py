@@ -69,7 +69,7 @@ def _join_unless_corrected(ledger: Ledger, follower: Follower, tally: Tally, per
 
 
 def excuse_in_periods(ledger: Ledger, context: Context, follower: Follower, spans: Spans, sign: int) -> None:
-    """Apply Figures.excuse to the parts of periods that are already cut."""
+    """Apply PeriodFigures.excuse to the parts of periods that are already cut."""
     tally = Tally.of(follower, ledger.periods)
     first_begin, _ = spans[0]
     if first_begin >= tally.cut.at:

@@ -29,6 +29,7 @@ from super_node.runtime.rules import Rules
 
 WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
 
+MAX_EXPORTS = 100  # of one payout
 ENTRIES_A_PAGE = 500
 MAX_DECIMALS = 36
 ID_LENGTH = 35  # of ISO 20022

@@ -251,6 +251,7 @@ def commit(
         ledger.books.checked.clear()
 
     of_period = msgspec.structs.replace(payout.of_period, sha256=sha256, pages=pages, totals=totals)
+    # This also begins the booking: see booking.payout_changed.
     payouts.complete(ledger, context, msgspec.structs.replace(payout.record, of_period=of_period))
     return payouts.describe_payout(ledger, name)
 

@@ -127,7 +127,7 @@ class Periods:
         if period.closed_at is not None:
             self.closed = max(self.closed, period.number + 1)
 
-    def restored(self) -> None:
+    def rebuild_derived(self) -> None:
         """Make what a snapshot leaves out."""
         self.ends = [period.until for period in self.in_order]
         self._numbers = {period.name: number for number, period in enumerate(self.in_order)}

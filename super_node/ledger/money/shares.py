@@ -43,8 +43,8 @@ class PeriodReader:
     def figures(self, follower: Follower) -> PeriodFigures:
         """Return a follower's figures with its corrections."""
         figures = self.measured(follower)
-        records = self._ledger.corrections.of(follower.id)
-        return corrected(figures, self.period, records) if records else figures
+        corrections = self._ledger.corrections.of(follower.id)
+        return corrected(figures, self.period, corrections) if corrections else figures
 
     def measured(self, follower: Follower) -> PeriodFigures:
         """Return a follower's uncorrected figures, with the time that is counted but not cut yet."""
@@ -111,22 +111,22 @@ class PeriodReader:
         self,
         follower: Follower,
         measured: PeriodFigures,
-        records: Sequence[Correction] | None = None,
+        corrections: Sequence[Correction] | None = None,
         *,
         full: bool = False,
     ) -> list[Share]:
         """Return one corrected share for each owner that the follower had, the latest owner first.
 
-        records: instead of the follower's own. full: with groups and excused time."""
-        if records is None:
-            records = self._ledger.corrections.of(follower.id)
-        if not records:  # nearly always
+        corrections: instead of the follower's own. full: with groups and excused time."""
+        if corrections is None:
+            corrections = self._ledger.corrections.of(follower.id)
+        if not corrections:  # nearly always
             return self._shares(follower, measured, full)
 
-        figures = corrected(measured, self.period, records)
+        figures = corrected(measured, self.period, corrections)
         added_points = _added_points(measured, figures)
         figures.parts = [part for part in figures.parts if part.enrolled_ms or part.points]
-        note = _note([record for record in records if record.corrects(self.period)])
+        note = _note([correction for correction in corrections if correction.corrects(self.period)])
         return [
             replace(share, corrections=note, corrected_points=added_points[share.owner])
             for share in self._shares(follower, figures, full)
@@ -206,9 +206,11 @@ def _added_points(measured: PeriodFigures, figures: PeriodFigures) -> Counter[st
     return added
 
 
-def _note(records: Sequence[Correction]) -> str:
+def _note(corrections: Sequence[Correction]) -> str:
     """Return Share.corrections."""
     text = "; ".join(
-        f"{record.values.in_words()} by {record.user}: {record.reason}" for record in records if record.values
+        f"{correction.values.in_words()} by {correction.user}: {correction.reason}"
+        for correction in corrections
+        if correction.values
     )
     return text if len(text) <= MAX_NOTE else f"…{text[1 - MAX_NOTE :]}"

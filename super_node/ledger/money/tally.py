@@ -175,7 +175,7 @@ def period_times(follower: Follower, timesheet: Timesheet, period: Period) -> To
 
 
 class Tally(msgspec.Struct, array_like=True, gc=False):
-    """Follower.tally, unpacked. kept: packed Figures by period number, oldest first."""
+    """Follower.tally, unpacked. kept: packed PeriodFigures by period number, oldest first."""
 
     cut: Cut = msgspec.field(default_factory=Cut)
     kept: dict[int, bytes] = {}
@@ -257,7 +257,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
     def excuse(
         self, spans: Spans, periods: Iterable[Period], terms: Terms, rules: int, sign: int = 1
     ) -> list[Period]:
-        """Apply Figures.excuse to these periods, and return those that have changed."""
+        """Apply PeriodFigures.excuse to these periods, and return those that have changed."""
         excused_ms = sign * overlap_ms(spans, self.cut.at)
         self.cut.down_ms -= excused_ms
         self.cut.maintenance_ms += excused_ms

@@ -113,7 +113,7 @@ class OwnClaims:
         begin = 0 if claim is None else bisect_right(self._waiting, _age(claim), key=_age)
         return self._waiting[begin : begin + count]
 
-    def restored(self, claims: Iterable[Claim]) -> None:
+    def rebuild_derived(self, claims: Iterable[Claim]) -> None:
         """Derive the waiting claims from all accepted claims."""
         own = (claim for claim in claims if isinstance(claim, OwnClaim))
         self._waiting = sorted((claim for claim in own if self.mark_of(claim) is None), key=_age)
@@ -269,6 +269,11 @@ class OfPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False):
     pages: int = 0
     totals: Sums | None = None
     rules: Annotated[int, Rules.PAYOUT_RULES] = 0
+
+    @property
+    def is_from_list(self) -> bool:
+        """Whether this complete payout was restored from its list, and so has no hash, lines or full plan."""
+        return not self.sha256
 
     def fields(self) -> dict[str, Any]:
         """Return the fields for a reply or a document. An older payout has no `rules`."""

@@ -69,6 +69,11 @@ class PayoutDescription(PayoutSummary, kw_only=True):
         return 0 if self.recorded_rules is UNSET else self.recorded_rules
 
     @property
+    def is_from_list(self) -> bool:
+        """Whether this complete payout was restored from its list, and so has no hash, lines or full plan."""
+        return not self.sha256
+
+    @property
     def pays_money(self) -> bool:
         """Whether it pays a period or what is owed, rather than points."""
         return bool(self.period or self.plan)

@@ -34,16 +34,16 @@ def decide_turns(
     all_terms: those in force for the interval's turns. answered_members: they need no findings."""
     turns = interval.turns
     cut_off = findings.cut_off()
-    tested = findings.outcomes(cut_off)
+    probe_outcomes = findings.outcomes(cut_off)
 
     outcomes = {}
     for name in compress(findings.names, findings.is_member):
         if name in turns:
-            outcomes[name] = HIT if name in answered_members else tested[name]
+            outcomes[name] = HIT if name in answered_members else probe_outcomes[name]
     if "" in interval.windows:  # a maintenance window for the whole fleet
         outcomes |= {name: EXCUSED for name in turns if not name.startswith(arguments.MEMBER_PREFIX)}
 
-    probed = 0
+    probed_count = 0
     secrets_lost = []
     in_maintenance = set()
     for terms in all_terms:
@@ -52,8 +52,8 @@ def decide_turns(
             outcomes[name] = EXCUSED
             in_maintenance.add(name)
         elif terms.check is not None:
-            outcomes[name] = tested.get(name, EXCUSED)
-            probed += 1
+            outcomes[name] = probe_outcomes.get(name, EXCUSED)
+            probed_count += 1
             if terms.check.secrets_lost:
                 secrets_lost.append(name)
         elif name not in outcomes:
@@ -63,18 +63,16 @@ def decide_turns(
     push_states = _push_states(ledger, context, interval, outcomes)
     outcomes |= {name: pushes.OUTCOMES[state] for name, state in push_states.items()}
 
+    # This only notifies the operator of unmeasured services, and changes no outcome.
     if context.rules >= Rules.OUTAGE_NOTICES:
-        without_token = [name for name, state in push_states.items() if state == pushes.NO_TOKEN]
-        blocked = _blocked_jobs(ledger, interval, push_states)
-        probed += len(push_states) if blocked else len(without_token)
-        by_cause = unmeasured.by_cause(findings, cut_off, tested) | {
-            unmeasured.SECRETS: secrets_lost,
-            unmeasured.TOKENS: without_token,
-            unmeasured.INGRESS: blocked,
-        }
+        by_cause = unmeasured.by_cause(findings, cut_off, probe_outcomes) | {unmeasured.SECRETS: secrets_lost}
+        jobs_by_cause, job_count = _unmeasured_jobs(ledger, interval, push_states)
+        by_cause |= jobs_by_cause
         if context.rules >= Rules.PARTIAL_CHECKS:
-            by_cause |= unmeasured.partly_by_cause(findings, tested)
-        ledger.notices.services_probed(context, interval, by_cause, probed, in_maintenance, tested)
+            by_cause |= unmeasured.partly_by_cause(findings, probe_outcomes)
+        ledger.notices.services_probed(
+            context, interval, by_cause, probed_count + job_count, in_maintenance, probe_outcomes
+        )
 
     # A banned service is still measured, but it neither earns nor loses points.
     banned = {}
@@ -82,6 +80,16 @@ def decide_turns(
         banned[name] = outcomes.get(name, HIT if name in answered_members else EXCUSED)
     outcomes |= dict.fromkeys(banned, EXCUSED)
     return Decided(outcomes, findings, cut_off, banned)
+
+
+def _unmeasured_jobs(
+    ledger: Ledger, interval: OpenInterval, states: dict[str, PushState]
+) -> tuple[dict[str, list[str]], int]:
+    """Return the jobs that cannot push by cause, and how many jobs the notice counts as probed."""
+    without_token = [name for name, state in states.items() if state == pushes.NO_TOKEN]
+    blocked = _blocked_jobs(ledger, interval, states)
+    count = len(states) if blocked else len(without_token)
+    return {unmeasured.TOKENS: without_token, unmeasured.INGRESS: blocked}, count
 
 
 def _blocked_jobs(ledger: Ledger, interval: OpenInterval, states: dict[str, PushState]) -> list[str]:
@@ -133,7 +141,9 @@ def decide_interval(
         has_open_turn = name in interval.turns and interval.turns[name] is None
         if has_open_turn and followers[name].kind == MEMBER and name not in decided:
             pinged.append(name)
-    counts = _count_turns(ledger, interval, decided | dict.fromkeys(pinged, HIT) if pinged else decided)
+    if pinged:
+        decided = decided | dict.fromkeys(pinged, HIT)
+    counts = _count_turns(ledger, interval, decided)
 
     penalized = counts.missed if excuse is None else 0
     is_mass_miss = False
@@ -178,7 +188,7 @@ def decide_interval(
 
 
 class _TurnCounts(NamedTuple):
-    """An interval's turns, without those in a maintenance. gone: the misses of followers that are gone."""
+    """An interval's turns, without those in a maintenance. gone: misses, see OpenInterval.is_gone."""
 
     passed: int
     missed: int

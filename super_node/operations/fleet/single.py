@@ -1,7 +1,7 @@
 """Changes one service or owner, with the validation and the plan of a fleet file that has only its rows.
 
 Values are cells by column, as in an export; a further check has columns such as "url 2". The commands are not
-sent inside FLEET APPLY, so the ledger records them as edits (conflicts.py).
+sent inside FLEET APPLY, so the ledger records them as edits (browser_conflicts.py).
 All functions that take a cluster raise ClusterError.
 """
 

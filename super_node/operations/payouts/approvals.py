@@ -68,7 +68,7 @@ def version_of(payout: PeriodPayout, token: str) -> str:
 
 def check_amounts(cluster: Asker, payout: PeriodPayout, progress: Progress) -> None:
     """Raise ClusterError or PlanError unless the recorded amounts follow from the cluster's figures."""
-    if payout.is_checked or payout.recorded is None or not payout.recorded.sha256:
+    if payout.is_checked or payout.recorded is None or payout.recorded.is_from_list:
         return
     differences = recompute.differences(Settlement(cluster, payout.period, progress), payout.recorded)
     if not differences:

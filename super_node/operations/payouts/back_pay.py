@@ -12,7 +12,7 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.settlement import Settlement
-from super_node.pay.compute import charged, payee_of
+from super_node.pay.compute import back_pay_by_budget, payee_of
 from super_node.pay.currency_units import display, to_money
 from super_node.pay.plan import Plan
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError, OldRulesError
@@ -86,7 +86,7 @@ def back_pay_as_owed(
         )
         return [], warnings
 
-    if uncovered := charged(plan, rows).total():
+    if uncovered := back_pay_by_budget(plan, rows).total():
         amount = display(to_money(uncovered, plan.decimals), plan.currency)
         warnings.append(f"the back pay costs {amount} more than its periods' pools have left unspent")
     # This payout has no pool, so the corrected periods bear all of it.

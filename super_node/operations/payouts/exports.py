@@ -44,12 +44,12 @@ from super_node.runtime.wording import moment_label, owner_label, worded
 from super_node.settings import PayoutSettings
 
 # The keys of `payouts` that each format's files depend on.
-_OF_0_9 = {
+_KEYS_OF_0_9 = {
     "sepa": ("payer_name", "payer_iban", "payer_bic"),
     "safe": ("currency", "decimals", "token"),
     "paypal": (),
 }
-_NEWER = {
+_KEYS_SINCE_0_10 = {
     "sepa": ("payer_id", "payer_street", "payer_building", "payer_postcode", "payer_town", "payer_country"),
     "safe": (),
     "paypal": ("paypal_decimal_comma",),
@@ -86,30 +86,36 @@ def draft_files(
     )
     order = order._replace(issue=_issue(cluster, payout, request, order))
     if books is None or books.is_imported:
-        return _draft_as_0_9(cluster, payout, request, order, any_unit=safe.takes_any_unit(recorded.rules))
+        return _draft_without_books(
+            cluster, payout, request, order, any_unit=safe.takes_any_unit(recorded.rules)
+        )
 
     # A format that was exported before is either repeated or reissued. It takes no further payments.
     latest = _latest_exports(books, request)
     repeated = {}
-    for form, export in latest.items():
+    for format_name, export in latest.items():
         if to_repeat := _to_repeat(payout, request, order, export):
-            repeated[form] = to_repeat
+            repeated[format_name] = to_repeat
     payment_files.check(request, settings, payout.plan, skip=repeated)
 
-    settled: dict[str, tuple[PaymentOrder, Sequence[Transfer]]] = {}
-    for form in sorted(latest.keys() - repeated):
-        reissued = _exported_in(payout, form)
-        _check_reissue(request.names[form], reissued)
-        settled[form] = (order, _transfers(reissued))
-    for form, export in repeated.items():
-        settled[form] = _as_recorded(cluster, order, export)
+    already_exported: dict[str, tuple[PaymentOrder, Sequence[Transfer]]] = {}
+    for format_name in sorted(latest.keys() - repeated):
+        reissued = _exported_in(payout, format_name)
+        _check_reissue(request.names[format_name], reissued)
+        already_exported[format_name] = (order, _transfers(reissued))
+    for format_name, export in repeated.items():
+        already_exported[format_name] = _as_recorded(cluster, order, export)
 
     # The other formats take the payments that no file has yet.
     waiting = [payment for payment in payout.payments if payment.file is None]
-    files = payment_files.assemble(request, order, _transfers(waiting), settled=settled)
+    files = payment_files.assemble(request, order, _transfers(waiting), already_exported=already_exported)
     files.export.left_out.extend(_left_out(payment) for payment in waiting if payment.recipient is None)
 
-    unrecorded = [_file(request, order, form) for form in files.used_formats if form not in repeated]
+    unrecorded = [
+        _file(request, order, format_name)
+        for format_name in files.used_formats
+        if format_name not in repeated
+    ]
     if unrecorded:
         approvals.require_approval(books)
         if not books.exports:
@@ -144,11 +150,13 @@ def _earlier_files(
     repeated: dict[str, ListedTransaction],
 ) -> Iterator[str]:
     """Warn of the formats that were exported before. Both tables are by format."""
-    for form, export in (latest | repeated).items():
-        yield from _repeat_warnings(payout, _file(request, order, form), export, is_same=form in repeated)
-        if export is not latest[form]:
-            yield f"a later export has replaced {request.names[form]}: do not upload both"
-        if form == "sepa" and form not in repeated and order.issue == export.issue:
+    for format_name, export in (latest | repeated).items():
+        yield from _repeat_warnings(
+            payout, _file(request, order, format_name), export, is_same=format_name in repeated
+        )
+        if export is not latest[format_name]:
+            yield f"a later export has replaced {request.names[format_name]}: do not upload both"
+        if format_name == "sepa" and format_name not in repeated and order.issue == export.issue:
             fix = "write a file with a new name and --reissue"
             yield f"the file keeps its message id: if the bank refuses it as a duplicate, {fix}"
 
@@ -274,17 +282,17 @@ def _is_confirmed(payment: ListedPayment) -> bool:
     return payment.state == PaymentState.PAID and payment.action != JournalAction.SETTLE
 
 
-def _has_other_payer(order: PaymentOrder, form: str, recorded: PayoutSettings | None) -> bool:
+def _has_other_payer(order: PaymentOrder, format_name: str, recorded: PayoutSettings | None) -> bool:
     """Whether the settings have the payer's details for this format, and they are not the recorded ones."""
     settings = order.settings
-    if recorded is None or (form == "sepa" and not settings.payer_iban):
+    if recorded is None or (format_name == "sepa" and not settings.payer_iban):
         return False
-    if form == "safe":
+    if format_name == "safe":
         is_for_payout = (settings.currency or order.currency).upper() == order.currency.upper()
         return is_for_payout and settings.token not in (None, recorded.token)
     if sepa.compact(settings.payer_iban) == sepa.compact(recorded.payer_iban):
         settings = msgspec.structs.replace(settings, payer_iban=recorded.payer_iban)
-    return any(getattr(settings, key) != getattr(recorded, key) for key in setting_keys(form))
+    return any(getattr(settings, key) != getattr(recorded, key) for key in setting_keys(format_name))
 
 
 def recorded_details(export: ListedTransaction) -> PayoutSettings | None:
@@ -295,14 +303,14 @@ def recorded_details(export: ListedTransaction) -> PayoutSettings | None:
         return None
 
 
-def _exported_in(payout: PeriodPayout, form: str) -> list[ListedPayment]:
+def _exported_in(payout: PeriodPayout, format_name: str) -> list[ListedPayment]:
     """Return the payments that a recorded file of this format has."""
     exported = [payment for payment in payout.payments if payment.file is not None]
-    return [payment for payment in exported if FORMATS[form].ACCOUNT.fullmatch(payment.account)]
+    return [payment for payment in exported if FORMATS[format_name].ACCOUNT.fullmatch(payment.account)]
 
 
 def _transfers(payments: Iterable[ListedPayment]) -> list[Transfer]:
-    """Return those of the payments that a new file may have."""
+    """Return the payments that a new file may have, with the booked amount and the current account."""
     transfers = []
     for payment in payments:
         recipient = payment.recipient
@@ -313,15 +321,17 @@ def _transfers(payments: Iterable[ListedPayment]) -> list[Transfer]:
     return transfers
 
 
-def setting_keys(form: str) -> tuple[str, ...]:
+def setting_keys(format_name: str) -> tuple[str, ...]:
     """Return the keys of `payouts` that a format's files depend on."""
-    return _OF_0_9[form] + _NEWER[form]
+    return _KEYS_OF_0_9[format_name] + _KEYS_SINCE_0_10[format_name]
 
 
-def _file(request: FileRequest, order: PaymentOrder, form: str) -> PaymentFile:
-    settings = {key: getattr(order.settings, key) for key in setting_keys(form)}
-    name = request.names[form].encode(errors="replace").decode()[-1024:]
-    return PaymentFile(form, name, order.execute_on.isoformat(), msgspec.json.encode(settings).decode())
+def _file(request: FileRequest, order: PaymentOrder, format_name: str) -> PaymentFile:
+    settings = {key: getattr(order.settings, key) for key in setting_keys(format_name)}
+    name = request.names[format_name].encode(errors="replace").decode()[-1024:]
+    return PaymentFile(
+        format_name, name, order.execute_on.isoformat(), msgspec.json.encode(settings).decode()
+    )
 
 
 def _as_recorded(
@@ -377,14 +387,14 @@ def _change_since_export(state: PaymentState) -> str:
     return "account replaced"
 
 
-def _draft_as_0_9(
+def _draft_without_books(
     cluster: Asker, payout: PeriodPayout, request: FileRequest, order: PaymentOrder, *, any_unit: bool
 ) -> Draft:
     """Assemble the files of a payout that was made without the books. They may have been uploaded, so they
     must not change unless they are reissued."""
     if not request.reissue:
         defaults = PayoutSettings()
-        newer = {key: getattr(defaults, key) for key in chain.from_iterable(_NEWER.values())}
+        newer = {key: getattr(defaults, key) for key in chain.from_iterable(_KEYS_SINCE_0_10.values())}
         order = order._replace(settings=msgspec.structs.replace(order.settings, **newer))
     payment_files.check(request, order.settings, payout.plan, any_unit=any_unit)
     transfers = [Transfer(row.owner, row.name, row.account, row.amount) for row in payout.result.payments]
@@ -414,8 +424,8 @@ def _draft_as_0_9(
 
     unrecorded = []
     if payout.books:
-        for form in files.used_formats:
-            file = _file(request, order, form)
+        for format_name in files.used_formats:
+            file = _file(request, order, format_name)
             if not _is_recorded(payout.books, file, order.issue):
                 unrecorded.append(file)
     return Draft(payout, request, files, unrecorded, order.issue)

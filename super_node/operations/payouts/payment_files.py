@@ -142,13 +142,13 @@ def assemble(
     payments: Sequence[Transfer],
     *,
     any_unit: bool = False,
-    settled: Mapping[str, tuple[PaymentOrder, Sequence[Transfer]]] | None = None,
+    already_exported: Mapping[str, tuple[PaymentOrder, Sequence[Transfer]]] | None = None,
 ) -> PaymentFiles:
     """Return the requested files, after `check` has passed. any_unit: see safe.takes_any_unit.
 
-    settled: what the formats have that were exported before. They take none of `payments`."""
-    settled = settled or {}
-    unfit = {name: _why_unfit(name, request, order, is_settled=name in settled) for name in FORMATS}
+    already_exported: what the formats have that were exported before. They take none of `payments`."""
+    already_exported = already_exported or {}
+    unfit = {name: _why_unfit(name, request, order, is_exported=name in already_exported) for name in FORMATS}
     if any_unit and "safe" in request.names:
         unfit["safe"] = ""
     taken, left_out = _assign(payments, unfit)
@@ -156,22 +156,24 @@ def assemble(
     export = Export(currency=order.currency, files=[], left_out=left_out, warnings=[])
     files = PaymentFiles(export=export, contents={}, risks=[], transfers={})
     for name, first_file in request.names.items():
-        file_order, transfers = settled.get(name, (order, taken[name]))
+        file_order, transfers = already_exported.get(name, (order, taken[name]))
         files.transfers[name] = transfers
         # Scripts expect the file, so a wrong unit gives a file without rows.
-        is_blank = name == "safe" and name not in settled and bool(unfit[name] and safe.payable(payments))
+        is_blank = (
+            name == "safe" and name not in already_exported and bool(unfit[name] and safe.payable(payments))
+        )
         _add_files(files, name, first_file, file_order, is_blank=is_blank)
         if name == "safe" and (risk := safe.unit_warning(file_order, first_file, transfers)):
             files.risks.append(warning(ConcernCode.TOKEN, risk))
 
-    sepa_order, sepa_transfers = settled.get("sepa", (order, taken["sepa"]))
+    sepa_order, sepa_transfers = already_exported.get("sepa", (order, taken["sepa"]))
     export.warnings.extend(_sepa_warnings(sepa_order, sepa_transfers))
     return files
 
 
-def _why_unfit(name: str, request: FileRequest, order: PaymentOrder, *, is_settled: bool) -> str:
+def _why_unfit(name: str, request: FileRequest, order: PaymentOrder, *, is_exported: bool) -> str:
     """Return why a format takes no payments; "" if it takes them."""
-    if is_settled:
+    if is_exported:
         return worded(
             f"the --{name} file was written without it: see `money return`",
             page="the file was made without it",

@@ -6,6 +6,8 @@
     2. Begin the payout, which freezes the plan.
     3. Claim the period's points, and compute the amounts again if their inputs have changed.
     4. Record the amounts. The ledger then books them as payments.
+
+exports.py makes the payment files from those payments.
 """
 
 from __future__ import annotations
@@ -348,7 +350,7 @@ def _payable_period(
     cluster: Asker, name: str, typed: str | None, existing: PayoutDescription | None, progress: Progress
 ) -> ListedPeriod:
     """Return the period, unless it is still running, or it or the name belongs to another payout."""
-    if existing and existing.paid_at and not existing.sha256 and not typed:
+    if existing and existing.paid_at and existing.is_from_list and not typed:
         # Restored from its list, perhaps into a backup that does not have the period.
         periods = {period.name: period for period in LedgerClient(cluster).period.all_periods()}
         return periods.get(existing.period) or ListedPeriod.unknown(existing.period, existing.name)
@@ -408,7 +410,7 @@ def _refuse_other_plan(
     elif period_plan:
         variables, _ = effective_variables(period_plan, settings, pool, variables)
 
-    if payout.complete_at and not payout.sha256:  # restored from its list, which has no plan
+    if payout.complete_at and payout.is_from_list:  # a list has no plan
         return
     if variables.apply(frozen, settings, pool) == frozen:
         return

@@ -14,7 +14,7 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.settlement import Settlement
-from super_node.pay.compute import Payee, PayoutResult, compute, has_paid_maintenance
+from super_node.pay.compute import Payee, PayoutResult, compute, relies_on_maintenance
 from super_node.pay.plan import Plan
 
 
@@ -57,9 +57,9 @@ def _recompute(
         payees[payment.owner] = Payee(
             payment.owner, payment.name, payment.account, carried_in=payment.carried_in, debt=payment.debt
         )
-    pays_maintenance = has_paid_maintenance(plan, recorded.lines)
+    counts_maintenance = relies_on_maintenance(plan, recorded.lines)
     return compute(
-        plan, period.length_ms, shares, payees, recorded.back_pay, pays_maintenance=pays_maintenance
+        plan, period.length_ms, shares, payees, recorded.back_pay, counts_maintenance=counts_maintenance
     )
 
 

@@ -20,7 +20,7 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import frozen_plan, totals_of
 from super_node.pay.back_pay import back_pay_of, fitted_to, funded_from_unspent
-from super_node.pay.compute import Payee, PayoutResult, charged, compute
+from super_node.pay.compute import Payee, PayoutResult, back_pay_by_budget, compute
 from super_node.pay.currency_units import display, to_money, to_units
 from super_node.pay.plan import Plan
 from super_node.runtime.asking import Asker, ClusterError
@@ -51,6 +51,10 @@ class Settlement:
         """What the cluster has of the period's plan; None while it has no books, or lacks the period."""
         return self._client.plan.show(self.period.name) if self.period.until else None
 
+    @property
+    def _has_books(self) -> bool:
+        return self.period_plan is not None
+
     def recorded(self, payout: PayoutDescription) -> PayoutResult:
         """Return the result of a complete payout."""
         totals = totals_of(payout)
@@ -78,20 +82,20 @@ class Settlement:
         back_pay = self.back_pay(plan, earlier_payouts)
 
         if own_payout is not None:
-            balances = self._balances_before(own_payout, plan.currency)
-        elif self.period_plan is not None:
+            balances = self._balances_recorded_in(own_payout, plan.currency)
+        elif self._has_books:
             balances = self._balances_in_books(plan.currency)
         else:
             balances = self._balances_before_rules_10(plan.currency, earlier_payouts, shares)
         payees = self._payees(plan, balances)
 
-        # A node of 0.10.0 must be able to recompute the result before it exports it.
-        is_upgraded = self.period_plan is not None and self.period_plan.has_rules_11
+        # Before rules 11, compute as records before version 3 did: a node of 0.10.0 may recompute the result.
+        has_rules_11 = self.period_plan is not None and self.period_plan.has_rules_11
         length_ms = self.period.length_ms
-        result = compute(plan, length_ms, shares, payees, back_pay, pays_maintenance=is_upgraded)
+        result = compute(plan, length_ms, shares, payees, back_pay, counts_maintenance=has_rules_11)
 
-        if charged(plan, back_pay).total():
-            without_back_pay = compute(plan, length_ms, shares, payees, pays_maintenance=is_upgraded)
+        if back_pay_by_budget(plan, back_pay).total():
+            without_back_pay = compute(plan, length_ms, shares, payees, counts_maintenance=has_rules_11)
             self.warnings += _cost_of_back_pay(plan, result, without_back_pay)
         return result
 
@@ -99,7 +103,7 @@ class Settlement:
         """Return the shares of this period, or of another."""
         if period in self.assumed:
             return self.assumed[period]
-        full = self.period_plan is not None or not self.period.name  # only the books pay without a period
+        full = self._has_books or not self.period.name  # only the books pay without a period
         return self._client.period.all_shares(period or self.period.name, self._progress, full=full)
 
     def corrected_since(self, at_ms: int) -> set[str]:
@@ -148,7 +152,7 @@ class Settlement:
             )
         return owed
 
-    def _balances_before(self, payout: PayoutDescription, currency: str) -> dict[str, int]:
+    def _balances_recorded_in(self, payout: PayoutDescription, currency: str) -> dict[str, int]:
         result = self.recorded(payout)
         if result.totals.currency != currency:
             return {}
@@ -216,12 +220,11 @@ class Settlement:
                 continue
             is_expired = period.state == PeriodState.EXPIRED
             if is_expired and corrected_at < (newest_first[0].begun_at or 0):
-                continue
+                continue  # the newest payout has already had the warning
 
-            # A payout without a hash was restored from its list, which has neither lines nor back pay.
             later_payouts = newest_first[:position]
-            restored_later = [later.name for later in later_payouts if not later.sha256]
-            if is_expired or restored_later or not payout.sha256:
+            restored_later = [later.name for later in later_payouts if later.is_from_list]
+            if is_expired or restored_later or payout.is_from_list:
                 self.warnings.append(_no_back_pay_warning(period.name, restored_later))
             else:
                 back_pay += self._back_pay_for(period, payout, later_payouts)
@@ -254,7 +257,7 @@ def _counts_for_back_pay(payout: PayoutDescription) -> bool:
     if payout.period:
         return True
     totals = totals_of(payout)
-    is_unknown = not payout.sha256 and payout.rules >= Rules.OWED_BACK_PAY
+    is_unknown = payout.is_from_list and payout.rules >= Rules.OWED_BACK_PAY
     return totals is not None and (is_unknown or not is_zero(totals.back_pay))
 
 

@@ -28,7 +28,7 @@ from super_node.restore.from_mongodb.later_books import complete_books
 from super_node.runtime.rules import Rules
 
 
-class PeriodList(NamedTuple):
+class MoneyPayoutList(NamedTuple):
     """What the list of a payout of money tells. period: "" for a payout of what is owed. plan: JSON, with
     only the currency and the sum."""
 
@@ -58,7 +58,7 @@ class ListChanges(NamedTuple):
     undone: list[str]
 
 
-def add_period_from_list(ledger: Ledger, context: Context, listed: PeriodList) -> ListChanges:
+def add_payout_from_list(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> ListChanges:
     """Record the payout as paid. No owner is notified of it.
 
     The result has only payments and no hash. Each listed owner is then owed what the list has carried. Raises
@@ -91,7 +91,7 @@ def add_period_from_list(ledger: Ledger, context: Context, listed: PeriodList) -
     return ListChanges(new_claims, _take_accounts(ledger, context, listed.payments), undone)
 
 
-def _record_result(ledger: Ledger, context: Context, listed: PeriodList) -> None:
+def _record_result(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> None:
     """Store the list's payments as the payout's result, which completes the payout."""
     page_starts = range(0, len(listed.payments), ROWS_A_PAGE)
     for number, start in enumerate(page_starts):
@@ -106,7 +106,7 @@ def _record_result(ledger: Ledger, context: Context, listed: PeriodList) -> None
     payouts.store_record(ledger, context, record, of_period=of_period, complete_at=context.at_ms)
 
 
-def _mark_paid(ledger: Ledger, context: Context, listed: PeriodList) -> None:
+def _mark_paid(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> None:
     """Mark the payout as paid, except for the payments that its list has as due or returned."""
     name = listed.payout
     book = ledger.books.payouts.get(name)
@@ -152,7 +152,7 @@ def _export_list(ledger: Ledger, context: Context, name: str, sent: Sequence[Boo
 
 
 def _take_returns(
-    ledger: Ledger, context: Context, listed: PeriodList, payments: Sequence[BookedPayment]
+    ledger: Ledger, context: Context, listed: MoneyPayoutList, payments: Sequence[BookedPayment]
 ) -> None:
     reason = f"the list of payout {listed.payout} has it as returned"
     for payment in payments:
@@ -166,7 +166,7 @@ def _take_returns(
             )
 
 
-def _undo_replaced(ledger: Ledger, context: Context, listed: PeriodList) -> list[str]:
+def _undo_replaced(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> list[str]:
     """Undo the backup's payout of the list's period, and first all payouts after it. Return their names.
 
     A period has one payout, so a later payout proves that the backup's was undone."""
@@ -198,7 +198,7 @@ def _undo(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
         record = ledger.payout_records[record.name]
 
 
-def _require_consistent(ledger: Ledger, listed: PeriodList) -> None:
+def _require_consistent(ledger: Ledger, listed: MoneyPayoutList) -> None:
     name = listed.payout
     other = payouts_by_period(ledger).get(listed.period)
     if other is not None and other.name != name:
@@ -211,8 +211,10 @@ def _require_consistent(ledger: Ledger, listed: PeriodList) -> None:
     payouts.check_not_undone(record)
 
 
-def _take_openings(ledger: Ledger, context: Context, listed: PeriodList) -> None:
-    """Give the owners the balances that they had before the payout. No list explains a difference."""
+def _take_openings(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> None:
+    """Give the owners the balances that they had before the payout.
+
+    A list does not explain a difference from the books, so that is also recorded as a doubt."""
     books = ledger.books
     currency = listed.totals.currency
     decimals = journal.decimals_of(listed.totals.total)
@@ -250,7 +252,7 @@ def _take_openings(ledger: Ledger, context: Context, listed: PeriodList) -> None
     )
 
 
-def _openings(ledger: Ledger, listed: PeriodList) -> Mapping[str, int]:
+def _openings(ledger: Ledger, listed: MoneyPayoutList) -> Mapping[str, int]:
     """Return the balances before the payout, as far as they follow from its list."""
     totals = {payment.owner: exact(payment.amount) + exact(payment.carried) for payment in listed.payments}
     if not listed.period:
@@ -265,7 +267,7 @@ def _openings(ledger: Ledger, listed: PeriodList) -> Mapping[str, int]:
     return openings
 
 
-def _without_opening(ledger: Ledger, listed: PeriodList, decimals: int) -> set[str]:
+def _without_opening(ledger: Ledger, listed: MoneyPayoutList, decimals: int) -> set[str]:
     """Return the owners whose listed amount may contain a return that the books lack."""
     if not listed.period or listed.openings is not None:
         return set()
@@ -286,7 +288,7 @@ def _without_opening(ledger: Ledger, listed: PeriodList, decimals: int) -> set[s
     return listed_owners & may_have_return
 
 
-def _with_newer_accounts(ledger: Ledger, context: Context, listed: PeriodList) -> list[Payment]:
+def _with_newer_accounts(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> list[Payment]:
     """Return the rows whose account was set after the backup, which already has the list's payout.
 
     A due payment follows its owner's account. If the backup has a change since the payout too, the list may

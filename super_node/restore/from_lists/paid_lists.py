@@ -29,7 +29,7 @@ from super_node.ledger.money.payments import UNOWNED, HoldReason, Money, Payment
 from super_node.operations.payouts import money_list
 from super_node.pay.currency_units import to_money
 from super_node.pay.plan import Plan, plan_of
-from super_node.restore.from_lists.listed_payouts import PeriodList
+from super_node.restore.from_lists.listed_payouts import MoneyPayoutList
 from super_node.runtime.formatting import printable
 from super_node.settings import ConfigError, PayoutSettings, decode_text
 from super_node.tables.numbers import number_reader
@@ -80,7 +80,7 @@ class ListReference(NamedTuple):
 
 def read_paid_list(
     argument: str, followers: Collection[str], reference: ListReference | None = None
-) -> PaidList | PeriodList:
+) -> PaidList | MoneyPayoutList:
     """Read the list that an argument names as FILE or NAME=FILE. Raises PaidListError."""
     name, equals, path = argument.partition("=")
     if not equals or Path(argument).exists():
@@ -96,7 +96,7 @@ def read_paid_list(
 
 def _read(
     path: Path, name: str, followers: Collection[str], reference: ListReference
-) -> PaidList | PeriodList:
+) -> PaidList | MoneyPayoutList:
     content = read_file(path, WHOLE_LEDGER)
     is_json = decode_text(content[:4096]).lstrip().startswith("{")
     openings = None
@@ -274,7 +274,7 @@ def _in_spreadsheet(name: str) -> float | str:
 # --- the list of a period's payout
 
 
-def _period_list(table: Table, name: str, reference: ListReference) -> PeriodList:
+def _period_list(table: Table, name: str, reference: ListReference) -> MoneyPayoutList:
     rows = table.rows
     if rows and _is_total(rows[-1]):
         rows = rows[:-1]
@@ -306,7 +306,9 @@ def _period_list(table: Table, name: str, reference: ListReference) -> PeriodLis
     totals = _totals(currency, decimals, sum(paid_amounts, Fraction(0)), sum(carried_amounts, Fraction(0)))
     plan = msgspec.json.encode(Plan(currency=currency, decimals=decimals, pool=totals.budget)).decode()
     serial = int(_amounts(table, rows[:1], "serial")[0]) if "serial" in rows[0].cells else 0
-    return _with_states(PeriodList(_payout(name, name_in_file), period, plan, payments, totals, serial), rows)
+    return _with_states(
+        MoneyPayoutList(_payout(name, name_in_file), period, plan, payments, totals, serial), rows
+    )
 
 
 def _is_total(row: Row) -> bool:
@@ -363,7 +365,7 @@ def _fits(amount: Fraction, decimals: int) -> bool:
     return pow(10, decimals, amount.denominator) == 0
 
 
-def _with_states(listed: PeriodList, rows: Sequence[Row]) -> PeriodList:
+def _with_states(listed: MoneyPayoutList, rows: Sequence[Row]) -> MoneyPayoutList:
     """Add the states other than paid. A list from before the export has no states, or only due."""
     states = {_owner(row): row.cells["state"].lower() for row in rows if row.cells.get("state")}
     if all(state == PaymentState.DUE for state in states.values()):

@@ -58,7 +58,7 @@ def _take_calendar(ledger: Ledger, later: LaterRows) -> None:
         if period.begins_at != before.until:  # the rest is of an older plan, and the leader plans it again
             del periods.in_order[period.number :]
             break
-    periods.restored()
+    periods.rebuild_derived()
 
 
 def _cut_order(row: FiguresRow) -> tuple[int, ...]:

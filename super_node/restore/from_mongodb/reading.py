@@ -103,7 +103,7 @@ def read_later(
     pause: Callable[[float], None] = time.sleep,
 ) -> LaterRows:
     """What came after the backup. on_followers(so many more are read); pause(seconds). Raises
-    NothingLaterError, InUseError and SupersededError.
+    NothingLaterError, InUseError and UncommittedTailError.
 
     If something was written there a moment ago, it waits for the next interval to show whether the cluster
     still runs: the restored one would take its database away."""

@@ -72,10 +72,9 @@ def members() -> Page:
 @pages.get("/api/v1/followers", WHOLE_FLEET)
 def followers() -> Page:
     query = _given()
-    try:
-        state = FollowerState(query["state"]) if "state" in query else None
-    except ValueError:
-        raise RefusedError("ERR state must be active, banned or left") from None
+    state = FollowerState(query["state"]) if "state" in query else None
+    if state not in (None, *FollowerState):
+        raise RefusedError("ERR state must be active, banned or left")
     cursor = number(query, "cursor", 0)
     return _as_is(visit.read(*followers_command(cursor, _count(), state)))
 

@@ -11,9 +11,8 @@ from super_node.clients.accounts import email_warning
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.account_syntax import parse_email
 from super_node.ledger.enrollment.login_replies import LoginRow
-from super_node.ledger.enrollment.logins import OWNER_PREFIX, LoginRole
+from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREFIX, LoginRole
 from super_node.ledger_client import LedgerClient
-from super_node.machine.logins import INVITATION_S, LINK_S
 from super_node.operations import people
 from super_node.runtime.formatting import counted
 from super_node.runtime.rules import Rules

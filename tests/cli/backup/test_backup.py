@@ -20,8 +20,7 @@ from super_node.cli.backup.backup import BackupError, back_up
 from super_node.machine.machine import Machine
 from super_node.raft.storage.disk import Disk
 from super_node.raft.storage.snapshot_format import SnapshotEncoder, SnapshotHeader
-from super_node.raft.storage.snapshots import SnapshotFile
-from super_node.raft.worker.admin import PIECE_BYTES
+from super_node.raft.storage.snapshots import PIECE_BYTES, SnapshotFile
 from super_node.remote.cluster import ClusterClient
 from super_node.remote.link import OPEN, Address
 from tests.cli.backup.backup_support import SnapshotNode, write_snapshot

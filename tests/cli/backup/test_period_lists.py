@@ -20,7 +20,7 @@ from super_node.ledger.invariants import check_ledger
 from super_node.ledger_client import LedgerClient
 from super_node.operations.reconcile import reconcile
 from super_node.remote.cluster import ClusterError
-from super_node.restore.from_lists.listed_payouts import PeriodList
+from super_node.restore.from_lists.listed_payouts import MoneyPayoutList
 from super_node.restore.from_lists.paid_lists import ListReference, PaidListError, read_paid_list
 from super_node.restore.roll_forward import _add_lists, roll_forward
 from super_node.runtime.rules import Rules
@@ -336,10 +336,10 @@ def test_a_dry_run_is_refused(tmp_path: Path, suffix: str) -> None:
         read_paid_list(listed, (), KNOWN)
 
 
-def read(tmp_path: Path, content: str) -> PeriodList:
+def read(tmp_path: Path, content: str) -> MoneyPayoutList:
     (tmp_path / "list").write_text(content)
     listed = read_paid_list(str(tmp_path / "list"), (), KNOWN)
-    assert isinstance(listed, PeriodList)
+    assert isinstance(listed, MoneyPayoutList)
     return listed
 
 

@@ -36,15 +36,15 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/measurement/findings.py",
-        "    if passed == failed or passed + failed <= len(codes) // 2:\n",
+        "    if passed == failed or passed + failed <= voters // 2:\n",
         "    if passed == failed:\n",
         "one node alone decides a turn",
     ),
     Mutant(
         0,
         "ledger/measurement/findings.py",
-        "    if passed == failed or passed + failed <= len(codes) // 2:\n",
-        "    if passed + failed <= len(codes) // 2:\n",
+        "    if passed == failed or passed + failed <= voters // 2:\n",
+        "    if passed + failed <= voters // 2:\n",
         "a tie is fined",
     ),
     Mutant(
@@ -57,15 +57,15 @@ MUTANTS = (
     Mutant(
         0,
         "ledger/measurement/findings.py",
-        "codes.count(FindingCode.PONG) + (FindingCode.PONG in codes),",
-        "codes.count(FindingCode.PONG),",
+        "        passed += 1\n",
+        "        pass\n",
         "one broken link costs a member its pay",
     ),
     Mutant(
         0,
         "ledger/turns/decision.py",
-        "tested.get(name, EXCUSED)\n",
-        "HIT if turns[name] is not None else tested.get(name, EXCUSED)\n",
+        "probe_outcomes.get(name, EXCUSED)\n",
+        "HIT if turns[name] is not None else probe_outcomes.get(name, EXCUSED)\n",
         "a report pays a turn whose check fails",
     ),
     Mutant(

@@ -15,8 +15,8 @@ from super_node.raft.core.state import Role
 from super_node.raft.node import raft_node_worker
 from super_node.raft.peers.messages import Forward, ForwardReply
 from super_node.raft.storage.errors import StorageError
-from super_node.raft.storage.snapshots import SnapshotInfo, SnapshotStore
-from super_node.raft.worker.admin import FORGET_MS, MAX_OPEN, PIECE_BYTES, Backups
+from super_node.raft.storage.snapshots import PIECE_BYTES, SnapshotInfo, SnapshotStore
+from super_node.raft.worker.admin import FORGET_MS, MAX_OPEN, Backups
 from tests.raft.worker.runtime_support import Bench, Waiter
 
 Ask = Callable[..., Any]

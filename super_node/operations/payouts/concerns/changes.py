@@ -157,7 +157,7 @@ def of_plan(scope: Scope) -> Iterator[Concern]:
     """Yield how the payout's plan differs from its period's, and that plan from the previous period's."""
     payout = scope.payout
     period = payout.period
-    if not period.until or (payout.recorded and not payout.recorded.sha256):  # it has no plan
+    if not period.until or (payout.recorded and payout.recorded.is_from_list):  # it has no plan
         return
 
     period_plan = scope.client.plan.show(period.name)
@@ -184,7 +184,7 @@ def _changed_plan(
 
 
 def _previous_plan(scope: Scope) -> Plan | None:
-    if scope.preceding is None or not scope.preceding.sha256:
+    if scope.preceding is None or scope.preceding.is_from_list:
         return None
     period_plan = scope.client.plan.show(scope.preceding.period)
     if period_plan and period_plan.plan:

@@ -108,8 +108,9 @@ class SteppedNode:
         if self._round is not None:
             (tester, tests), self._round = self._round, None
             findings = module("ledger.measurement.findings", in_0_9="ledger.findings")
-            passed = findings.pack(findings.FindingCode.STATUS, 200, 0, 20)
-            failed = findings.pack(findings.FindingCode.REFUSED, 0, 0, 5)
+            codes = getattr(findings, "FindingCode", None) or findings.Saw  # its name until 0.11.0
+            passed = findings.pack(codes.STATUS, 200, 0, 20)
+            failed = findings.pack(codes.REFUSED, 0, 0, 5)
             found = {each: failed if each in down else passed for each in tests.checks}
             tester.found.append((tests.interval, found))
 

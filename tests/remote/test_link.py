@@ -66,7 +66,7 @@ def test_a_connection_that_was_closed_while_idle_is_replaced() -> None:
 
 
 def test_a_diagnosis_that_fails_leaves_the_plain_reason(monkeypatch: pytest.MonkeyPatch) -> None:
-    for step in ("Connection", "shown_at"):
+    for step in ("RespConnection", "shown_at"):
         monkeypatch.setattr(
             f"super_node.remote.link.{step}", Mock(side_effect=OSError(errno.EMFILE, "no files"))
         )

@@ -11,6 +11,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
+from enum import StrEnum
 from functools import cache
 from typing import Any, overload
 
@@ -106,10 +107,16 @@ _TO_BSON: dict[Any, Callable[[Any], Any]] = {
 }
 
 
+def _conversion(field_type: Any) -> Callable[[Any], Any] | None:
+    if isinstance(field_type, type) and issubclass(field_type, StrEnum):
+        return str
+    return _TO_BSON.get(field_type)
+
+
 @cache
 def fields_of(row: type[msgspec.Struct]) -> tuple[tuple[str, str, Callable[[Any], Any] | None], ...]:
     """(field, name in MongoDB, conversion) of a kind of row."""
-    return tuple((each.name, each.stored_name, _TO_BSON.get(each.kind)) for each in versioned.fields(row))
+    return tuple((each.name, each.stored_name, _conversion(each.kind)) for each in versioned.fields(row))
 
 
 def _document(key: object, kind: type[msgspec.Struct], row: msgspec.Struct) -> Document:

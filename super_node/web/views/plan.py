@@ -38,8 +38,11 @@ from super_node.web.money_pages import READ, money_refusals, unpaid_period_choic
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
-# The keys whose field holds the setting as config.yaml has it.
-_PLAIN = (*(key.value for key in PlanKey if key not in (PlanKey.STEPS, PlanKey.BUDGETS)), "approval")
+# The keys whose field holds the setting as config.yaml has it. Their order is part of a preview's hash, which
+# a node of another release may have computed.
+_NESTED = (PlanKey.STEPS, PlanKey.BUDGETS)
+_LAST = (PlanKey.MIN_MEASURED_PERCENT.value, "approval")
+_PLAIN = (*(key.value for key in PlanKey if key not in (*_NESTED, *_LAST)), *_LAST)
 _STALE = "The plan was changed after you opened this page. Compare the plans before you replace it."
 
 pages = Routes("plan")

@@ -68,7 +68,8 @@ def period_at(at_ms, unit, zone):
         ends.append(ends[-1] + DAY_MS)
     number = sum(end <= at_ms for end in ends)
     name = datetime.date(1999, 12, 31) + datetime.timedelta(days=number)
-    return calendar.Planned(str(name), ends[number], zone.key, DAY_MS)
+    planned = getattr(calendar, "PlannedPeriod", None) or calendar.Planned  # its name until 0.11.0
+    return planned(str(name), ends[number], zone.key, DAY_MS)
 calendar.period_at = period_at
 runpy.run_path(release + "/super_node.py", run_name="__main__")
 """

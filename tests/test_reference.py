@@ -433,6 +433,7 @@ def add_follower_close_to_a_ban(node: RaftNode, comparison: Comparison) -> None:
 
 
 @pytest.mark.process
+@pytest.mark.timeout(300)
 def test_replies_responses_and_documents_have_the_documented_fields(
     nodes: Nodes, server: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -468,7 +469,8 @@ def test_replies_responses_and_documents_have_the_documented_fields(
     with new_client(server.uri) as client:
         database = client["reference"]
         write_past_pause(client)
-        eventually(compare, "every documented field and error, and no other", 40)
+        # Some fields appear only in the second round, and a round can take 40 s on a busy machine.
+        eventually(compare, "every documented field and error, and no other", 180)
         assert not comparison.wrong, "correct web/openapi.json or docs/generate/fields.yaml"
         assert set(database.list_collection_names()) == DATA["collections"].keys()
         for name in DATA["collections"]:

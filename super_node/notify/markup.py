@@ -9,8 +9,9 @@ _CALL = re.compile(r"(?<![^\W_])@|@(?=everyone|here)|<(?=[!@#])")
 
 
 def as_text(text: str) -> str:
-    """What people wrote, safe in a chat: markup stands in a code span, and a space without width breaks each
-    mention. apprise escapes neither for a service that it takes for plain text, such as Mattermost."""
+    """Escape user text for a chat: wrap markup in a code span, and break mentions with a zero-width space.
+
+    Apprise escapes neither for services that it treats as plain text, such as Mattermost."""
     if not _MARKUP.search(text):
         return text
     return "`" + _CALL.sub("\\g<0>\u200b", text.replace("`", "'")) + "`"

@@ -376,7 +376,7 @@ class Notifier:
                 return unsent, page.newest
 
     def _report_dropped(self, after: int, last_lost: int, place: int) -> list[tuple[str, Event]]:
-        """Log that the ledger has dropped notices. Return an event for each operator who has missed some."""
+        """Log that the ledger dropped notices, and return an event for each affected operator."""
         if last_lost > place:
             self._say(f"missed {counted(last_lost - max(after, place), 'notice')}")
         self._give_up_waiting(min(last_lost, place))

@@ -238,7 +238,7 @@ def _with_effects(
     cluster: Asker, update: PlanUpdate, plan: Plan, periods: Sequence[ListedPeriod], progress: Progress
 ) -> PlanUpdate:
     """Add what each owner earns under the old and the new plan."""
-    # A coming period has no figures, so the latest closed period stands in, or else the running one.
+    # A future period has no figures. Use the latest closed period, or the current period if none is closed.
     stand_in = next((period for period in periods if period.state == PeriodState.CLOSED), periods[0])
     sample = next((period for period in periods if period.name == update.before.period), stand_in)
     if sample.state == PeriodState.EXPIRED or sample.kind != update.file.unit:

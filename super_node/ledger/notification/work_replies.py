@@ -30,7 +30,7 @@ class PayoutInForce(msgspec.Struct, frozen=True):
 
 
 class OwedOwner(msgspec.Struct, frozen=True):
-    """An owner who is owed money. since: when a payment was returned."""
+    """An owner who is owed money. If a payment was returned, `since` is the time of the return."""
 
     id: str
     name: str

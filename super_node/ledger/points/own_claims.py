@@ -81,7 +81,9 @@ def claim_points(
 
 
 def _claimant_before_own_points(ledger: Ledger, context: Context, follower: Follower) -> str | None:
-    """Return the current owner, whoever has earned the points. None: claims do not wait for payment yet."""
+    """Return the current owner, even if a former owner earned the points.
+
+    Return None before Rules.PERIODS, when claims did not wait for payment."""
     if context.rules < Rules.PERIODS:
         return None
     return ledger.terms.of(follower.id).owner

@@ -11,8 +11,8 @@ import argparse
 import os
 import sys
 from collections.abc import Iterator, Sequence
+from concurrent.futures import wait
 from contextlib import closing, suppress
-from functools import partial
 from importlib import import_module
 from typing import Any
 
@@ -26,11 +26,11 @@ from super_node.remote.link import Address, LinkLost, client_address, client_set
 from super_node.remote.nearest import nearest
 from super_node.runtime.formatting import numbered
 from super_node.runtime.program import PROGRAM
+from super_node.runtime.threads import DaemonThreads
 from super_node.settings import ConfigError, Member, SecuritySettings
 
 _OWN_OPTIONS = ("--json", "--node", "--config")
-# Importing a module describes its commands. The last module has all reads and writes, but is slow to import.
-_COMMAND_MODULES = ("machine.keyspace", "ledger.views.queries", "machine.machine")
+HEAD_START_S = 0.05  # of the first node; no other node can be noticeably nearer
 
 
 class ShellError(Exception):
@@ -38,16 +38,18 @@ class ShellError(Exception):
 
 
 class ShellClient:
-    """Connects to the first node that is available, or with `any_node` to the nearest, and stays there.
+    """Connects to the first node that is available, and stays there.
 
-    A transaction, a login or a subscription belongs to its connection. `status` is the command line to
-    suggest if no node is available. Raises ShellError."""
+    A transaction, a login or a subscription belongs to its connection. Raises ShellError.
+
+    status: the command line to suggest if no node is available.
+    only_command: empty for a prompt or a script. If it suits any node, the nearest node is chosen instead."""
 
     def __init__(
-        self, nodes: Sequence[Member], security: SecuritySettings, status: str, *, any_node: bool = False
+        self, nodes: Sequence[Member], security: SecuritySettings, status: str, only_command: list[bytes]
     ) -> None:
         self._untried = list(nodes)
-        self._any_node = any_node
+        self._only_command = only_command
         self._security = security
         self._used = False
         self.in_transaction = False
@@ -66,17 +68,30 @@ class ShellClient:
 
     def _next_session(self) -> ShellSession:
         """Connect to a node that has not been tried yet. Raises UnavailableError."""
-        connect = partial(ShellSession, security=self._security)
         reasons: dict[Address, str] = {}
         while self._untried:
-            nodes = self._untried if self._any_node else self._untried[:1]
-            session, failures = nearest(nodes, connect, lambda each: self._untried.index(each.member))
+            session, failures = self._connect()
             reasons |= {client_address(node): str(why) for node, why in failures.items()}
             self._untried = [each for each in self._untried if each not in failures]
             if session is not None:
                 self._untried.remove(session.member)
                 return session
         raise UnavailableError(reasons)
+
+    def _connect(self) -> tuple[ShellSession | None, dict[Member, Exception]]:
+        """Try the first untried node. If it is slow and the command allows it, also try the others."""
+        first = self._untried[0]
+        first_attempt = DaemonThreads().submit(ShellSession, first, self._security)
+        wait([first_attempt], HEAD_START_S)
+
+        nodes = [first]
+        if not first_attempt.done() and _suits_any_node(self._only_command):
+            nodes = self._untried
+
+        def connect(node: Member) -> ShellSession:
+            return first_attempt.result() if node is first else ShellSession(node, self._security)
+
+        return nearest(nodes, connect, lambda session: nodes.index(session.member))
 
     def replies(self, words: Sequence[bytes]) -> Iterator[Any]:
         """The command's reply; after SUBSCRIBE all messages, without an end. Raises ShellError."""
@@ -150,9 +165,7 @@ def run(options: argparse.Namespace) -> int:
         nodes = (settings.member(options.node, str(options.config)),)
     status = command_line(options.config, "status")
     try:
-        with closing(
-            ShellClient(nodes, settings.security, status, any_node=_suits_any_node(words))
-        ) as client:
+        with closing(ShellClient(nodes, settings.security, status, words)) as client:
             if not words and sys.stdin.isatty():
                 return _prompt(client, options.json)
             if not words:
@@ -175,12 +188,9 @@ def _suits_any_node(words: list[bytes]) -> bool:
     if not words:
         return False
 
-    for module in _COMMAND_MODULES:
-        import_module(f"super_node.{module}")
-        command = lookup(words)
-        if isinstance(command, Command):
-            return command.kind in (READ, WRITE) and not command.admin
-    return False
+    import_module("super_node.machine.machine")  # describes the reads and writes, and is slow to import
+    command = lookup(words)
+    return isinstance(command, Command) and command.kind in (READ, WRITE) and not command.admin
 
 
 def _command(words: list[str]) -> list[str]:

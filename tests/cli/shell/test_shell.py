@@ -95,6 +95,7 @@ def test_a_command_about_one_node_goes_to_the_first_that_runs_however_far_it_is(
     bench: Bench, monkeypatch: pytest.MonkeyPatch, said: str, how: str, first: int
 ) -> None:
     monkeypatch.setattr("super_node.remote.nearest.EQUALLY_NEAR_S", 0.0)
+    monkeypatch.setattr("super_node.cli.shell.shell.HEAD_START_S", 0.0)
     bench.greet = lambda node: threading.Event().wait(0.05 * (node.node_id == first))
     for node in bench.nodes[: first - 1]:
         node.kill()
@@ -102,6 +103,21 @@ def test_a_command_about_one_node_goes_to_the_first_that_runs_however_far_it_is(
     lines = None if how == "prompt" else said.encode()
     assert bench.cli(*said.split() if how == "arguments" else (), lines=lines)[0] == 0
     assert bench.heard == [(first, *said.split())]
+
+
+def test_no_other_node_is_contacted_if_the_first_is_near(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("super_node.cli.shell.shell.HEAD_START_S", 60.0)
+    greeted = []
+
+    def greet(node: FakeNode) -> None:
+        greeted.append(node.node_id)
+        threading.Event().wait(0.05)
+
+    bench.greet = greet
+    assert bench.cli("GET", "a")[0] == 0
+    assert greeted == [1]
 
 
 def test_a_single_read_does_not_wait_for_a_distant_node(

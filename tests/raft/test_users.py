@@ -30,16 +30,36 @@ FILE = f"user default off\nuser admin on >{SECRET} ~* &* +@all\n"
 EVERYTHING = ("on", f">{SECRET}", "~*", "&*", "+@all")
 
 
+@contextmanager
+def nodes_with_users(directory: Path, election_timeout_ms: list[int]) -> Iterator[Nodes]:
+    (directory / "users.acl").write_text(FILE)
+    raft = {"election_timeout_ms": election_timeout_ms, "ping_interval_ms": election_timeout_ms[0] // 2}
+    nodes = Nodes(directory, security={"users_file": str(directory / "users.acl")}, raft=raft)
+    try:
+        nodes.start()
+        nodes.elect()
+        eventually(
+            lambda: all(node.machine.rules == NEWEST for node in nodes.by_id.values()), "the rules", 20
+        )
+        yield nodes
+    finally:
+        nodes.stop()
+
+
 @pytest.fixture(scope="module")
 def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
-    directory = tmp_path_factory.mktemp("users")
-    (directory / "users.acl").write_text(FILE)
-    raft = {"election_timeout_ms": [400, 500], "ping_interval_ms": 200}
-    made = Nodes(directory, security={"users_file": str(directory / "users.acl")}, raft=raft)
-    made.start()
-    eventually(lambda: all(node.machine.rules == NEWEST for node in made.by_id.values()), "the rules", 20)
-    yield made
-    made.stop()
+    """Requests time out quickly, because some tests wait for that."""
+    with nodes_with_users(tmp_path_factory.mktemp("users"), [400, 500]) as nodes:
+        yield nodes
+
+
+@pytest.fixture
+def patient_nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Nodes]:
+    """No request times out and no election begins, however long a command keeps a node busy."""
+    # The last leader to stop would wait one election timeout for a successor.
+    monkeypatch.setattr(RaftNode, "_hand_over", lambda _node: None)
+    with nodes_with_users(tmp_path, [50_000, 60_000]) as nodes:
+        yield nodes
 
 
 def say(node: RaftNode, user: str, *commands: Any, secret: str = SECRET) -> list[Any]:
@@ -208,13 +228,14 @@ def test_once_counts_once_though_its_user_has_changed(nodes: Nodes) -> None:
     assert say(node, "eve", first, second, second, secret=OTHER) == [b"OK", 1, 2, 2]
 
 
-def test_its_requests_may_be_as_large_as_those_of_a_user_of_the_file(nodes: Nodes) -> None:
+def test_its_requests_may_be_as_large_as_those_of_a_user_of_the_file(patient_nodes: Nodes) -> None:
+    leader = patient_nodes.leader()
     name, most = "n" * 64, LimitSettings().max_request_bytes
-    admin(nodes.leader(), "ACL", "SETUSER", name, *EVERYTHING)
+    admin(leader, "ACL", "SETUSER", name, *EVERYTHING)
     value = "x" * (most - len(pack(("SET", "large", "x" * 1_000_000))) + 1_000_000)
     assert len(pack(("SET", "large", value))) == most
     many = ("DEL", *[""] * (most // 6 - 5))
-    for node in (nodes.leader(), nodes.others()[0]):
+    for node in (leader, patient_nodes.others()[0]):
         replies = say(node, name, ("SET", "large", value), ("STRLEN", "large"), many)
         assert replies == [b"OK", b"OK", len(value), 0]
         assert word(say(node, name, ("SET", "large", value + "x"))[1]) == "ERR"

@@ -39,7 +39,7 @@ def read_replies(sock: socket.socket, count: int, timeout_s: float = 10.0) -> li
     while len(replies) < count:
         data = sock.recv(65536)
         if not data:
-            raise ConnectionError(f"closed after {len(replies)} of {count} replies")
+            raise ConnectionError(f"closed after {len(replies)} of {count} replies: {replies!r:.500}")
         reader.feed(data)
         while (reply := reader.gets()) is not False:
             replies.append(reply)

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from super_node.raft import RaftNode
+from super_node.raft.core.election import on_election_timeout
 from super_node.settings import load_settings
 from tests.support.asking import pack, read_replies
 from tests.support.cluster import Cluster
@@ -31,6 +32,20 @@ class Nodes:
     def stop(self) -> None:
         for node in self.by_id.values():
             node.stop()
+
+    def elect(self) -> None:
+        """Hold the first election without waiting for an election timeout."""
+        node = self.by_id[1]
+
+        def campaign(_now: float) -> None:
+            if node.core.state.term == 0:  # a pre-vote is lost until the nodes have connected
+                on_election_timeout(node.core.state)
+
+        def has_leader() -> bool:
+            node.post(campaign)
+            return node.status().leader_id is not None
+
+        eventually(has_leader, "a leader", 20)
 
     def leader(self) -> RaftNode:
         """The node that all running nodes take for their leader."""

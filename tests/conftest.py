@@ -27,6 +27,9 @@ if TYPE_CHECKING:
 
 ROOT = Path(__file__).resolve().parent.parent
 MOST_CPU_S = 60  # twice what any needs on a busy machine with a slow processor
+# The limit for a hung test in `make test-processes`. Six workers and their children share two cores there,
+# so a test within MOST_CPU_S can take several times as long.
+PROCESS_TIMEOUT_S = 420
 STARTING_PROCESSES = {"browser", "any_mongodb"}  # fixtures
 MAIN_JOB = ROOT / "tests/test_main_job.py"
 # A worker that began one of these last would keep the whole run waiting.
@@ -107,6 +110,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker("stand_in")
         if not STARTING_PROCESSES.isdisjoint(item.fixturenames) and item.path != MAIN_JOB:
             item.add_marker("process")
+        if item.get_closest_marker("process") and not item.get_closest_marker("timeout"):
+            item.add_marker(pytest.mark.timeout(PROCESS_TIMEOUT_S))
     items.sort(key=lambda item: item.path.name not in LONGEST_FILES)
 
 

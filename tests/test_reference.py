@@ -433,7 +433,6 @@ def add_follower_close_to_a_ban(node: RaftNode, comparison: Comparison) -> None:
 
 
 @pytest.mark.process
-@pytest.mark.timeout(300)
 def test_replies_responses_and_documents_have_the_documented_fields(
     nodes: Nodes, server: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:

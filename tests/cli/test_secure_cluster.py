@@ -33,7 +33,7 @@ from tests.support.cluster import NAME, ROOT, Cluster, running
 from tests.support.services import page, service
 from tests.support.waiting import eventually
 
-pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
+pytestmark = pytest.mark.process
 
 
 @pytest.fixture(scope="module")

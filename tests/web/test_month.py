@@ -27,10 +27,7 @@ from tests.support.zones import node_ending_on_demand
 from tests.web.browsing import assert_accessible, log_in
 from tests.web.test_reverse_proxy import Port, documented
 
-pytestmark = [
-    *(pytest.mark.process, pytest.mark.timeout(420)),
-    *(pytest.mark.needs_tool("chromium"), pytest.mark.needs_tool("nginx")),
-]
+pytestmark = [pytest.mark.process, pytest.mark.needs_tool("chromium"), pytest.mark.needs_tool("nginx")]
 
 OLGA, TINA, DILEK = (f"{name}@example.org" for name in ("olga", "tina", "dilek"))
 PAYER, OF_JAN = "DE02120300000000202051", "NL91ABNA0417164300"

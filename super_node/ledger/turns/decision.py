@@ -156,17 +156,16 @@ def decide_interval(
             penalized = counts.gone
             ledger.events.cluster(f"excused interval {interval.number}: {excuse}")
 
-    # The sums begin with weight 1 for everybody, because most followers have no terms.
-    earned = counts.passed * policy.reward
-    penalties = penalized * policy.penalty
+    rewarded_terms = []
+    penalized_terms = []
     for terms in all_terms:
         if terms.weight == 1:
             continue
         outcome = decided[terms.node]
         if outcome == HIT:
-            earned += terms.points(policy.reward) - policy.reward
+            rewarded_terms.append(terms)
         elif outcome == MISSED and not is_excused(interval, followers[terms.node], excuse, mass=is_mass_miss):
-            penalties += terms.points(policy.penalty) - policy.penalty
+            penalized_terms.append(terms)
 
     ledger.notices.interval_decided(context, interval.number, excuse, mass=is_mass_miss)
     closed = ClosedInterval(
@@ -180,11 +179,17 @@ def decide_interval(
         answered=counts.passed,
         missed=penalized,
         excused=len(interval.turns) - counts.passed - penalized,
-        earned=earned,
-        penalties=penalties,
+        earned=_total_points(policy.reward, counts.passed, rewarded_terms),
+        penalties=_total_points(policy.penalty, penalized, penalized_terms),
         excuse=excuse if counts.missed > penalized else None,
     )
     return Verdict(closed, is_mass_miss, pinged)
+
+
+def _total_points(points: int, turns: int, weighted: list[Terms]) -> int:
+    """Return the points of so many turns. weighted: the terms of those whose weight is not 1."""
+    unweighted_turns = turns - len(weighted)
+    return unweighted_turns * points + sum(terms.points(points) for terms in weighted)
 
 
 class _TurnCounts(NamedTuple):

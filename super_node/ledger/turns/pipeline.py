@@ -41,6 +41,7 @@ class TurnPipeline:
         self._context = context
         self._interval = interval
         self._verdict = verdict
+        self._excuse = verdict.closed.excuse
         self._closed_at = verdict.closed.closed_at
         self._explainer = Explainer(ledger, interval, verdict.closed)
         self._scorer = Scorer(ledger, context, interval, self._closed_at)
@@ -82,9 +83,7 @@ class TurnPipeline:
         else:
             outcome = HIT if report is not None or name in verdict.pinged else MISSED
             observed = outcome
-        if outcome == MISSED and is_excused(
-            self._interval, follower, verdict.closed.excuse, mass=verdict.mass
-        ):
+        if outcome == MISSED and is_excused(self._interval, follower, self._excuse, mass=verdict.mass):
             outcome = EXCUSED
             if verdict.mass:
                 follower.excused_in_row += 1

@@ -37,7 +37,7 @@ PASSING = frozenset(
 _LOGIN = "correct user, password and authSource in database.uri"
 _WRITE_CONCERN = "correct w in database.uri: its replica set has no such members"
 _INDEX = "drop the index that was added to the collection"
-_CURES = {
+_FIXES = {
     **dict.fromkeys((11, 18, 334, 8000), _LOGIN),
     13: "give the user of database.uri the role readWrite on the database",
     **dict.fromkeys((79, 100), _WRITE_CONCERN),
@@ -80,7 +80,7 @@ def fault_of(problem: Exception, client: MongoClient[dict[str, Any]] | None = No
         return DatabaseFault(
             "away", f"broke off: {reason}", f"there is nothing to do, because it is retried; {WAITING}"
         )
-    return DatabaseFault("refused", f"refuses: {reason}", _CURES.get(code, "see MongoDB's log for details"))
+    return DatabaseFault("refused", f"refuses: {reason}", _FIXES.get(code, "see MongoDB's log for details"))
 
 
 def brief(problem: Exception) -> str:

@@ -40,9 +40,10 @@ Fork = Callable[[Machine, SnapshotStore, bytes], ChildSnapshot]
 
 _ADVICE = {
     ChildResult.DISK_FULL: "free some space on this disk: until then the log keeps growing",
-    ChildResult.KILLED: "if the kernel did it because memory ran out (dmesg says so), give this "
-    "machine more: a "
-    "snapshot may take as much again as keys and values do. Until one succeeds the log keeps growing",
+    ChildResult.KILLED: (
+        "if the kernel did it because memory ran out (dmesg says so), give this machine more: a "
+        "snapshot may take as much again as keys and values do. Until one succeeds the log keeps growing"
+    ),
     ChildResult.TIMEOUT: "is the disk or the CPU overloaded? Until one succeeds the log keeps growing",
     ChildResult.CANCELLED: "the node is stopping",
 }

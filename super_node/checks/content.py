@@ -89,10 +89,11 @@ def judge(
     if status and result.saw is FindingCode.PASSED:
         result.saw, result.number = FindingCode.STATUS, status
     elif status and not (check.more_text or check.more_json or check.age):  # nodes of 0.9.0 know these
-        is_text = result.number == Fault.NO_TEXT
-        result.saw, result.number = (
-            (FindingCode.NO_TEXT, status) if is_text else (FindingCode.WRONG_JSON, result.number)
-        )
+        if result.number == Fault.NO_TEXT:
+            result.saw = FindingCode.NO_TEXT
+            result.number = status
+        else:
+            result.saw = FindingCode.WRONG_JSON
     return result
 
 

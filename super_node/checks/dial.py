@@ -282,11 +282,8 @@ def failure(error: OSError, address: Address, started: bool) -> ProbeError:
     if error.errno in _SHORT_OF and (error.errno, address.version) != (errno.EADDRNOTAVAIL, 6):
         return ProbeError(FindingCode.BUSY, note=f"this node cannot open a socket: {error}")
     # A machine without an IPv4 route has most likely lost its network.
-    saw = (
-        FindingCode.OFFLINE
-        if (error.errno, address.version) == (errno.ENETUNREACH, 4)
-        else FindingCode.UNDIALABLE
-    )
+    is_offline = error.errno == errno.ENETUNREACH and address.version == 4
+    saw = FindingCode.OFFLINE if is_offline else FindingCode.UNDIALABLE
     return ProbeError(saw, note=f"this node cannot connect to its IPv{address.version} address: {error}")
 
 

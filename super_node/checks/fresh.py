@@ -65,9 +65,8 @@ class Comparison:
             return
         if (lag := self.median - result.value) > self.allowed:
             is_http = TYPES[endpoint.target.scheme].module == "http"
-            result.saw, largest = (
-                (FindingCode.STALE, 0xFFFF) if is_http else (FindingCode.BEHIND, LARGEST_NUMBER)
-            )
+            result.saw = FindingCode.STALE if is_http else FindingCode.BEHIND
+            largest = 0xFFFF if is_http else LARGEST_NUMBER
             result.number = min(math.ceil(lag), largest)
 
 

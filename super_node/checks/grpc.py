@@ -76,11 +76,9 @@ class _Call(CurlTransfer):
                 raise failure from None
         if self._code is None:
             is_proxy_error = self.status() not in (0, 200)
-            return (
-                Result(FindingCode.WRONG_STATUS, self.status())
-                if is_proxy_error
-                else Result(FindingCode.GARBLED, Fault.GRPC)
-            )
+            if is_proxy_error:
+                return Result(FindingCode.WRONG_STATUS, self.status())
+            return Result(FindingCode.GARBLED, Fault.GRPC)
         if self._code:
             return Result(FindingCode.GRPC_STATUS, self._code)
         reply = _decompressed(self._reply)

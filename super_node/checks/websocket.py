@@ -128,10 +128,8 @@ class _Session(CurlTransfer):
         return False
 
     async def _converse(self) -> Result:
-        conditions, result = (
-            Conditions(self.check, self.attempt.asked_at),
-            Result(FindingCode.GARBLED, Fault.NO_MESSAGE),
-        )
+        conditions = Conditions(self.check, self.attempt.asked_at)
+        result = Result(FindingCode.GARBLED, Fault.NO_MESSAGE)
         self.attempt.if_late = Result(FindingCode.STALLED, Fault.NO_MESSAGE)
         self._send(*map(TextMessage, self.check.messages))
         sent_at = time.monotonic()

@@ -198,11 +198,9 @@ class _Leader:
             return pack(FindingCode.GARBLED, Fault.NO_RESPONSE, 0, 2)
         if is_down and service == DISPUTED:
             return pack(FindingCode.NO_ROUTE, 0, 0, took_ms)
-        return (
-            pack(FindingCode.WRONG_STATUS, 503, 0, took_ms)
-            if is_down
-            else pack(FindingCode.STATUS, 200, 0, took_ms)
-        )
+        if is_down:
+            return pack(FindingCode.WRONG_STATUS, 503, 0, took_ms)
+        return pack(FindingCode.STATUS, 200, 0, took_ms)
 
 
 def seed_nodes(settings: Settings, machine: Machine) -> None:

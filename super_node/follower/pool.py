@@ -172,9 +172,8 @@ class FollowerPool:
                 if self._shut_out and cause.startswith(("WRONGPASS", "NOPERM")):
                     text = "rejects the password" if cause.startswith("WRONGPASS") else text
                     self._note_refusal(node)
-                if (
-                    text != last_errors.get(node) and not self.refused
-                ):  # not each time while the cluster is away
+                # Do not repeat the warning while the cluster is down.
+                if text != last_errors.get(node) and not self.refused:
                     log.warning("node %s:%d: %s; trying the next one", *node, text)
                 last_errors[node] = text
                 self._stopping.wait(PAUSE_S)

@@ -39,11 +39,8 @@ _FOR_TITLE = (
     NoticeKind.BAN,
     NoticeKind.MOVED,
 )
-_LISTED_FIRST = (
-    NoticeKind.STAFF,
-    NoticeKind.ACCOUNT,
-    NoticeKind.EMAIL,
-)  # no number of other events can hide these
+# No number of other events can hide these.
+_LISTED_FIRST = (NoticeKind.STAFF, NoticeKind.ACCOUNT, NoticeKind.EMAIL)
 _ALWAYS_IN_FULL = (*OF_OWNER, NoticeKind.REQUEST, NoticeKind.STAFF)
 _ALARMING = (
     *_FOR_TITLE,

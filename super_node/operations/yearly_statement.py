@@ -74,12 +74,11 @@ def _text(transaction: ListedTransaction, entry: JournalEntry) -> str:
     payout = transaction.payout
     reason = transaction.reason
     is_credit = entry.credit == BookAccount.OWED
+    carried = f"Balance taken over with payout {payout}" if payout else f"Corrected: {reason}"
     texts = {
         JournalEntryKind.EARNED: f"Earned, payout {payout}",
         JournalEntryKind.BACK_PAY: f"Back pay, payout {payout}",
-        JournalEntryKind.CARRIED: f"Balance taken over with payout {payout}"
-        if payout
-        else f"Corrected: {reason}",
+        JournalEntryKind.CARRIED: carried,
         JournalEntryKind.ADJUSTMENT: f"{'Bonus' if is_credit else 'Deduction'}: {reason}",
         JournalEntryKind.MOVED: f"Moved {'to' if is_credit else 'from'} you: {reason}",
         JournalEntryKind.PAID: f"Paid to {entry.account}, payout {payout}",

@@ -17,7 +17,7 @@ from super_node.ledger.invariants import check_ledger
 from super_node.ledger.money import doubts, journal
 from super_node.ledger.money.book_replies import doubts_by_kind
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
-from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.claims import Claim, OwnClaim, PayoutClaim
 from super_node.ledger.points.payouts import add_from_list
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
@@ -220,7 +220,7 @@ def _doubt_due_payments(ledger: Ledger, context: Context) -> None:
 
 def _open_payouts(ledger: Ledger) -> tuple[str, ...]:
     books = ledger.books.payouts.items()
-    return tuple(name for name, book in books if any(book.states[state] for state in OPEN_STATES))
+    return tuple(name for name, book in books if book.has_open_payments)
 
 
 def _add_lists(

@@ -108,7 +108,7 @@ def flask_app() -> Flask:
     jinja.filters.update(money=display, moment=_moment, day=_day, counted=counted, sentence=sentence)
     jinja.filters.update(clock=_clock, figure=figure, percent=_percent, utc_day=day_name)
     jinja.filters.update(lasting=_lasting)
-    jinja.globals["MOST_EFFECTS"] = MAX_EFFECTS
+    jinja.globals["MAX_EFFECTS"] = MAX_EFFECTS
     jinja.globals.update(
         program=PROGRAM, visit=visit, may=_may, menu=_menu, page_url=_page_url, csrf_token=sessions.csrf_token
     )

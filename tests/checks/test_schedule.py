@@ -338,12 +338,8 @@ def test_a_trial_applies_within_and_fresh_and_leaves_no_trace(world: World) -> N
     ahead = replace(checks["0"], status=-1000)
     trials = [("a", ahead), ("b", ahead), ("c", checks["0"]), ("0", taking(0.2, status=0, within_ms=100))]
     found = [world.loop.run_until_complete(trial(*each)) for each in trials]
-    assert found == [
-        FindingCode.STATUS,
-        FindingCode.STATUS,
-        FindingCode.STATUS,
-        FindingCode.SLOW,
-    ]  # c is not compared with a and b
+    # c is not compared with a and b.
+    assert found == [FindingCode.STATUS, FindingCode.STATUS, FindingCode.STATUS, FindingCode.SLOW]
     world.run(steady(1, named([checks["0"]] * 2)))
     reports = len(world.reports)
     assert world.loop.run_until_complete(trial("", checks["1"])) is FindingCode.STALE

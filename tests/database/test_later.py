@@ -527,9 +527,8 @@ def test_a_payout_is_not_restored_before_all_of_its_claims_are_rewritten(
     lost.project()
     backup = lost.backup()
     book.do("REWARD PAYOUT", "january", 0)
-    part = rewrite_batch(
-        lost.ledger, rewritten, 0
-    )  # MongoDB is as at the backup, and the leader begins to rewrite it
+    # MongoDB is as at the backup, and the leader begins to rewrite it.
+    part = rewrite_batch(lost.ledger, rewritten, 0)
     lost.writer.write_anew(part.rewards, part.rows)
     if rewritten == 4:
         assert sums(lost.restore(backup)) == sums(lost.ledger)

@@ -21,6 +21,8 @@ _ACCOUNTS, _TRANSFERS = "! Changed payment accounts", "! Transfers to another ow
 _RENAMED_OWNERS = "! Renamed owners (they keep their followers' history)"
 _RENAMED = "Renamed followers (they keep their id, history and balance)"
 _MISSING = "Missing from the file (they stay enrolled; --prune retires them)"
+_LOSING_CHECKS = "Retired followers that lose their check, to make room for new checks"
+_CHECK_COUNTS = "! Number of checks (rows with the same name are one follower, which is paid once)"
 _TITLES: dict[tuple[EditSubject, ChangeAction], str] = {
     (EditSubject.OWNER, ChangeAction.ADD): "New owners",
     (EditSubject.FOLLOWER, ChangeAction.ADD): "New followers",
@@ -28,17 +30,11 @@ _TITLES: dict[tuple[EditSubject, ChangeAction], str] = {
     (EditSubject.FOLLOWER, ChangeAction.CHANGE): "Changed followers",
     (EditSubject.FOLLOWER, ChangeAction.ENROLL): "Retired followers that are enrolled again",
     (EditSubject.FOLLOWER, ChangeAction.RETIRE): "Followers to retire",
-    (
-        EditSubject.FOLLOWER,
-        ChangeAction.REMOVE_CHECK,
-    ): "Retired followers that lose their check, to make room for new checks",
+    (EditSubject.FOLLOWER, ChangeAction.REMOVE_CHECK): _LOSING_CHECKS,
 }
 _OWN_SECTIONS: dict[tuple[EditSubject, str], str] = {
     (EditSubject.FOLLOWER, "name"): _RENAMED,
-    (
-        EditSubject.FOLLOWER,
-        COUNT,
-    ): "! Number of checks (rows with the same name are one follower, which is paid once)",
+    (EditSubject.FOLLOWER, COUNT): _CHECK_COUNTS,
     (EditSubject.OWNER, OwnerField.NAME): _RENAMED_OWNERS,
     (EditSubject.FOLLOWER, "owner"): _TRANSFERS,
     (EditSubject.OWNER, OwnerField.EMAIL): "! Changed e-mail addresses",

@@ -112,12 +112,14 @@ def of_probes(ledger: Ledger, follower: Follower, observed: int, findings: Mappi
 def _is_reached(not_dialed: list[tuple[int, int]], results: list[tuple[int, int]]) -> bool:
     """Whether some node has passed the checks that others have not dialed. Both have codes and numbers."""
     positions = {split_position(code, number)[0] for code, number in not_dialed}
-    return any(
-        positions.isdisjoint(split_skipped(number)[1])
-        if code == FindingCode.PARTLY_PASSED
-        else code in PASSED
-        for code, number in results
-    )
+    for code, number in results:
+        if code == FindingCode.PARTLY_PASSED:
+            _, skipped_positions = split_skipped(number)
+            if positions.isdisjoint(skipped_positions):
+                return True
+        elif code in PASSED:
+            return True
+    return False
 
 
 def next_absent(ledger: Ledger) -> Iterator[Follower]:

@@ -14,14 +14,12 @@ _PASSED: Final = set(map(int, PASSED))
 _FULLY_PASSED: Final = _PASSED - {int(FindingCode.PARTLY_PASSED)}
 _TIMED: Final = _PASSED | {int(FindingCode.SLOW)}
 _WITH_TIME: Final = _TIMED | {
-    *(
-        FindingCode.WRONG_STATUS,
-        FindingCode.NO_TEXT,
-        FindingCode.WRONG_JSON,
-        FindingCode.STALLED,
-        FindingCode.TIMEOUT,
-        FindingCode.NO_REPLY,
-    )
+    FindingCode.WRONG_STATUS,
+    FindingCode.NO_TEXT,
+    FindingCode.WRONG_JSON,
+    FindingCode.STALLED,
+    FindingCode.TIMEOUT,
+    FindingCode.NO_REPLY,
 }
 _WITH_CERTIFICATE: Final = frozenset((FindingCode.STATUS, FindingCode.PASSED, FindingCode.PARTLY_PASSED))
 _NOT_COUNTED: Final = " (not counted: it reached nothing)"

@@ -97,9 +97,8 @@ def _changed(before: Job | None, token: bytes | None, every: bytes | None, grace
 
 def _put(ledger: Ledger, context: Context, follower: Follower, job: Job | None, token: TokenChange) -> None:
     before = ledger.pushes.jobs.get(follower.id)
-    if counting.absence_of(
-        ledger, follower
-    ):  # with a job, a banned follower's turns count its time from here on
+    if counting.absence_of(ledger, follower):
+        # With a job, a banned follower's turns count its time from here on.
         timekeeping.count_until_now(ledger, context, follower)
         timekeeping.note_change(ledger, context, follower)
 

@@ -29,8 +29,9 @@ EXPLANATIONS = {
         "a list and the backup have different accounts, and either may be newer. The backup's account "
         "applies: confirm it with the owner"
     ),
-    JournalEntryKind.MAYBE_SENT: "a payment may have been sent after the backup: ask the bank "
-    "before you send it",
+    JournalEntryKind.MAYBE_SENT: (
+        "a payment may have been sent after the backup: ask the bank before you send it"
+    ),
     JournalEntryKind.MAYBE_UNSENT: (
         "a list does not show that its payments were sent, but they now count as paid: compare them with "
         "the bank's statements, and return those that were never sent"

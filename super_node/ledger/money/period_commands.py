@@ -159,9 +159,8 @@ def _finish_follower(ledger: Ledger, context: Context, follower: Follower, perio
     if not ledger.timesheet_of(follower).retired:
         timekeeping.note_change(ledger, context, follower)
     elif follower.updated_at >= period.begins_at:
-        timekeeping.count_until(
-            ledger, context, follower, period.until
-        )  # its row stays, so later periods skip it
+        # Its row does not change, so later periods skip it.
+        timekeeping.count_until(ledger, context, follower, period.until)
     return True
 
 

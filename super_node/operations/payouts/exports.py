@@ -231,9 +231,8 @@ def _check_reissue(file: str, reissued: Sequence[ListedPayment]) -> None:
             replaced.append(f"{owner_label(payment.owner)} ({payment.id})")
     if replaced:
         raise PaymentFileError(
-            f"these accounts were replaced after the export: {money_list.abridged(replaced)}. If "
-            "the bank has "
-            "not executed the first file, "
+            f"these accounts were replaced after the export: {money_list.abridged(replaced)}. "
+            "If the bank has not executed the first file, "
             + worded(
                 "run `money return PAYMENT --reason TEXT` for each, and repeat this command; "
                 "`payout NAME --owed` then pays them",
@@ -410,8 +409,7 @@ def _draft_without_books(
         text = (
             "the accounts of these owners were replaced after the payout: "
             f"{money_list.abridged(replaced, owner_label)}. The file has the former accounts, as "
-            "release 0.9.0 "
-            "wrote it. If it was never uploaded, undo the payout and make it again"
+            "release 0.9.0 wrote it. If it was never uploaded, undo the payout and make it again"
         )
         files.risks.append(warning(ConcernCode.REPLACED_ACCOUNT, text, replaced))
 

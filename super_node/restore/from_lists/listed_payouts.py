@@ -280,10 +280,7 @@ def _without_opening(ledger: Ledger, listed: MoneyPayoutList, decimals: int) -> 
 
     may_have_return = set()
     for payment in books.payments:
-        if payment.changed.currency == currency and payment.state not in (
-            PaymentState.RETURNED,
-            PaymentState.CANCELLED,
-        ):
+        if payment.changed.currency == currency and not payment.state.is_owed_again:
             may_have_return.add(payment.owner)
     return listed_owners & may_have_return
 

@@ -23,7 +23,7 @@ from super_node.clients import accounts
 from super_node.commands import RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.account_syntax import parse_account
-from super_node.ledger.money.journal import exact
+from super_node.ledger.money.journal import MAX_DECIMALS, exact
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, HoldReason, Money, Payment, Sums
 from super_node.operations.payouts import money_list
@@ -50,7 +50,6 @@ _OF_PERIOD = dict.fromkeys(money_list.HEAD, ())
 _OPTIONAL = ("name", "account", "serial", "state", "debt")
 _PERIOD = re.compile(r"[0-9]{4}-(W[0-9]{2}|[0-9]{2}(-[0-9]{2})?)(\.[0-9]{1,9})?")
 _PLAIN = re.compile(r"[0-9]{1,50}(\.[0-9]{1,36})?")
-_MAX_DECIMALS = 36
 _FIX = "use the file as `payout` wrote it"
 # What spreadsheets make of a name: a number, a time, a date or #NAME?. No other name becomes one like w-1.
 _MADE_BY_SPREADSHEETS = re.compile(r"[\d#+.-]|[^\W\d]{3,4}\.?[- ]\d\d?\Z")
@@ -439,7 +438,7 @@ def _decimals(currency: str, plan: PayoutSettings, amounts: Sequence[Fraction]) 
     try:
         return plan_of(PayoutSettings(currency=currency, decimals=configured), "0").decimals
     except ConfigError:
-        for decimals in range(_MAX_DECIMALS):
+        for decimals in range(MAX_DECIMALS):
             if all(_fits(amount, decimals) for amount in amounts):
                 return decimals
-        return _MAX_DECIMALS
+        return MAX_DECIMALS

@@ -191,11 +191,9 @@ def _read(form: SheetForm, name: str, content: bytes) -> FleetSheet:
 def _run(operation: Callable[..., FleetPlan], form: SheetForm, sheet: FleetSheet) -> FleetPlan:
     chosen = set(request.form.getlist("overwrite"))
     begin = local_ms(form.since.data, visit.zone) if form.since.data else 0
-    correction = (
-        CorrectionRequest(visit.short_key, form.correct.data, form.data["reason"], begin)
-        if form.correct.data
-        else None
-    )
+    correction = None
+    if form.correct.data:
+        correction = CorrectionRequest(visit.short_key, form.correct.data, form.data["reason"], begin)
     return operation(
         visit.cluster,
         visit.settings,

@@ -25,7 +25,7 @@ STABLE_S = 1.0  # a connection that lived so long was a success
 _logger = logging.getLogger(__name__)
 
 
-class Backoff:
+class DialBackoff:
     """Jittered exponential pauses: the n-th is between half of first_s * 2**n and all of it, at most
     last_s."""
 
@@ -50,8 +50,8 @@ class Dialer:
     """Dials one peer whenever there is no connection to it, and hands finished connections to the worker.
 
     start, stop, broken and hurry may be called by any thread; none of them blocks. A failed dial is followed
-    by a pause (Backoff); a connection that breaks is dialed again at once if it had lived for STABLE_S, else
-    after the next pause, so that a peer that accepts and drops is not dialed in a hot loop.
+    by a pause (DialBackoff); a connection that breaks is dialed again at once if it had lived for STABLE_S,
+    else after the next pause, so that a peer that accepts and drops is not dialed in a hot loop.
 
     addresses: where the peer may be, tried in this order; any thread may replace them. address: the one at
     which it was reached last, which is tried before the others.
@@ -78,7 +78,7 @@ class Dialer:
         self._quiet_log = quiet_log
         self._on_fatal = on_fatal
         self._certificates = certificates
-        self._backoff = Backoff(random.Random())
+        self._backoff = DialBackoff(random.Random())
         self._condition = threading.Condition()
         self._connected = False
         self._stopped = False

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from super_node.raft.peers import dialer as dialer_module
-from super_node.raft.peers.dialer import Backoff, Handover, IncomingConnection, News, Outgoing
+from super_node.raft.peers.dialer import DialBackoff, Handover, IncomingConnection, News, Outgoing
 from super_node.raft.peers.frames import FrameType, encode_frame
 from super_node.raft.peers.handshake import PeerAddress
 from super_node.raft.peers.messages import Ping
@@ -42,7 +42,7 @@ def open_files() -> int:
 
 def test_fifty_reconnects_leak_nothing(net: Any, listener: socket.socket, monkeypatch: Any) -> None:
     """A connection is one socket, used again for every message, and closed when it ends."""
-    monkeypatch.setattr(dialer_module, "Backoff", lambda rng: Backoff(rng, 0.001, 0.002))
+    monkeypatch.setattr(dialer_module, "DialBackoff", lambda rng: DialBackoff(rng, 0.001, 0.002))
     one = net.make(1, {1: 0, 2: listener.getsockname()[1]})
 
     def one_round(number: int) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 from super_node.raft.core.messages import AppendEntries, Entry
 from super_node.raft.peers import dialer as dialer_module
-from super_node.raft.peers.dialer import Backoff
+from super_node.raft.peers.dialer import DialBackoff
 from super_node.raft.peers.frames import FrameDecoder, MessageCodec
 from super_node.raft.peers.messages import ForwardReply, Ping, Pong
 from tests.raft.peers.transport_helpers import (
@@ -105,7 +105,7 @@ def test_reconnects_after_the_peer_restarts_and_tells_of_its_death(net: Any) -> 
 
 def test_a_peer_that_dials_in_ends_the_pause_of_the_dialer(net: Any, monkeypatch: Any) -> None:
     monkeypatch.setattr(
-        dialer_module, "Backoff", lambda rng: Backoff(rng, first_s=60, last_s=60)
+        dialer_module, "DialBackoff", lambda rng: DialBackoff(rng, first_s=60, last_s=60)
     )  # nothing else would dial again during this test
     ports = {1: free_port(), 2: free_port()}
     one = net.make(1, ports)
@@ -115,14 +115,14 @@ def test_a_peer_that_dials_in_ends_the_pause_of_the_dialer(net: Any, monkeypatch
 
 
 def test_backoff_is_bounded_jittered_and_can_be_reset() -> None:
-    backoff = Backoff(random.Random(1), first_s=0.02, last_s=1.0)
+    backoff = DialBackoff(random.Random(1), first_s=0.02, last_s=1.0)
     for turn in range(3):
         pauses = [backoff.next_s() for _ in range(12)]
         for number, pause in enumerate(pauses):
             whole = min(1.0, 0.02 * 2**number)
             assert whole / 2 <= pause <= whole, (turn, number)
         backoff.reset()
-    assert len({Backoff(random.Random(seed)).next_s() for seed in range(20)}) == 20
+    assert len({DialBackoff(random.Random(seed)).next_s() for seed in range(20)}) == 20
 
 
 def test_a_peer_that_welcomes_and_drops_is_not_dialed_hotly(net: Any, listener: socket.socket) -> None:

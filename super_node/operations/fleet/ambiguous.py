@@ -43,25 +43,38 @@ Services = Sequence[tuple[SheetEntry, ListedFollower]]
 def ignored_options(
     services: Services, explicit: Collection[str], errors: list[SheetProblem], warnings: list[SheetProblem]
 ) -> set[str]:
-    """Return those of the AMBIGUOUS_COLUMNS to ignore, and append the problems of all."""
+    """Return the AMBIGUOUS_COLUMNS to ignore, and append the errors and warnings of every such column."""
+    doubtful_rows = []
+    for entry, current in services:
+        doubtful_rows += [(row, current) for row in entry.rows if row.doubts]
+
     ignored = set()
-    rows = [(row, current) for entry, current in services for row in entry.rows if row.doubts]
     for column in AMBIGUOUS_COLUMNS:
-        if not (filled := [each for each in rows if column in each[0].doubts]):
+        filled = [(row, current) for row, current in doubtful_rows if column in row.doubts]
+        if not filled:
             continue
+
         is_in_use = any(_has(column, current) for _, current in services)
         if column not in explicit and (problem := _why_ignored(column, filled, services, is_in_use)):
             ignored.add(column)
             warnings.append(problem)
             continue
-        errors += [
-            SheetProblem(row.row, column, why) for row, _ in filled if (why := row.doubts[column].error)
-        ]
-        has_path = any(use[0][0] == "$" for row, _ in filled for use in row.options.get(column, ()) if use)
+
+        for row, _ in filled:
+            if error := row.doubts[column].error:
+                errors.append(SheetProblem(row.row, column, error))
+
+        has_path = any(_has_json_path(row, column) for row, _ in filled)
         if column in _EFFECTS and not (is_in_use or has_path or column in explicit):
+            first_row, _ = filled[0]
             message = f"is read as the check option {column.upper()}, so {_EFFECTS[column]}. {RENAME_COLUMN}"
-            warnings.append(SheetProblem(filled[0][0].row, column, message))
+            warnings.append(SheetProblem(first_row.row, column, message))
     return ignored
+
+
+def _has_json_path(row: SheetEntry, column: str) -> bool:
+    """Return whether a use of the option in this column begins with a JSONPath."""
+    return any(values[0][0] == "$" for values in row.options.get(column, ()) if values)
 
 
 def _why_ignored(column: str, filled: Services, services: Services, is_in_use: bool) -> SheetProblem | None:
@@ -117,7 +130,7 @@ def without(entry: SheetEntry, columns: set[str]) -> SheetEntry:
         entry,
         fields={column: value for column, value in entry.fields.items() if column not in columns},
         options={column: uses for column, uses in entry.options.items() if column not in columns},
-        also=tuple(without(each, columns) for each in entry.also),
+        also=tuple(without(row, columns) for row in entry.also),
     )
 
 

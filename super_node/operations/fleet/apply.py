@@ -124,10 +124,12 @@ def _compare(
     overwrite: Overwrite,
     progress: Progress,
 ) -> tuple[FleetPlan, Roster]:
+    """Read the cluster's fleet, and return the plan for the sheet together with that roster."""
     advance = begin_step(progress, "reading the cluster's fleet")
     uncapped = _highest_uncapped_weight(cluster, settings)
     roster = read_roster(cluster, advance)
     max_weight = roster.max_weight or min(MAX_WEIGHT_9, uncapped)
+
     advance = begin_step(progress, "comparing", len(sheet.entries))
     plan = make_plan(
         sheet,
@@ -139,11 +141,11 @@ def _compare(
         overwrite=overwrite,
         advance=advance,
     )
-    if (
-        not plan.errors
-        and any((each.weight or 0) > uncapped for each in sheet.entries)
-        and _pays_points(cluster, settings.payouts)
-    ):
+    if plan.errors:
+        return plan, roster
+
+    has_capped_weight = any((entry.weight or 0) > uncapped for entry in sheet.entries)
+    if has_capped_weight and _pays_points(cluster, settings.payouts):
         _warn_of_capped_points(plan, sheet, uncapped)
     return plan, roster
 
@@ -181,7 +183,7 @@ def _pays_points(cluster: BatchAsker, payouts: PayoutSettings) -> bool:
 
 
 def _warn_of_capped_points(plan: FleetPlan, sheet: FleetSheet, uncapped: int) -> None:
-    rows = [each.row for each in sheet.entries if (each.weight or 0) > uncapped]
+    rows = [entry.row for entry in sheet.entries if (entry.weight or 0) > uncapped]
     message = (
         f"exceeds {uncapped:,} in {counted(len(rows), 'row')}. A turn is worth at most {MAX_POINTS:,} "
         "points, so pay by points is not proportional to these weights: use a pay plan with "
@@ -192,7 +194,9 @@ def _warn_of_capped_points(plan: FleetPlan, sheet: FleetSheet, uncapped: int) ->
 
 def warn_of_addresses(plan: FleetPlan, settings: Settings) -> None:
     """Add warnings about the plan's URLs that the nodes would not probe."""
-    if not plan.errors:
-        checks = {each.name: each.check for each in plan.changes if each.check}
-        warnings = address_warnings(checks, settings.checks.networks)
-        plan.warnings += [SheetProblem(None, None, each) for each in warnings]
+    if plan.errors:
+        return
+
+    checks = {change.name: change.check for change in plan.changes if change.check}
+    messages = address_warnings(checks, settings.checks.networks)
+    plan.warnings += [SheetProblem(None, None, message) for message in messages]

@@ -64,4 +64,8 @@ class Conflicts:
 
 def replaced(current: ListedFollower | ListedOwner, field: str) -> tuple[str, ...]:
     """Return the names or the owner ids that were replaced in a browser."""
-    return tuple(value for each in current.edits if each.field == field for value in each.former)
+    former_values: list[str] = []
+    for edit in current.edits:
+        if edit.field == field:
+            former_values += edit.former
+    return tuple(former_values)

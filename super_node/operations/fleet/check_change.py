@@ -168,27 +168,35 @@ def _plain_change(entry: SheetEntry, current: ListedFollower) -> CheckChange | N
 
 
 def _refuse_changes_without_url(rows: Sequence[SheetEntry], stored: Sequence[StoredCheck]) -> None:
+    """Refuse a row that would change one of several checks, but has no URL to identify that check."""
     for row in rows:
-        columns = min((differing(row, each) for each in stored), key=len)
-        columns += ["header" for _, value in row.options.get("header", []) if value != UNCHANGED]
+        differences = [differing(row, stored_check) for stored_check in stored]
+        columns = min(differences, key=len)
+        if any(value != UNCHANGED for _, value in row.options.get("header", [])):
+            columns.append("header")
+
         if columns:
             fix = "add the column url, and a row for each check"
             raise CheckError(row, columns[0], f"this {follower_noun()} has {len(stored)} checks: {fix}")
 
 
 def _require_urls(rows: Sequence[SheetEntry]) -> None:
+    """Refuse several rows of one follower if a row lacks a URL, or if there are too many rows."""
     for row in rows:
         if not row.url:
-            first, second = rows[0], rows[1] if row is rows[0] else row
-            column = "name" if second.fields.get("name") else "id"
+            first = rows[0]
+            duplicate = rows[1] if row is first else row
+            column = "name" if duplicate.fields.get("name") else "id"
             fix = "rename or delete one row, or give each row the URL of one check"
-            raise CheckError(second, column, f"is also the {column} in row {first.row}: {fix}")
+            raise CheckError(duplicate, column, f"is also the {column} in row {first.row}: {fix}")
+
     if len(rows) > MAX_ENDPOINTS:
         message = f"a {follower_noun()} can have at most {MAX_ENDPOINTS} checks, but has {len(rows):,} rows"
         raise CheckError(rows[MAX_ENDPOINTS], "name", f"{message}: rename or delete some")
 
 
 def _wanted(paired: Pair, position: int, stored: Sequence[StoredCheck], current: ListedFollower) -> _Wanted:
+    """Return a row's check, with the options and secrets that it inherits. Raises CheckError."""
     row, old, is_guess = paired
     if is_guess:
         raise CheckError(
@@ -197,29 +205,45 @@ def _wanted(paired: Pair, position: int, stored: Sequence[StoredCheck], current:
             "it is unclear which stored check this row continues, and so which options and secrets it keeps: "
             "change one row at a time, or give all columns of an export and the secrets",
         )
+
     url = row.fields.get("url", current.url)
-    bare = row.bare_check or Check(url)
-    scheme = bare.target.scheme
-    given = (old.options if old else {}) | row.options_for(scheme)
-    options = {column: uses for column, uses in given.items() if uses}
+    bare_check = row.bare_check or Check(url)
+    scheme = bare_check.target.scheme
+
+    old_options = old.options if old else {}
+    merged_options = old_options | row.options_for(scheme)
+    options = {column: uses for column, uses in merged_options.items() if uses}
     _refuse_foreign_options(row, scheme, options)
-    check = _parse(row, url, _with_short_headers(options)) if options else bare
+    check = _parse(row, url, _with_short_headers(options)) if options else bare_check
+
     source = _source(paired, check, options.get("header", []), stored)
     if source is None:
-        shown = options_of(check) if options else {}
-        return _Wanted(
-            row, old, check, [url, *_option_arguments(options)], None, shown, own_digest(check, current.id)
-        )
-    if options.pop("header", None):
-        check = _parse(row, url, options)
-    if len(stored) > 1 and (before := current_check(current)):  # the ledger makes its own choice
-        chosen = before.source_of_secrets(check, position)
-        for endpoint, stored_check in zip(before.endpoints, stored, strict=True):
-            if endpoint is chosen and stored_check.digest != source.digest:
-                raise _unclear_secrets(row)
+        shown_options = options_of(check) if options else {}
+        digest = own_digest(check, current.id)
+    else:
+        if options.pop("header", None):
+            check = _parse(row, url, options)
 
-    shown = options_of(check) | {name: uses for name, uses in source.options.items() if name == "header"}
-    return _Wanted(row, old, check, [url, *_option_arguments(options)], source, shown, source.digest)
+        # The ledger makes its own choice of the check whose secrets are kept.
+        if len(stored) > 1 and (before := current_check(current)):
+            chosen = before.source_of_secrets(check, position)
+            for endpoint, stored_check in zip(before.endpoints, stored, strict=True):
+                if endpoint is chosen and stored_check.digest != source.digest:
+                    raise _unclear_secrets(row)
+
+        kept_headers = {column: uses for column, uses in source.options.items() if column == "header"}
+        shown_options = options_of(check) | kept_headers
+        digest = source.digest
+
+    return _Wanted(
+        row=row,
+        stored=old,
+        endpoint=check,
+        arguments=[url, *_option_arguments(options)],
+        source=source,
+        options=shown_options,
+        digest=digest,
+    )
 
 
 def _with_short_headers(options: Options) -> Options:
@@ -230,17 +254,20 @@ def _with_short_headers(options: Options) -> Options:
 
 def _together(wanted: Sequence[_Wanted], arguments: list[str]) -> Check:
     """Return the check of several rows. Duplicates that the cluster has may stay, so an export applies."""
-    for one, other in combinations(sorted(wanted, key=lambda each: each.row.row), 2):
-        is_same = (one.endpoint.target, one.options, one.digest) == (
-            other.endpoint.target,
-            other.options,
-            other.digest,
+    in_file_order = sorted(wanted, key=lambda check: check.row.row)
+    for earlier, later in combinations(in_file_order, 2):
+        is_same = (
+            earlier.endpoint.target == later.endpoint.target
+            and earlier.options == later.options
+            and earlier.digest == later.digest
         )
-        if is_same and (_changes(one) or _changes(other)):
-            if other.row.position is not None:
-                raise CheckError(other.row, "url", f"repeats check {one.row.row}: change or remove one")
-            message = f"is also the name in row {one.row.row}, with the same check: rename or delete one row"
-            raise CheckError(other.row, "name", message)
+        if is_same and (_changes(earlier) or _changes(later)):
+            number = earlier.row.row
+            if later.row.position is not None:
+                raise CheckError(later.row, "url", f"repeats check {number}: change or remove one")
+            message = f"is also the name in row {number}, with the same check: rename or delete one row"
+            raise CheckError(later.row, "name", message)
+
     try:
         return parse_change([as_bytes(argument) for argument in arguments])[0]
     except RefusedError as error:
@@ -301,45 +328,65 @@ def _source(
     """Return the check whose secrets the row keeps, if any. KEEPSECRETS keeps all of a check's secrets."""
     row, old, _ = paired
     keeps_credentials = row.keeps_credentials or ("url" not in row.fields and _has_credentials(old))
-    kept = [name for name, value in headers if value == UNCHANGED]
-    if not kept and not keeps_credentials:
+    kept_headers = [name for name, value in headers if value == UNCHANGED]
+    if not kept_headers and not keeps_credentials:
         return None
-    column = "header" if kept else "url"
-    # A copy of a row may share that row's secrets.
-    having = [old] if old and old.endpoint.has_secrets else [it for it in stored if it.endpoint.has_secrets]
-    if not having:
+
+    column = "header" if kept_headers else "url"
+    if old and old.endpoint.has_secrets:
+        candidates = [old]
+    else:  # a copy of a row may share that row's secrets
+        candidates = [stored_check for stored_check in stored if stored_check.endpoint.has_secrets]
+    if not candidates:
         fix = worded("use a variable like ${TOKEN}", page="enter the value itself")
         raise CheckError(row, column, f"the cluster has no secret for {UNCHANGED}: {fix}")
-    if not (allowed := [each for each in having if check.may_get_secrets_of(each.endpoint)]):
-        raise _other_server(row, check, [each.endpoint for each in having])
-    if len({each.digest for each in allowed}) > 1:
+
+    allowed = [candidate for candidate in candidates if check.may_get_secrets_of(candidate.endpoint)]
+    if not allowed:
+        raise _other_server(row, check, [candidate.endpoint for candidate in candidates])
+    if len({candidate.digest for candidate in allowed}) > 1:
         raise _unclear_secrets(row)
-    names, had_credentials = [name for name, _ in allowed[0].endpoint.headers], _has_credentials(allowed[0])
+
+    source = allowed[0]
+    stored_headers = [name for name, _ in source.endpoint.headers]
+    had_credentials = _has_credentials(source)
     if (
-        len(kept) < len(headers)
+        len(kept_headers) < len(headers)
         or check.credentials is not None
         or keeps_credentials != had_credentials
-        or sorted(map(str.lower, kept)) != sorted(map(str.lower, names))
+        or sorted(map(str.lower, kept_headers)) != sorted(map(str.lower, stored_headers))
     ):
-        secrets = [f"the header {name}" for name in names] + ["credentials"] * had_credentials
+        secrets = [f"the header {name}" for name in stored_headers]
+        if had_credentials:
+            secrets.append("credentials")
         raise CheckError(
             row,
             column,
             f"a check's secrets are kept or replaced together, and this one has {', '.join(secrets)}: in "
             f"the URL and the headers, either write {UNCHANGED} for exactly these, or enter all values",
         )
-    return allowed[0]
+    return source
 
 
 def _has_credentials(check: StoredCheck | _Wanted | None) -> bool:
     return check is not None and check.endpoint.credentials is not None
 
 
-def _other_server(row: SheetEntry, check: Check, having: Sequence[Endpoint]) -> CheckError:
-    column, change = "url", "the scheme, host or port"
-    if old := next((each for each in having if check.has_origin_of(each.url)), None):
-        column = "connect" if check.connect != old.connect else "insecure" if check.insecure else "pin"
+def _other_server(row: SheetEntry, check: Check, with_secrets: Sequence[Endpoint]) -> CheckError:
+    """Return the error for a row that would send stored secrets to another server."""
+    same_origin = next((endpoint for endpoint in with_secrets if check.has_origin_of(endpoint.url)), None)
+    if same_origin:
         change = "which server may answer"
+        if check.connect != same_origin.connect:
+            column = "connect"
+        elif check.insecure:
+            column = "insecure"
+        else:
+            column = "pin"
+    else:
+        change = "the scheme, host or port"
+        column = "url"
+
     fix = worded(
         "again, as in ${TOKEN}, or remove them with an empty cell in the column header",
         page=f"again in place of {UNCHANGED}, or remove them",
@@ -358,14 +405,18 @@ def _count(old: int, new: int) -> Fields:
 
 
 def _all_changes(wanted: Sequence[_Wanted], stored: Sequence[StoredCheck]) -> Fields:
-    """The first check's fields have the names of their columns."""
+    """Return the changed fields of all checks. The first check's fields have the names of their columns."""
     fields = _count(len(stored), len(wanted))
-    for number, each in enumerate(wanted, 1):
-        fields |= {f"check {number} " * (number > 1) + name: step for name, step in _changes(each).items()}
-    staying = {each.stored.position for each in wanted if each.stored}
+    for number, new in enumerate(wanted, 1):
+        prefix = f"check {number} " if number > 1 else ""
+        for name, difference in _changes(new).items():
+            fields[prefix + name] = difference
+
+    kept_positions = {new.stored.position for new in wanted if new.stored}
     for old in stored:
-        if old.position not in staying:
-            url = HIDDEN if any(each.row.secret_url for each in wanted) else _hide_query(old.endpoint.url)
+        if old.position not in kept_positions:
+            has_secret_url = any(new.row.secret_url for new in wanted)
+            url = HIDDEN if has_secret_url else _hide_query(old.endpoint.url)
             fields[f"former check {old.position + 1}"] = (url, None)
     return fields
 

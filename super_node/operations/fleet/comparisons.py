@@ -33,23 +33,30 @@ def comparison_warnings(services: Iterable[Compared]) -> Iterator[SheetProblem]:
         for endpoint in service.check.endpoints:
             if endpoint.fresh:
                 comparisons[peers_of(endpoint)].append((service, endpoint))
-    lonely: dict[str, int | None] = {}
+
+    with_few_peers: dict[str, int | None] = {}  # the row of each service, by name
     for members in comparisons.values():
-        groups = sorted({each.group for each, _ in members})
-        rows = [each.row for each, _ in members if each.row]
-        if rows and len(groups) > 1 and not members[0][1].peers:
-            names = some([repr(each) if each else "(none)" for each in groups])
+        groups = sorted({service.group for service, _ in members})
+        rows = [service.row for service, _ in members if service.row]
+        _, first_endpoint = members[0]
+        if rows and len(groups) > 1 and not first_endpoint.peers:
+            names = some([repr(group) if group else "(none)" for group in groups])
             message = (
                 f"FRESH compares services of the groups {names} with each other, so a chain with a lower "
                 f"height would count as down: name each chain in {worded('the column peers', page='“Peers”')}"
             )
             yield SheetProblem(min(rows), "fresh", message)
-        if len({each.id for each, _ in members}) < ENOUGH:
-            lonely |= {each.name: each.row for each, endpoint in members if each.is_set and not endpoint.age}
-    if lonely:
+
+        if len({service.id for service, _ in members}) < ENOUGH:
+            for service, endpoint in members:
+                if service.is_set and not endpoint.age:
+                    with_few_peers[service.name] = service.row
+
+    if with_few_peers:
         message = (
             f"FRESH detects a lag only among {ENOUGH} or more services, and has fewer for "
-            f"{some_services(list(lonely))}: test a timestamp with AGE, in "
+            f"{some_services(list(with_few_peers))}: test a timestamp with AGE, in "
             + worded("the column age", page="“Maximum age” or the column age")
         )
-        yield SheetProblem(next(iter(lonely.values())), "fresh", message)
+        first_row = next(iter(with_few_peers.values()))
+        yield SheetProblem(first_row, "fresh", message)

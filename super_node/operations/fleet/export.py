@@ -109,15 +109,21 @@ def example_file() -> bytes:
 def check_cells(follower: ListedFollower, *, for_file: bool = False) -> list[Cells]:
     """Return the filled cells of each check. for_file: quote an option that would be taken for other data."""
     rows = []
-    for _, endpoint, options, _ in stored_checks(follower):
+    for stored in stored_checks(follower):
+        endpoint = stored.endpoint
         scheme, slashes, rest = endpoint.url.partition("//")
-        rest += "#" * rest.endswith(" ")  # the ledger strips spaces first, and then the fragment
+        if rest.endswith(" "):
+            rest += "#"  # the ledger strips spaces first, and then the fragment
         credentials = "" if endpoint.credentials is None else f"{UNCHANGED}@"
         cells: Cells = {"url": scheme + slashes + credentials + encode("url", rest)}
-        for column, uses in options.items():
-            value, cell = getattr(endpoint, OPTION_COLUMNS[column].field), join_option(column, uses)
+
+        for column, uses in stored.options.items():
+            value = getattr(endpoint, OPTION_COLUMNS[column].field)
+            cell = join_option(column, uses)
             if for_file and column in AMBIGUOUS_COLUMNS and not resembles_option(column, cell):
-                cell = " ".join([quoted(uses[0][0]), *uses[0][1:]])
+                arguments = list(uses[0])
+                arguments[0] = quoted(arguments[0])
+                cell = " ".join(arguments)
             cells[column] = value if type(value) is int else cell
         rows.append(cells)
     return rows

@@ -87,8 +87,8 @@ def renamed(row: int, old: ListedOwner, new: ListedOwner) -> Iterator[SheetProbl
 
 
 def may_share(owner: ListedOwner, sharing: Collection[str]) -> bool:
-    """Whether --allow-shared has the owner's name or id."""
-    return any(each == owner.id or folded(each) == folded(owner.name) for each in sharing)
+    """Return whether --allow-shared has the owner's name or id."""
+    return any(name_or_id == owner.id or folded(name_or_id) == folded(owner.name) for name_or_id in sharing)
 
 
 def _sales(
@@ -96,10 +96,16 @@ def _sales(
 ) -> Iterator[tuple[int, ListedOwner, ListedOwner]]:
     """Yield each row with a seller and the buyer. The transfer may have been made in the browser already."""
     for row, follower, buyer in moves:
-        if follower and buyer and not may_share(buyer, sharing):
-            for each in dict.fromkeys((follower.owner, *replaced(follower, "owner"))):
-                if each and each != buyer.id and (seller := roster.owners.get(each)):
-                    yield row, seller, buyer
+        if not follower or not buyer or may_share(buyer, sharing):
+            continue
+
+        owner_ids = [follower.owner]
+        owner_ids += replaced(follower, "owner")
+        for owner_id in dict.fromkeys(owner_ids):
+            if not owner_id or owner_id == buyer.id:
+                continue
+            if seller := roster.owners.get(owner_id):
+                yield row, seller, buyer
 
 
 def _new_value(owner: ListedOwner, roster: Roster, field: OwnerField) -> str:

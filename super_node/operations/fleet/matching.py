@@ -51,28 +51,32 @@ class SubjectInCluster(NamedTuple):
 
 
 class Matching:
-    """`ids` has the id of each wanted one, old or new. `absent`: the known ones that the file lacks.
+    """Matches the subjects in a file, which are followers or owners, with the subjects in the cluster.
 
-    `doubtful`: the places of the new ones that have the trait of an absent one, but are not clearly a rename.
-    `by_trait`: the places of those that only their trait has matched.
-    With `prune`, the absent ones are about to be retired, so their names are free."""
+    `ids`: the existing or new id of each subject in `wanted`.
+    `absent`: the cluster's subjects that the file lacks.
+    `doubtful`: the positions of new subjects that have an absent subject's trait, but are no clear rename.
+    `by_trait`: the positions of the subjects that only their trait has matched.
+    With `prune`, the absent subjects are about to be retired, so their names are free."""
 
     def __init__(
         self,
         kind: MatchedKind,
         wanted: Sequence[SubjectInFile],
-        known: Iterable[SubjectInCluster],
+        in_cluster: Iterable[SubjectInCluster],
         *,
         prune: bool,
     ) -> None:
-        self._kind, self._wanted = kind, wanted
-        self._known = {each.id: each for each in known}
-        self.absent = dict(self._known)
-        self.ids = [each.id for each in wanted]
+        self._kind = kind
+        self._wanted = wanted
+        self._in_cluster = {stored.id: stored for stored in in_cluster}
+        self.absent = dict(self._in_cluster)
+        self.ids = [subject.id for subject in wanted]
         self.doubtful: set[int] = set()
         self.by_trait: set[int] = set()
         self.errors: list[SheetProblem] = []
         self.warnings: list[SheetProblem] = []
+
         self._by_id()
         self._by_name(str)
         self._by_name(folded)
@@ -80,98 +84,144 @@ class Matching:
         self._refuse_altered_numbers()
         self._by_trait()
         self._refuse_similar_names(prune)
-        new = self._unmatched()
-        names = [wanted[at].name for at in new]
-        for at, new_id in zip(new, new_ids(names, [*self._known, *self.ids], kind.parse_id), strict=True):
-            self.ids[at] = new_id
+
+        unmatched = self._unmatched()
+        names = [wanted[position].name for position in unmatched]
+        taken_ids = list(self._in_cluster) + self.ids
+        for position, new_id in zip(unmatched, new_ids(names, taken_ids, kind.parse_id), strict=True):
+            self.ids[position] = new_id
 
     def _unmatched(self) -> list[int]:
-        return [at for at, each in enumerate(self.ids) if not each]
+        return [position for position, subject_id in enumerate(self.ids) if not subject_id]
 
-    def _match(self, at: int, known: SubjectInCluster) -> None:
-        self.ids[at] = known.id
-        self.absent.pop(known.id, None)
+    def _match(self, position: int, stored: SubjectInCluster) -> None:
+        self.ids[position] = stored.id
+        self.absent.pop(stored.id, None)
 
     def _by_id(self) -> None:
-        for each in self._wanted:
-            self.absent.pop(each.id, None)
+        for subject in self._wanted:
+            self.absent.pop(subject.id, None)
 
     def _by_name(self, key: Callable[[str], str]) -> None:
-        if not (unmatched := self._unmatched()):
+        """Match the names that have the same key. An enrolled subject is preferred to a retired subject."""
+        unmatched = self._unmatched()
+        if not unmatched:
             return
-        by_name = grouped(self.absent.values(), lambda each: key(each.name))
-        for at in unmatched:
-            row, _, name, _ = self._wanted[at]
-            found = by_name.pop(key(name), [])
-            found = [each for each in found if not each.retired] or found
-            if len(found) > 1:
-                ids = " or ".join(each.id for each in found[:5])
+
+        by_name = grouped(self.absent.values(), lambda stored: key(stored.name))
+        for position in unmatched:
+            subject = self._wanted[position]
+            namesakes = by_name.pop(key(subject.name), [])
+            enrolled = [stored for stored in namesakes if not stored.retired]
+            candidates = enrolled or namesakes
+
+            if len(candidates) > 1:
+                ids = " or ".join(candidate.id for candidate in candidates[:5])
                 fix = f"enter the right id, {ids}, in the column {self._kind.id_column}"
-                message = f"{len(found)} {self._kind.noun}s are named {name!r}: {fix}"
-                self.errors.append(SheetProblem(row, self._kind.name_column, message))
-            if found:
-                self._match(at, found[0])
+                message = f"{len(candidates)} {self._kind.noun}s are named {subject.name!r}: {fix}"
+                self.errors.append(SheetProblem(subject.row, self._kind.name_column, message))
+            if candidates:
+                self._match(position, candidates[0])
 
     def _by_former_name(self) -> None:
-        """A file from before a rename in the browser would otherwise add a duplicate."""
-        renamed = {folded(name): each for each in self.absent.values() for name in each.former_names}
-        for at in self._unmatched() if renamed else ():
-            known = renamed.get(folded(self._wanted[at].name))
-            if known and known.id in self.absent:
-                self._match(at, known)
+        """Match former names. A file from before a rename in the browser would otherwise add a duplicate."""
+        by_former_name = {}
+        for stored in self.absent.values():
+            for name in stored.former_names:
+                by_former_name[folded(name)] = stored
+        if not by_former_name:
+            return
+
+        for position in self._unmatched():
+            renamed = by_former_name.get(folded(self._wanted[position].name))
+            if renamed and renamed.id in self.absent:
+                self._match(position, renamed)
 
     def _refuse_altered_numbers(self) -> None:
-        """A spreadsheet saves 0042 as 42, and 1.10 as 1.1."""
-        kind, absent = self._kind, self.absent.values()
-        by_id = {_number(each.id): each for each in absent}
-        by_name = {_number(each.name): each for each in absent}
-        for at, each in enumerate(self._wanted):
-            text = each.id or each.name
-            if self.ids[at] in self._known or re.match("0[0-9]", text) or (number := _number(text)) is None:
+        """Refuse a new id or name that is the same number as that of an absent subject.
+
+        A spreadsheet saves 0042 as 42, and 1.10 as 1.1."""
+        kind = self._kind
+        by_id = {_number(stored.id): stored for stored in self.absent.values()}
+        by_name = {_number(stored.name): stored for stored in self.absent.values()}
+
+        for position, subject in enumerate(self._wanted):
+            text = subject.id or subject.name
+            if self.ids[position] in self._in_cluster or re.match("0[0-9]", text):
                 continue
-            if known := (by_id if each.id else by_name).get(number):
-                column, was = (kind.id_column, known.id) if each.id else (kind.name_column, known.name)
-                message = (
-                    f"{text} is new, and the {kind.noun} {was} is missing. If a spreadsheet changed it, "
-                    f"type '{was} with the apostrophe; otherwise give this row a non-numeric id"
-                )
-                self.errors.append(SheetProblem(each.row, column, message))
+            number = _number(text)
+            if number is None:
+                continue
+
+            if subject.id and number in by_id:
+                column = kind.id_column
+                original = by_id[number].id
+            elif not subject.id and number in by_name:
+                column = kind.name_column
+                original = by_name[number].name
+            else:
+                continue
+
+            message = (
+                f"{text} is new, and the {kind.noun} {original} is missing. If a spreadsheet changed it, "
+                f"type '{original} with the apostrophe; otherwise give this row a non-numeric id"
+            )
+            self.errors.append(SheetProblem(subject.row, column, message))
 
     def _by_trait(self) -> None:
-        kind, uses = self._kind, Counter(each.trait for each in self._wanted)
-        enrolled = (each for each in self.absent.values() if each.trait and not each.retired)
-        by_trait = grouped(enrolled, lambda each: each.trait)
-        for at in self._unmatched():
-            row, _, name, trait = self._wanted[at]
-            found = by_trait.get(trait, [])
-            if len(found) == 1 and uses[trait] == 1:
-                self.by_trait.add(at)
-                self._match(at, found[0])
-            elif found:
-                self.doubtful.add(at)
+        """Match a renamed subject by its trait, and warn if several subjects share that trait."""
+        kind = self._kind
+        count_in_file = Counter(subject.trait for subject in self._wanted)
+        by_trait = defaultdict(list)
+        for stored in self.absent.values():
+            if stored.trait and not stored.retired:
+                by_trait[stored.trait].append(stored)
+
+        for position in self._unmatched():
+            row, _, name, trait = self._wanted[position]
+            candidates = by_trait.get(trait)
+            if not candidates:
+                continue
+
+            candidate = candidates[0]
+            if len(candidates) == 1 and count_in_file[trait] == 1:
+                self.by_trait.add(position)
+                self._match(position, candidate)
+            else:
+                self.doubtful.add(position)
                 message = (
                     f"{name!r} is added as a new {kind.noun}, because several share its {kind.trait}. If "
-                    f"it is {found[0].name!r} renamed, enter {found[0].id} in the column {kind.id_column}"
+                    f"it is {candidate.name!r} renamed, enter {candidate.id} in the column {kind.id_column}"
                 )
                 self.warnings.append(SheetProblem(row, kind.name_column, message))
 
     def _refuse_similar_names(self, prune: bool) -> None:
+        """Refuse a new name that differs from another name at most in case, spacing or Unicode form."""
         kind = self._kind
-        names = [
-            Spelling(each.row, each.name, known is not None and known.name == each.name)
-            for each, known in zip(self._wanted, map(self._known.get, self.ids), strict=True)
-            if each.name
-        ]
-        staying = {each.name: each.id for each in self.absent.values() if not (prune or each.retired)}
-        for each, other in similar(names, staying):
-            fix = "use one spelling" if kind.noun == "owner" and other.text != each.text else "rename one"
-            where = f"in row {other.row}"
-            if not other.row:
-                where = f"in the cluster (id {staying[other.text]})"
-            elif kind.noun != "owner" and other.text != each.text:
+        spellings = []
+        for subject, subject_id in zip(self._wanted, self.ids, strict=True):
+            if subject.name:
+                current = self._in_cluster.get(subject_id)
+                is_stored = current is not None and current.name == subject.name
+                spellings.append(Spelling(subject.row, subject.name, is_stored))
+
+        staying_ids = {}  # by name
+        if not prune:
+            staying_ids = {stored.name: stored.id for stored in self.absent.values() if not stored.retired}
+
+        for spelling, other in similar(spellings, staying_ids):
+            if other.text == spelling.text:
+                fix = "rename one"
+            elif kind.noun == "owner":
+                fix = "use one spelling"
+            elif other.row:
                 fix = f"use one spelling for two checks of one {kind.noun}, or rename one to pay two"
-            message = f"{each.text!r} {likeness(each, other)} {where}: {fix}"
-            self.errors.append(SheetProblem(each.row, kind.name_column, message))
+            else:
+                fix = "rename one"
+
+            where = f"in row {other.row}" if other.row else f"in the cluster (id {staying_ids[other.text]})"
+            message = f"{spelling.text!r} {likeness(spelling, other)} {where}: {fix}"
+            self.errors.append(SheetProblem(spelling.row, kind.name_column, message))
 
 
 class Spelling(NamedTuple):

@@ -57,27 +57,45 @@ def pair(rows: Sequence[SheetEntry], stored: Sequence[StoredCheck]) -> list[Pair
     """Return a pair for each row, in the order of the stored checks. New checks come last."""
     if len(rows) == len(stored) == 1 and rows[0].position is None:
         return [Pair(rows[0], stored[0])]
-    scores = {
-        (at, each.position): _similarity(row, each)
-        for at, row in enumerate(rows)
-        for each in stored
-        if row.position in (None, each.position)
-    }
+
+    scores = {}
+    for index, row in enumerate(rows):
+        for check in stored:
+            if row.position in (None, check.position):
+                scores[index, check.position] = _similarity(row, check)
+
     pairs = [Pair(row, None) for row in rows]
     while scores:
-        at, position = max(scores, key=scores.__getitem__)
-        row, ties = rows[at], [key for key, score in scores.items() if score == scores[at, position]]
-        checks = [stored[other] for its_row, other in ties if its_row == at]
-        rivals = [rows[its_row] for its_row, other in ties if other == position]
-        inherited = _inherited(row, stored[position])
-        if len(rivals) > len(checks):  # one of these rows inherits nothing
-            is_guess = bool(inherited[0]) or any(_inherited(row, each) != inherited for each in checks)
-        else:
-            are_twins = len(rivals) == len(checks) and all(_is_like(row, each) for each in rivals)
-            is_guess = not are_twins and any(_inherited(row, each) != inherited for each in checks)
-        pairs[at] = Pair(row, stored[position], is_guess)
-        scores = {key: score for key, score in scores.items() if key[0] != at and key[1] != position}
-    return sorted(pairs, key=lambda each: each.stored.position if each.stored else len(stored))
+        best_index, best_position = max(scores, key=scores.__getitem__)
+        best_score = scores[best_index, best_position]
+        ties = [key for key, score in scores.items() if score == best_score]
+        tied_rows = [rows[index] for index, position in ties if position == best_position]
+        tied_checks = [stored[position] for index, position in ties if index == best_index]
+
+        row = rows[best_index]
+        check = stored[best_position]
+        pairs[best_index] = Pair(row, check, _is_guess(row, check, tied_rows, tied_checks))
+
+        for index, position in list(scores):
+            if index == best_index or position == best_position:
+                del scores[index, position]
+
+    return sorted(pairs, key=lambda paired: paired.stored.position if paired.stored else len(stored))
+
+
+def _is_guess(
+    row: SheetEntry, check: StoredCheck, tied_rows: list[SheetEntry], tied_checks: list[StoredCheck]
+) -> bool:
+    """Return whether the row would inherit other values in an equally good pairing.
+
+    tied_rows: the rows that fit the check best. tied_checks: the checks that fit the row best."""
+    inherited = _inherited(row, check)
+    inherited_options, _ = inherited
+    if len(tied_rows) > len(tied_checks) and inherited_options:
+        return True  # one of these rows inherits nothing
+    if len(tied_rows) == len(tied_checks) and all(_is_like(row, other) for other in tied_rows):
+        return False  # the rows are interchangeable
+    return any(_inherited(row, other) != inherited for other in tied_checks)
 
 
 def differing(row: SheetEntry, stored: StoredCheck) -> list[str]:
@@ -97,14 +115,23 @@ def _parsed(column: str, uses: list[Values]) -> list[object]:
 
 
 def _similarity(row: SheetEntry, stored: StoredCheck) -> tuple[int, ...]:
-    old, new, columns = stored.endpoint.target, Endpoint(row.url).target, differing(row, stored)
+    """Return a score that is higher the better a row fits a stored check. Earlier elements matter more."""
+    old = stored.endpoint.target
+    new = Endpoint(row.url).target
+    columns = differing(row, stored)
+
     has_credentials = row.keeps_credentials or bool(row.bare_check and row.bare_check.credentials)
+    had_credentials = stored.endpoint.credentials is not None
+    differences = len(columns)
+    if has_credentials != had_credentials:
+        differences += 1
+
     return (
         new == old,
         new[:3] == old[:3],
         TYPES[new.scheme].module == TYPES[old.scheme].module,
         "connect" not in columns,
-        -len(columns) - (has_credentials != (stored.endpoint.credentials is not None)),
+        -differences,
         new.host == old.host,
         new.path == old.path,
         row.url == stored.endpoint.url,

@@ -150,16 +150,23 @@ def make_plan(
     overwrite: decides which changes from the browser the file replaces."""
     plan = FleetPlan(errors=list(sheet.errors), warnings=list(sheet.warnings))
     conflicts = Conflicts(plan.conflicts, overwrite)
-    entries = [each for each in sheet.entries if each.fields.get("name") or each.fields.get("id")]
-    entries = _without_other_data(plan, sheet, join_rows(entries, roster, plan.errors), roster)
+
+    entries = []
+    for entry in sheet.entries:
+        name_or_id = entry.fields.get("name") or entry.fields.get("id")
+        if name_or_id:
+            entries.append(entry)
+    entries = join_rows(entries, roster, plan.errors)
+    entries = _without_other_data(plan, sheet, entries, roster)
+
     owners = plan_owners(plan, entries, roster, sharing, overwrite)
     advance(0)
+
     matching = _match_followers(plan, entries, roster, prune=prune)
-    _refuse_wrong_sheet(plan, sheet, [each in roster.followers for each in matching.ids], prune=prune)
-    rows = [
-        _MatchedRow(entry, follower_id, roster.followers.get(follower_id), owner, at in matching.by_trait)
-        for at, (entry, follower_id, owner) in enumerate(zip(entries, matching.ids, owners, strict=True))
-    ]
+    row_exists = [follower_id in roster.followers for follower_id in matching.ids]
+    _refuse_wrong_sheet(plan, sheet, row_exists, prune=prune)
+    rows = _matched_rows(entries, owners, matching, roster)
+
     _check_transfers(plan, rows, roster, sharing)  # a buyer's details apply even if the transfer does not
     for row in rows:
         if row.current and row.current.edits:
@@ -167,52 +174,76 @@ def make_plan(
     if prune:
         _keep_additions(plan, matching, conflicts)
     _refuse_similar_groups(plan, rows, roster, prune=prune)
+
     changes = _plan_followers(plan, rows, roster, max_weight, is_upgraded, advance)
     if "url" in sheet.headers:
         _warn_of_missing_urls(plan, changes.values())
         _warn_of_visible_urls(plan, rows, changes.values())
     _order(plan, changes, matching, roster, prune=prune)
+
     if not plan.errors:
         plan.warnings += comparison_warnings(_compared(plan, rows, roster))
     if sheet.is_doubtful:
         _refuse_guessed_letters(plan)
+
     for problems in (plan.errors, plan.warnings):
-        problems.sort(key=lambda each: each.row or 0)
+        problems.sort(key=lambda problem: problem.row or 0)
     return plan
 
 
 def _match_followers(plan: FleetPlan, entries: list[SheetEntry], roster: Roster, *, prune: bool) -> Matching:
     """Find each entry's follower, and add the followers without an entry to `plan.missing`."""
-    in_file, in_cluster = _traits(entries, roster.followers.values())
-    wanted = [
-        SubjectInFile(each.row, each.fields.get("id", ""), each.fields.get("name", ""), trait)
-        for each, trait in zip(entries, in_file, strict=True)
+    file_traits, cluster_traits = _traits(entries, roster.followers.values())
+    in_file = [
+        SubjectInFile(entry.row, entry.fields.get("id", ""), entry.fields.get("name", ""), trait)
+        for entry, trait in zip(entries, file_traits, strict=True)
     ]
-    known = (
-        SubjectInCluster(each.id, each.name, trait, each.retired, replaced(each, "name"))
-        for each, trait in zip(roster.followers.values(), in_cluster, strict=True)
+    in_cluster = (
+        SubjectInCluster(follower.id, follower.name, trait, follower.retired, replaced(follower, "name"))
+        for follower, trait in zip(roster.followers.values(), cluster_traits, strict=True)
     )
-    matching = _note(plan, Matching(_FOLLOWERS._replace(noun=follower_noun()), wanted, known, prune=prune))
-    plan.missing = [roster.followers[each.id] for each in matching.absent.values() if not each.retired]
+
+    kind = _FOLLOWERS._replace(noun=follower_noun())
+    matching = _note(plan, Matching(kind, in_file, in_cluster, prune=prune))
+    plan.missing = [roster.followers[stored.id] for stored in matching.absent.values() if not stored.retired]
     return matching
+
+
+def _matched_rows(
+    entries: list[SheetEntry], owners: list[ListedOwner | None], matching: Matching, roster: Roster
+) -> list[_MatchedRow]:
+    """Return each entry together with its follower and its owner."""
+    rows = []
+    for position, (entry, follower_id, owner) in enumerate(zip(entries, matching.ids, owners, strict=True)):
+        current = roster.followers.get(follower_id)
+        matched_by_url = position in matching.by_trait
+        rows.append(_MatchedRow(entry, follower_id, current, owner, matched_by_url))
+    return rows
 
 
 def _traits(entries: list[SheetEntry], followers: Collection[ListedFollower]) -> tuple[list[str], list[str]]:
     """Return what identifies each entry and each follower after a rename: the URLs, and also CONNECT unless
     an entry with those URLs lacks that column."""
-    in_file = [_trait([it.url for it in each.rows]) if each.also else each.url for each in entries]
-    in_cluster = [_trait(each.urls) for each in followers]
-    by_url = {""} | {
-        urls
-        for each, urls in zip(entries, in_file, strict=True)
-        if "connect" not in each.options and all("connect" not in it.options for it in each.also)
-    }
-    for at, entry in enumerate(entries):
-        if in_file[at] not in by_url:
-            in_file[at] = _trait([f"{it.url} {it.connect}" for it in entry.rows])
-    for at, follower in enumerate(followers):
-        if in_cluster[at] not in by_url:
-            in_cluster[at] = _trait([f"{check.url} {check.connect or ''}" for check in follower.checks])
+    in_file = []
+    without_connect = {""}  # the traits to which CONNECT is not added
+    for entry in entries:
+        urls = entry.url
+        if entry.also:
+            urls = _trait([row.url for row in entry.rows])
+        in_file.append(urls)
+        if "connect" not in entry.options and all("connect" not in row.options for row in entry.also):
+            without_connect.add(urls)
+
+    for position, entry in enumerate(entries):
+        if in_file[position] not in without_connect:
+            in_file[position] = _trait([f"{row.url} {row.connect}" for row in entry.rows])
+
+    in_cluster = []
+    for follower in followers:
+        trait = _trait(follower.urls)
+        if trait not in without_connect:
+            trait = _trait([f"{check.url} {check.connect or ''}" for check in follower.checks])
+        in_cluster.append(trait)
     return in_file, in_cluster
 
 
@@ -224,18 +255,31 @@ def _without_other_data(
     plan: FleetPlan, sheet: FleetSheet, entries: list[SheetEntry], roster: Roster
 ) -> list[SheetEntry]:
     """Remove the columns that hold the operator's own data. Until then, CONNECT cannot be matched."""
-    has_old_services = any(each.from_0_9 for each in roster.followers.values())
-    doubts_payees = has_old_services and any(each in sheet.headers for each in PAYEE_COLUMNS)
-    if not doubts_payees and not any(row.doubts for each in entries for row in each.rows):
+    has_old_services = any(follower.from_0_9 for follower in roster.followers.values())
+    doubts_payees = has_old_services and any(column in sheet.headers for column in PAYEE_COLUMNS)
+    if not doubts_payees and not _has_doubtful_cells(entries):
         return entries
-    ids = _match_followers(
-        FleetPlan(), [without(each, {"connect"}) for each in entries], roster, prune=False
-    ).ids
-    current = (roster.followers.get(each) or ListedFollower(each) for each in ids)
-    services = list(zip(entries, current, strict=True))
+
+    without_connect = [without(entry, {"connect"}) for entry in entries]
+    follower_ids = _match_followers(FleetPlan(), without_connect, roster, prune=False).ids
+    services = []
+    for entry, follower_id in zip(entries, follower_ids, strict=True):
+        current = roster.followers.get(follower_id) or ListedFollower(follower_id)
+        services.append((entry, current))
+
     ignored = ignored_options(services, sheet.explicit, plan.errors, plan.warnings)
     ignored |= ignored_payee_columns(services, roster, sheet.explicit, plan.warnings)
-    return [without(each, ignored) for each in entries] if ignored else entries
+    if not ignored:
+        return entries
+    return [without(entry, ignored) for entry in entries]
+
+
+def _has_doubtful_cells(entries: list[SheetEntry]) -> bool:
+    for entry in entries:
+        for row in entry.rows:
+            if row.doubts:
+                return True
+    return False
 
 
 def _compared(plan: FleetPlan, rows: list[_MatchedRow], roster: Roster) -> Iterator[Compared]:
@@ -302,16 +346,18 @@ def _keep_edits(row: _MatchedRow, current: ListedFollower, roster: Roster, confl
 
 def _keep_additions(plan: FleetPlan, matching: Matching, conflicts: Conflicts) -> None:
     """Exempt the followers that were enrolled in the browser from retirement."""
-    for each in plan.missing:
-        if conflicts.keeps(each, ENROLLED, None, {"state": (ENROLLED, RETIRED)}):
-            del matching.absent[each.id]
-    plan.missing = [each for each in plan.missing if each.id in matching.absent]
+    for follower in plan.missing:
+        if conflicts.keeps(follower, ENROLLED, None, {"state": (ENROLLED, RETIRED)}):
+            del matching.absent[follower.id]
+
+    plan.missing = [follower for follower in plan.missing if follower.id in matching.absent]
 
 
 def _check_transfers(
     plan: FleetPlan, rows: list[_MatchedRow], roster: Roster, sharing: Collection[str]
 ) -> None:
-    moves = [(each.entry.row, each.current, each.owner) for each in rows]
+    """Add the errors and warnings about owners who would get another owner's details."""
+    moves = [(row.entry.row, row.current, row.owner) for row in rows]
     plan.errors += inherited(moves, roster, sharing)
     if not plan.errors:
         plan.warnings += newly_shared(moves, roster, sharing)
@@ -352,23 +398,31 @@ def _plan_followers(
     return changes
 
 
-def _refuse_wrong_sheet(plan: FleetPlan, sheet: FleetSheet, known: list[bool], *, prune: bool) -> None:
-    """Refuse a table that is probably not the fleet. known: whether each row is an existing follower."""
-    option, noun = worded("--prune", page="“Retire missing services”"), follower_noun()
+def _refuse_wrong_sheet(plan: FleetPlan, sheet: FleetSheet, row_exists: list[bool], *, prune: bool) -> None:
+    """Refuse a table that is probably not the fleet. row_exists: whether each row is an existing follower."""
+    option = worded("--prune", page="“Retire missing services”")
+    noun = follower_noun()
     if prune and plan.missing and not sheet.entries:
         message = f"has no rows, so {option} would retire every {noun}: list the {noun}s to keep"
         plan.errors.append(SheetProblem(None, None, message))
-    if not sheet.rivals or 2 * sum(known) > len(known):
+
+    if not sheet.rivals:
         return
-    best = max(sheet.rivals, key=lambda name: _fleet_columns(sheet.rivals[name]))
-    own, other = _fleet_columns(sheet.headers), _fleet_columns(sheet.rivals[best])
-    if prune and len(plan.missing) > sum(known) and other >= own:
+    existing_count = row_exists.count(True)
+    if 2 * existing_count > len(row_exists):
+        return
+
+    rival = max(sheet.rivals, key=lambda name: _fleet_columns(sheet.rivals[name]))
+    own_fit = _fleet_columns(sheet.headers)
+    rival_fit = _fleet_columns(sheet.rivals[rival])
+    if prune and len(plan.missing) > existing_count and rival_fit >= own_fit:
         doubt = f"would retire {counted(len(plan.missing), noun)}"
-    elif any(other) and not any(own):
+    elif any(rival_fit) and not any(own_fit):
         doubt = "has neither URLs nor owners"
     else:
         return
-    message = f"the sheet {sheet.name!r} comes first and {doubt}, so the fleet may be on the sheet {best!r}"
+
+    message = f"the sheet {sheet.name!r} comes first and {doubt}, so the fleet may be on the sheet {rival!r}"
     fix = worded("choose one with --sheet NAME", page="enter the “Worksheet” under “More options”")
     plan.errors.append(SheetProblem(None, None, f"{message}: {fix}"))
 
@@ -380,16 +434,24 @@ def _fleet_columns(columns: Collection[str]) -> tuple[bool, bool]:
 
 def _refuse_guessed_letters(plan: FleetPlan) -> None:
     """Refuse to store text in a doubtful encoding. Text that the cluster already has does no harm."""
-    change = next((each for each in plan.changes if depends_on_guess("".join(each.command))), None)
-    if change is not None:
-        choose = worded("add --encoding with", page="under “More options” enter the encoding")
-        shown = (repr(new) for _, new in change.fields.values() if depends_on_guess(str(new)))
-        message = (
-            f"{next(shown, 'its check')} may be misread, because the file does not declare its encoding: "
-            f"{SAVE_AS_UTF_8}, or {choose} windows-1250 (Central European), "
-            "windows-1254 (Turkish), windows-1257 (Baltic) or windows-1252 (Western European)"
-        )
-        plan.errors.append(SheetProblem(change.row, None, message))
+    doubtful_changes = (change for change in plan.changes if depends_on_guess("".join(change.command)))
+    change = next(doubtful_changes, None)
+    if change is None:
+        return
+
+    subject = "its check"
+    for _, new in change.fields.values():
+        if depends_on_guess(str(new)):
+            subject = repr(new)
+            break
+
+    choose = worded("add --encoding with", page="under “More options” enter the encoding")
+    message = (
+        f"{subject} may be misread, because the file does not declare its encoding: "
+        f"{SAVE_AS_UTF_8}, or {choose} windows-1250 (Central European), "
+        "windows-1254 (Turkish), windows-1257 (Baltic) or windows-1252 (Western European)"
+    )
+    plan.errors.append(SheetProblem(change.row, None, message))
 
 
 def _warn_of_visible_urls(plan: FleetPlan, rows: list[_MatchedRow], changes: Iterable[FleetChange]) -> None:
@@ -410,16 +472,20 @@ def _warn_of_visible_urls(plan: FleetPlan, rows: list[_MatchedRow], changes: Ite
 
 
 def _warn_of_missing_urls(plan: FleetPlan, changes: Iterable[FleetChange]) -> None:
-    """A note below the table looks like such a row."""
-    added = [each for each in changes if each.action == ChangeAction.ADD and not each.check]
-    if added and not plan.errors:
-        others = f" (and {len(added) - 1:,} more)" if len(added) > 1 else ""
-        how = worded("run `super-node fleet push NAME`", page="choose “Push reports” on its page")
-        message = (
-            f"{added[0].name!r}{others} is new and has no URL, so it must send its own reports and is down "
-            f"until then: to get a cron line, {how}"
-        )
-        plan.warnings.append(SheetProblem(added[0].row, None, message))
+    """Warn once about new rows without a URL, because a note below the table looks like such a row."""
+    additions = [change for change in changes if change.action == ChangeAction.ADD]
+    without_url = [change for change in additions if not change.check]
+    if not without_url or plan.errors:
+        return
+
+    first = without_url[0]
+    others = f" (and {len(without_url) - 1:,} more)" if len(without_url) > 1 else ""
+    fix = worded("run `super-node fleet push NAME`", page="choose “Push reports” on its page")
+    message = (
+        f"{first.name!r}{others} is new and has no URL, so it must send its own reports and is down "
+        f"until then: to get a cron line, {fix}"
+    )
+    plan.warnings.append(SheetProblem(first.row, None, message))
 
 
 def _note(plan: FleetPlan, matching: Matching) -> Matching:
@@ -677,20 +743,32 @@ def _plan_checks(
 
 
 def _refuse_similar_groups(plan: FleetPlan, rows: list[_MatchedRow], roster: Roster, *, prune: bool) -> None:
+    """Refuse a new group that differs from another group only in case, spacing or Unicode form."""
+    staying_groups = {}  # by the id of each follower that stays enrolled without a row
+    if not prune:
+        for follower in roster.followers.values():
+            if not follower.retired:
+                staying_groups[follower.id] = follower.group
+
     spellings: dict[str, Spelling] = {}
-    others = {each.id: each.group for each in roster.followers.values() if not (prune or each.retired)}
     for row in rows:
-        entry, current = row.entry, row.current or ListedFollower(row.id)
-        group = entry.fields.get("group", current.group)
-        others.pop(row.id, None)
-        if group == current.group or group not in spellings:
-            spellings[group] = Spelling(entry.row, group, group == current.group)
-    outside = dict.fromkeys(filter(None, others.values()))
-    new = [each for each in spellings.values() if each.text and each.text not in outside]
-    for each, other in similar(new, outside):
+        staying_groups.pop(row.id, None)
+        current = row.current or ListedFollower(row.id)
+        group = row.entry.fields.get("group", current.group)
+        is_stored = group == current.group
+        if is_stored or group not in spellings:
+            spellings[group] = Spelling(row.entry.row, group, is_stored)
+
+    outside_file = dict.fromkeys(filter(None, staying_groups.values()))
+    only_in_file = []
+    for group, spelling in spellings.items():
+        if group and group not in outside_file:
+            only_in_file.append(spelling)
+
+    for spelling, other in similar(only_in_file, outside_file):
         where = f"in row {other.row}" if other.row else "in the cluster"
-        message = f"{each.text!r} {likeness(each, other)} {where}: use one spelling"
-        plan.errors.append(SheetProblem(each.row, "group", message))
+        message = f"{spelling.text!r} {likeness(spelling, other)} {where}: use one spelling"
+        plan.errors.append(SheetProblem(spelling.row, "group", message))
 
 
 def _order(

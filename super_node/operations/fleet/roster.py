@@ -38,9 +38,8 @@ class Roster(msgspec.Struct):
 
     def follower(self, name: str) -> ListedFollower:
         """Return the follower with this id or name; an enrolled one comes first. Raises NotFoundError."""
-        return _find(
-            worded("follower", page="service"), name, self.followers, prefer=lambda each: not each.retired
-        )
+        noun = worded("follower", page="service")
+        return _find(noun, name, self.followers, prefer=lambda follower: not follower.retired)
 
     def owner(self, name: str) -> ListedOwner:
         """Return the owner with this id or name. Raises NotFoundError."""

@@ -15,25 +15,37 @@ from super_node.operations.fleet.sheet import SheetEntry, SheetProblem, follower
 
 def join_rows(rows: list[SheetEntry], roster: Roster, errors: list[SheetProblem]) -> list[SheetEntry]:
     """Return one entry for each follower, with its further rows in `also`."""
-    ids = _ids_by_name(rows, roster)
+    ids_by_name = _ids_by_name(rows, roster)
 
     def identity(entry: SheetEntry) -> tuple[str, str]:
-        its_id = entry.fields.get("id") or ids.get(_name(entry), "")
-        return its_id, "" if its_id else _name(entry)
+        follower_id = entry.fields.get("id") or ids_by_name.get(_name(entry), "")
+        if follower_id:
+            return follower_id, ""
+        return "", _name(entry)
 
-    return [_joined(each, errors) if each[1:] else each[0] for each in grouped(rows, identity).values()]
+    entries = []
+    for follower_rows in grouped(rows, identity).values():
+        if len(follower_rows) > 1:
+            entries.append(_joined(follower_rows, errors))
+        else:
+            entries.append(follower_rows[0])
+    return entries
 
 
 def doubtful_join(entry: SheetEntry, current: ListedFollower | None) -> SheetProblem | None:
     """Return a problem if only their name newly joins rows with different hosts, as after a copied row."""
-    if not entry.also or not entry.url or entry.fields.get("id") or (current and current.checks[1:]):
+    if not entry.also or not entry.url or entry.fields.get("id"):
         return None
+    if current and len(current.checks) > 1:
+        return None
+
     for row in entry.also:
         if row.url and target_of(row.url).host != target_of(entry.url).host:
-            noun, its_id = follower_noun(), current.id if current else "one id"
+            noun = follower_noun()
+            id_to_enter = current.id if current else "one id"
             message = (
                 f"{_name(entry)!r} is also the name in row {entry.row}, which has another host. That makes "
-                f"two checks of one {noun}, which is paid once. To confirm that, enter {its_id} in the "
+                f"two checks of one {noun}, which is paid once. To confirm that, enter {id_to_enter} in the "
                 f"column id; for two {noun}s, rename one"
             )
             return SheetProblem(row.row, "name", message)
@@ -46,25 +58,34 @@ def _name(entry: SheetEntry) -> str:
 
 def _ids_by_name(rows: list[SheetEntry], roster: Roster) -> dict[str, str]:
     """Return the id for each name that can mean only one follower, and that has an id in some row."""
-    with_id = [each for each in rows if each.fields.get("id")]
-    listed = {each.fields["id"] for each in with_id}
-    taken = {each.name for each in roster.followers.values() if each.id not in listed}
-    return {
-        name: found[0].fields["id"]
-        for name, found in grouped(with_id, _name).items()
-        if name not in taken and len({each.fields["id"] for each in found}) == 1
-    }
+    rows_with_id = [row for row in rows if row.fields.get("id")]
+    listed_ids = {row.fields["id"] for row in rows_with_id}
+    taken_names = {follower.name for follower in roster.followers.values() if follower.id not in listed_ids}
+
+    ids_by_name = {}
+    for name, namesakes in grouped(rows_with_id, _name).items():
+        if name in taken_names:
+            continue
+        ids = {row.fields["id"] for row in namesakes}
+        if len(ids) == 1:
+            ids_by_name[name] = ids.pop()
+    return ids_by_name
 
 
 def _cells(entry: SheetEntry) -> Iterator[tuple[str, str]]:
-    yield from (each for each in entry.fields.items() if each[0] != "url")
+    """Yield the column and the value of each cell that all rows of a follower share."""
+    for column, value in entry.fields.items():
+        if column != "url":
+            yield column, value
     if entry.has_weight:
         yield "weight", str(entry.weight)
 
 
 def _joined(rows: list[SheetEntry], errors: list[SheetProblem]) -> SheetEntry:
-    """One filled cell suffices, and filled cells must agree."""
-    fields, sources, noun = dict(rows[0].fields), dict[str, int](), follower_noun()
+    """Return one entry for a follower's rows. One filled cell suffices, and filled cells must agree."""
+    noun = follower_noun()
+    fields = dict(rows[0].fields)
+    sources: dict[str, int] = {}  # the first row that fills each column
     for entry in rows:
         for column, value in _cells(entry):
             if column not in sources:
@@ -77,13 +98,20 @@ def _joined(rows: list[SheetEntry], errors: list[SheetProblem]) -> SheetEntry:
                         f"row {sources[column]} also has the id {entry.fields['id']}: clear this cell to get "
                         f"a new id, or use the same name for a further check of that {noun}"
                     )
+                    errors.append(SheetProblem(entry.row, "id", message))
                 else:
                     message = (
                         f"{value!r} differs from {fields[column]!r} in row {sources[column]}, which has the "
                         f"same name or id: use the same value, or give a separate {noun} its own name"
                     )
-                errors.append(SheetProblem(entry.row, "id" if column == "name" else column, message))
+                    errors.append(SheetProblem(entry.row, column, message))
+
     fields.pop("weight", None)
-    weighted = max(rows, key=lambda each: (each.has_weight, each.weight is not None))
-    ignored = tuple(column for each in rows for column in each.ignored)
-    return replace(rows[0], fields=fields, weight=weighted.weight, ignored=ignored, also=tuple(rows[1:]))
+    weighted = max(rows, key=lambda entry: (entry.has_weight, entry.weight is not None))
+
+    ignored: list[str] = []
+    for entry in rows:
+        ignored += entry.ignored
+    return replace(
+        rows[0], fields=fields, weight=weighted.weight, ignored=tuple(ignored), also=tuple(rows[1:])
+    )

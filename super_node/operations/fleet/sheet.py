@@ -79,7 +79,7 @@ class SheetError(Exception):
 
     def __init__(self, *messages: str) -> None:
         super().__init__(*messages)
-        self.problems = [SheetProblem(None, None, each) for each in messages]
+        self.problems = [SheetProblem(None, None, message) for message in messages]
 
 
 class Doubt(NamedTuple):
@@ -225,33 +225,41 @@ def validate(
 ) -> FleetSheet:
     """Return the table's entries with all errors and warnings. `advance` counts rows."""
     sheet = FleetSheet(
-        headers=table.columns, warnings=[SheetProblem(None, None, each) for each in table.warnings]
+        headers=table.columns,
+        warnings=[SheetProblem(None, None, message) for message in table.warnings],
+        name=table.sheet,
+        rivals=table.rivals,
+        is_doubtful=table.is_doubtful,
     )
-    sheet.name, sheet.rivals, sheet.is_doubtful = table.sheet, table.rivals, table.is_doubtful
-    sheet.explicit = {
-        column
-        for column, name in EXPLICIT_NAMES.items()
-        if column_of(table.columns.get(column, ""), {name: ()})
-    }
+    for column, explicit_name in EXPLICIT_NAMES.items():
+        header = table.columns.get(column, "")
+        if column_of(header, {explicit_name: ()}):
+            sheet.explicit.add(column)
     sheet.warnings += [SheetProblem(None, None, _why_ignored(header, table)) for header in table.unknown]
-    if dividers := {row.line for row in table.rows if _DIVIDER.fullmatch("".join(row.cells.values()))}:
+
+    dividers = {row.line for row in table.rows if _DIVIDER.fullmatch("".join(row.cells.values()))}
+    if dividers:
         message = f"is skipped as a dividing line: if it is a {follower_noun()}, give it an id"
         sheet.warnings += [SheetProblem(line, None, message) for line in dividers]
         table = table._replace(rows=[row for row in table.rows if row.line not in dividers])
+
     checked = {row.cells.get("name") or row.cells.get("id") for row in table.rows if row.cells.get("url")}
     if len(checked) > MAX_CHECKS:
-        have = f"{len(checked):,} {follower_noun()}s have a URL"
-        message = f"{have}, but the limit is {MAX_CHECKS:,}: split the fleet"
-        raise SheetError(message)
+        problem = f"{len(checked):,} {follower_noun()}s have a URL"
+        raise SheetError(f"{problem}, but the limit is {MAX_CHECKS:,}: split the fleet")
+
     has_owners = "owner" in table.columns or "owner id" in table.columns
-    for column in () if has_owners else ("email", "account"):
-        if any(row.cells.get(column) for row in table.rows):
-            sheet.errors.append(SheetProblem(None, column, "belongs to an owner: add the column owner"))
+    if not has_owners:
+        for column in ("email", "account"):
+            if any(row.cells.get(column) for row in table.rows):
+                sheet.errors.append(SheetProblem(None, column, "belongs to an owner: add the column owner"))
+
     reader = _RowReader(sheet, variables, has_owners)
     for row in table.rows:
         sheet.entries.append(reader.entry(row))
         if len(sheet.entries) % STEP == 0:
             advance(STEP)
+
     _read_weights(table, sheet, weight_factor, round_weights)
     return sheet
 
@@ -300,7 +308,9 @@ def _account(raw: bytes) -> str:
 
 class _RowReader:
     def __init__(self, sheet: FleetSheet, variables: Mapping[str, str], has_owners: bool) -> None:
-        self._sheet, self._variables, self._has_owners = sheet, variables, has_owners
+        self._sheet = sheet
+        self._variables = variables
+        self._has_owners = has_owners
         self._parsers: dict[str, Callable[[bytes], str]] = {
             "name": _label,
             "id": arguments.outside_id,
@@ -372,38 +382,49 @@ class _RowReader:
             )
 
     def _read_option(self, entry: SheetEntry, row: Row, column: str) -> None:
-        cell, error = row.cells[column], ""
+        """Store a check option in the entry. In an ambiguous column, an error is only recorded as a Doubt."""
+        cell = row.cells[column]
         if column == "status" and "." in row.values.get(column, ""):  # the format may hide the decimals
             cell = row.values[column]
-        if (
-            column in AMBIGUOUS_COLUMNS
-            and cell.lower() in PLACEHOLDERS
-            and (column, cell) != ("insecure", "-")
-        ):
+
+        is_ambiguous = column in AMBIGUOUS_COLUMNS
+        if is_ambiguous and cell.lower() in PLACEHOLDERS and (column, cell) != ("insecure", "-"):
             entry.options[column] = []
             entry.doubts = {**entry.doubts, column: Doubt(resembles=False, is_placeholder=True)}
             return
+
+        error = ""
         try:
             entry.options[column] = self._option(column, cell) if cell else []
         except (RefusedError, ValueError) as refused:
-            if column not in AMBIGUOUS_COLUMNS:
+            if not is_ambiguous:
                 raise
             error = _NOT_TEXT if cell == UNREADABLE else reason(refused)
-        if column in AMBIGUOUS_COLUMNS and (error or entry.options[column]):
+
+        if is_ambiguous and (error or entry.options[column]):
             entry.doubts = {**entry.doubts, column: Doubt(resembles_option(column, cell), error)}
         elif column == "send" and cell:
             entry.whole_send = decode(column, cell, self._variable)
 
     def _read_url(self, entry: SheetEntry, cell: str) -> None:
-        scheme, userinfo, rest = found.groups() if (found := _USERINFO.fullmatch(cell)) else ("", "", cell)
+        """Store a URL in the entry, with its variables replaced. Raises RefusedError or ValueError."""
+        if url_parts := _USERINFO.fullmatch(cell):
+            scheme, userinfo, rest = url_parts.groups()
+        else:
+            scheme = ""
+            userinfo = ""
+            rest = cell
+
         entry.keeps_credentials = userinfo == UNCHANGED
         if "${" in scheme + rest:
             entry.secret_url = scheme + rest
+
         if userinfo and not entry.keeps_credentials:  # a password may contain # / ? or @
             userinfo = decode("url", userinfo, lambda name: quote(as_bytes(self._variable(name)), safe=":"))
             userinfo += "@"
         else:
             userinfo = ""
+
         url = decode("url", scheme, self._variable) + userinfo + decode("url", rest, self._variable)
         if url and ":/" not in url:
             raise ValueError(f"invalid URL: {ADD_SCHEME}")
@@ -448,31 +469,17 @@ def _read_weights(table: Table, sheet: FleetSheet, factor: Fraction | int, round
     option = worded("--scale-weights", page="the upload option “Weight factor”")
     if factor != 1 and "weight" not in table.columns:
         sheet.errors.append(SheetProblem(None, None, f"has no column weight: add it, or omit {option}"))
-    read, numbers = number_reader(table, "weight"), {}
-    cells: list[tuple[SheetEntry, str, Fraction]] = []
-    weighted = {
-        key: {it.cells.get(key) for it in table.rows if it.cells.get("weight")} for key in ("name", "id")
-    }
-    for row, entry in zip(table.rows, sheet.entries, strict=True):
-        if (cell := row.cells.get("weight")) is None:
-            continue
-        is_further = not cell and any(
-            row.cells.get(key) and row.cells[key] in weighted[key] for key in weighted
-        )
-        if is_further and factor.denominator > 1:  # another row has the weight, and 1 could not be scaled
-            continue
-        try:
-            if (key := (cell, row.values.get("weight"))) not in numbers:
-                numbers[key] = read(row) if cell else Fraction(1)
-            if numbers[key] <= 0:
-                raise ValueError(f"is out of range: use a weight from 1 to {MAX_WEIGHT:,}")
-            cells.append((entry, cell, numbers[key]))
-        except ValueError as error:
-            sheet.errors.append(SheetProblem(row.line, "weight", f"{cell[:40]!r} {error}"))
-    fix = _how_to_scale({number for _, _, number in cells} or {Fraction(1)}, option)
+
+    cells = _parse_weight_cells(table, sheet, factor)
+    numbers = {number for _, _, number in cells}
+    fix = _how_to_scale(numbers or {Fraction(1)}, option)
     scaled = f" after {option}" if factor != 1 else ""
+
     for entry, cell, number in cells:
-        weight = math.floor(factor * number + Fraction(1, 2)) if rounded else factor * number
+        weight: Fraction | int = factor * number
+        if rounded:
+            weight = math.floor(weight + Fraction(1, 2))
+
         if weight > MAX_WEIGHT:
             problem = f"exceeds {MAX_WEIGHT:,}{scaled}: {fix}"
         elif weight == 0:
@@ -480,9 +487,43 @@ def _read_weights(table: Table, sheet: FleetSheet, factor: Fraction | int, round
         elif weight.denominator != 1:
             problem = f"is not an integer{scaled}: {fix}"
         else:
-            entry.weight, entry.has_weight = int(weight), bool(cell)
+            entry.weight = int(weight)
+            entry.has_weight = bool(cell)
             continue
         sheet.errors.append(SheetProblem(entry.row, "weight", f"{cell[:40]!r} {problem}"))
+
+
+def _parse_weight_cells(
+    table: Table, sheet: FleetSheet, factor: Fraction | int
+) -> list[tuple[SheetEntry, str, Fraction]]:
+    """Return the entry, the text and the unscaled number of each valid weight. Add errors to the sheet."""
+    read_number = number_reader(table, "weight")
+    weighted_rows = [row for row in table.rows if row.cells.get("weight")]
+    weighted_names = {row.cells["name"] for row in weighted_rows if row.cells.get("name")}
+    weighted_ids = {row.cells["id"] for row in weighted_rows if row.cells.get("id")}
+
+    number_cache = {}
+    cells = []
+    for row, entry in zip(table.rows, sheet.entries, strict=True):
+        cell = row.cells.get("weight")
+        if cell is None:
+            continue
+        if not cell:
+            is_further = row.cells.get("name") in weighted_names or row.cells.get("id") in weighted_ids
+            if is_further and factor.denominator > 1:  # another row has the weight, and 1 could not be scaled
+                continue
+
+        key = (cell, row.values.get("weight"))
+        try:
+            if key not in number_cache:
+                number_cache[key] = read_number(row) if cell else Fraction(1)
+            number = number_cache[key]
+            if number <= 0:
+                raise ValueError(f"is out of range: use a weight from 1 to {MAX_WEIGHT:,}")
+            cells.append((entry, cell, number))
+        except ValueError as error:
+            sheet.errors.append(SheetProblem(row.line, "weight", f"{cell[:40]!r} {error}"))
+    return cells
 
 
 def _how_to_scale(numbers: Collection[Fraction], option: str) -> str:

@@ -55,11 +55,13 @@ def sections_of(plan: FleetPlan, *, prune: bool) -> dict[str, list[ReviewLine]]:
     sections: dict[tuple[EditSubject, str], list[ReviewLine]] = {key: [] for key in _TITLES}
     for change in plan.changes:
         for key, fields in _parts(change):
-            sections[change.kind, key].append(
-                ReviewLine(change.name, change.row, fields, key == ChangeAction.ADD)
-            )
+            is_new = key == ChangeAction.ADD
+            sections[change.kind, key].append(ReviewLine(change.name, change.row, fields, is_new))
+
     if not prune:
-        sections[EditSubject.FOLLOWER, _MISSING] = [ReviewLine(each.name, None, {}) for each in plan.missing]
+        missing_lines = [ReviewLine(follower.name, None, {}) for follower in plan.missing]
+        sections[EditSubject.FOLLOWER, _MISSING] = missing_lines
+
     return {_TITLES[key]: lines for key, lines in sections.items() if lines}
 
 
@@ -104,24 +106,27 @@ def summary(plan: FleetPlan, *, prune: bool) -> str:
 
 def review_file(plan: FleetPlan, *, prune: bool) -> bytes:
     """Return all problems, conflicts and changes as a CSV file for a spreadsheet."""
-    rows: list[list[str | int]] = [
-        [title, each.row or "", "", each.column or "", "", "", each.message]
-        for title, problems in (("Error", plan.errors), ("Warning", plan.warnings))
-        for each in problems
-    ]
+    rows: list[list[str | int]] = []
+    for title, problems in (("Error", plan.errors), ("Warning", plan.warnings)):
+        for problem in problems:
+            row_number = problem.row or ""
+            column = problem.column or ""
+            rows.append([title, row_number, "", column, "", "", problem.message])
 
     def add(title: str, line: ReviewLine, note: str = "") -> None:
-        for field, (old, new) in (line.fields or {"": ("", "")}).items():
+        fields = line.fields or {"": ("", "")}  # a line without fields still gets a row
+        for field, (old, new) in fields.items():
             rows.append([title, line.row or "", line.name, field, old or "", new or "", note])
 
-    for each in plan.conflicts:
-        title = f"Changed in the browser, {'kept' if each.is_kept else 'overwritten'}"
-        add(
-            title,
-            ReviewLine(each.name, each.row, each.fields),
-            f"{each.edit.user}, {moment_label(each.edit.at)}",
-        )
-    for title, lines in () if plan.errors else sections_of(plan, prune=prune).items():
-        for line in lines:
-            add(title, line)
+    for conflict in plan.conflicts:
+        outcome = "kept" if conflict.is_kept else "overwritten"
+        line = ReviewLine(conflict.name, conflict.row, conflict.fields)
+        note = f"{conflict.edit.user}, {moment_label(conflict.edit.at)}"
+        add(f"Changed in the browser, {outcome}", line, note)
+
+    if not plan.errors:
+        for title, lines in sections_of(plan, prune=prune).items():
+            for line in lines:
+                add(title, line)
+
     return codecs.BOM_UTF8 + as_csv(["section", "row", "name", "column", "now", "in the sheet", "note"], rows)

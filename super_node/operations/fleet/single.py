@@ -44,7 +44,7 @@ class CellsError(Exception):
     """Some cells are invalid, and nothing has changed. A problem's row is the number of its check."""
 
     def __init__(self, *problems: SheetProblem) -> None:
-        super().__init__(*(each.message for each in problems))
+        super().__init__(*(problem.message for problem in problems))
         self.problems = problems
 
 
@@ -63,12 +63,12 @@ def service_cells(service: ListedFollower, roster: Roster) -> dict[str, str]:
 def new_service_id(roster: Roster, name: str) -> str:
     """Return the id for a service to be added. Raises CellsError if the name is taken."""
     key = folded(name)
-    for each in roster.followers.values():
-        if folded(each.name) == key:
-            fix = "enroll that retired service again" if each.retired else "edit that service"
-            raise CellsError(
-                SheetProblem(1, "name", f"{each.name!r} already exists: {fix}, or use another name")
-            )
+    for service in roster.followers.values():
+        if folded(service.name) == key:
+            fix = "enroll that retired service again" if service.retired else "edit that service"
+            message = f"{service.name!r} already exists: {fix}, or use another name"
+            raise CellsError(SheetProblem(1, "name", message))
+
     return new_ids([name], roster.followers, arguments.outside_id)[0]
 
 
@@ -124,8 +124,13 @@ def plan_owner(roster: Roster, owner_id: str, changed: Cells) -> FleetPlan:
 
 def save(cluster: BatchAsker, plan: FleetPlan) -> None:
     """Apply a plan of this module, after any file that is being applied."""
+
+    def send_changes() -> None:
+        for change in plan.changes:
+            cluster.ask(*change.command)
+
     with FleetLease(cluster) as lease:
-        lease.hold(lambda: [cluster.ask(*each.command) for each in plan.changes], lambda: None)
+        lease.hold(send_changes, lambda: None)
 
 
 def probe_service(
@@ -168,18 +173,35 @@ def _check_cells(service: ListedFollower) -> dict[str, str]:
 
 def _sheet(cells: Cells) -> FleetSheet:
     """Return a sheet with a row for each check that has a filled cell. Raises CellsError."""
-    rest = dict(cells)
-    checks = [Row(at, {it: rest.pop(numbered(it, at), "") for it in CHECK_COLUMNS}) for at in CHECK_NUMBERS]
-    rows = [each for each in checks if any(each.cells.values())] or checks[:1]
+    other_cells = dict(cells)
+    check_rows = []
+    for number in CHECK_NUMBERS:
+        row_cells = {}
+        for column in CHECK_COLUMNS:
+            row_cells[column] = other_cells.pop(numbered(column, number), "")
+        check_rows.append(Row(number, row_cells))
+
+    rows = [row for row in check_rows if any(row.cells.values())]
+    if not rows:
+        rows = check_rows[:1]
+
     for row in rows:
-        if rows[1:] and not row.cells["url"]:
+        if len(rows) > 1 and not row.cells["url"]:
             raise CellsError(SheetProblem(row.line, "url", "is empty: enter a URL, or remove this check"))
-        row.cells.update(rest if row is rows[0] else {"id": rest["id"]})
-    sheet = validate(Table({column: column for column in cells}, [], rows), {})
-    sheet.explicit = {*PAYEE_COLUMNS}
-    for entry in sheet.entries:  # a form's fields are never ambiguous
-        sheet.errors += [
-            SheetProblem(entry.row, column, it.error) for column, it in entry.doubts.items() if it.error
-        ]
-        entry.doubts, entry.position = {}, entry.row - 1
+        if row is rows[0]:
+            row.cells.update(other_cells)
+        else:
+            row.cells["id"] = other_cells["id"]
+
+    headers = {column: column for column in cells}
+    sheet = validate(Table(headers, [], rows), {})
+
+    # A form's fields are never ambiguous.
+    sheet.explicit = set(PAYEE_COLUMNS)
+    for entry in sheet.entries:
+        for column, doubt in entry.doubts.items():
+            if doubt.error:
+                sheet.errors.append(SheetProblem(entry.row, column, doubt.error))
+        entry.doubts = {}
+        entry.position = entry.row - 1
     return sheet

@@ -86,19 +86,38 @@ def probe_from_all(
 
 def as_trial_result(node: int, voter: bool, reply: Any) -> TrialResult:
     """Return the result in a node's reply to FLEET TEST."""
-    found = fields(reply)
-    saw = _saw(found["code"])
-    passed = saw in PASSED if saw in PASSED | FAILED else None
-    return TrialResult(node, voter, found["code"], found["saw"], found["ms"], found["note"], passed)
+    probe = fields(reply)
+    finding = _saw(probe["code"])
+
+    passed = None
+    if finding in PASSED:
+        passed = True
+    elif finding in FAILED:
+        passed = False
+
+    return TrialResult(
+        node=node,
+        voter=voter,
+        code=probe["code"],
+        saw=probe["saw"],
+        ms=probe["ms"],
+        note=probe["note"],
+        passed=passed,
+    )
 
 
 def _saw(code: str) -> FindingCode:
     return FindingCode.__members__.get(code.upper(), FindingCode.NOTHING)
 
 
-def decide(seen: Sequence[TrialResult]) -> TrialVerdict:
+def decide(results: Sequence[TrialResult]) -> TrialVerdict:
     """Return what the ledger would make of these results. One service alone cannot show that a node is cut
     off, so every voter's result counts."""
-    by_node = {result.node: {"": pack(_saw(result.code), 0, 0, 0)} for result in seen if result.voter}
+    by_node = {}
+    for result in results:
+        if result.voter:
+            finding = pack(_saw(result.code), 0, 0, 0)
+            by_node[result.node] = {"": finding}
+
     outcomes = Findings.of([""], by_node).outcomes([])
     return _VERDICTS[outcomes[""]]

@@ -22,7 +22,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.books import zone_of_books
 from super_node.operations.payouts.review import total
 from super_node.pay import sepa
-from super_node.pay.bank_replies import BankReport
+from super_node.pay.bank_replies import BankOutcome, BankReport
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.wording import worded
 
@@ -67,7 +67,7 @@ class Matcher:
 
     def match(self, report: BankReport) -> Match | None:
         """Return what a report is about; None for a pending transfer or other income."""
-        if report.outcome == "pending":
+        if report.outcome == BankOutcome.PENDING:
             return None
 
         why = _unclear(report)
@@ -87,7 +87,7 @@ class Matcher:
 
         if of_file.payout:
             unnamed = f"it names the file of payout {of_file.payout}, but no payment"
-        elif report.outcome == "other" and not report.whole_file:
+        elif report.outcome == BankOutcome.OTHER and not report.whole_file:
             return None
         elif lost := self._match_lost(report):
             return lost
@@ -143,7 +143,8 @@ class Matcher:
     def _match_lost(self, report: BankReport) -> Match | None:
         """Recognize a booking of a payout that the books lack, as they may after a restore."""
         subject = report.payment_id or report.file_id
-        is_booked = report.outcome in ("debited", "returned") and report.date and report.amount
+        has_moved_money = report.outcome in (BankOutcome.DEBITED, BankOutcome.RETURNED)
+        is_booked = has_moved_money and report.date and report.amount
         if not (is_booked and _OWN_ID.fullmatch(subject) and re.fullmatch("[A-Z]{3}", report.currency)):
             return None
 
@@ -186,16 +187,16 @@ class Matcher:
 
         files = [self._exported(export) for export in exports if export.issue == issue]
         candidates = list(files)
-        if report.outcome == "debited":
+        if report.outcome == BankOutcome.DEBITED:
             for file in files:
                 candidates += _parts(file, report.date)
         fitting = [payments for payments in candidates if _agrees_with_total(report, payments)]
 
-        lacks_amount = report.outcome != "rejected" and not report.amount
+        lacks_amount = report.outcome != BankOutcome.REJECTED and not report.amount
         if not files:
             fix = worded("use `payout NAME --paid` or `money return`", page="mark them as paid or returned")
             why = f"the books do not know which payments of payout {name} the file had: {fix}"
-        elif report.outcome == "rejected" and len(exports) > 1:
+        elif report.outcome == BankOutcome.REJECTED and len(exports) > 1:
             fix = worded("use `money return`", page="mark its payments as returned")
             exported = worded("exported", page="downloaded")
             why = f"payout {name} was {exported} {len(exports)} times: {fix} if no file was accepted"
@@ -204,7 +205,7 @@ class Matcher:
                 f"the amount is not that of the file of payout {name}: if the bank has rejected payments, "
                 "read its pain.002, and then this file again"
             )
-        elif report.outcome == "rejected" and any(_debits(payment) for payment in fitting[0]):
+        elif report.outcome == BankOutcome.REJECTED and any(_debits(payment) for payment in fitting[0]):
             why = f"the bank has already debited the file of payout {name}, so this concerns another upload"
         else:
             return match._replace(payments=fitting[0])
@@ -217,7 +218,7 @@ class Matcher:
 
     def _hint(self, report: BankReport) -> str:
         """Name the payments that a return without an id may be. Only the user can decide."""
-        if report.outcome != "returned" or not report.amount:
+        if report.outcome != BankOutcome.RETURNED or not report.amount:
             return ""
         same_amount = self._by_amount.get(Decimal(report.amount), [])
         ids = [payment.id for payment in same_amount if report.account in ("", payment.account)]
@@ -254,11 +255,11 @@ def _debits(payment: ListedPayment) -> list[PaymentEvent]:
 
 def _unclear(report: BankReport) -> str:
     """Return why a report of this outcome changes no payment; "" if it may."""
-    if report.outcome == "duplicate":
+    if report.outcome == BankOutcome.DUPLICATE:
         return "the bank refused a second upload; the payments of the first keep their state"
-    if report.outcome == "unverified":
+    if report.outcome == BankOutcome.UNVERIFIED:
         return "the recipient's name is not confirmed: check the account's holder before you release the file"
-    if report.outcome == "other":
+    if report.outcome == BankOutcome.OTHER:
         return f"it does not say what became of the money: ask the bank, and {_settle_advice()}"
     return ""
 
@@ -267,13 +268,17 @@ def _misfit(report: BankReport, payment: ListedPayment) -> str:
     """Return why a report does not count for the payment that it names; "" if it does."""
     if not _agrees(report, payment.amount, payment.currency):
         why = f"payment {payment.id} is of {payment.amount} {payment.currency}"
-        if report.outcome == "returned":
+        if report.outcome == BankOutcome.RETURNED:
             deduct = worded("`money adjust`", page="add a deduction")
             why += f": if the bank has kept a fee, {return_advice()} and {deduct}"
         return why
-    if report.outcome == "debited" and report.account not in ("", payment.account):
+    if report.outcome == BankOutcome.DEBITED and report.account not in ("", payment.account):
         return f"payment {payment.id} went to another account than its own: find out who has changed the file"
-    if report.outcome == "rejected" and payment.exports > 1 and payment.state != PaymentState.RETURNED:
+    if (
+        report.outcome == BankOutcome.REJECTED
+        and payment.exports > 1
+        and payment.state != PaymentState.RETURNED
+    ):
         return f"payment {payment.id} is in {payment.exports} files: if none was accepted, {return_advice()}"
     return ""
 

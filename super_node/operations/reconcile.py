@@ -30,16 +30,16 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.bank_matching import Match, Matcher, lost_advice, return_advice
 from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_archives
-from super_node.pay.bank_replies import MAX_BYTES, BankReply, BankReport, Outcome
+from super_node.pay.bank_replies import MAX_BYTES, BankOutcome, BankReply, BankReport
 from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
 
 _LINES_A_PAGE = 100  # each becomes a transaction, and a command must not block the worker
-_ACTIONS: dict[Outcome, JournalAction] = {
-    "debited": JournalAction.DEBIT,
-    "rejected": JournalAction.REJECT,
-    "returned": JournalAction.RETURN,
+_ACTIONS = {
+    BankOutcome.DEBITED: JournalAction.DEBIT,
+    BankOutcome.REJECTED: JournalAction.REJECT,
+    BankOutcome.RETURNED: JournalAction.RETURN,
 }
 
 
@@ -157,9 +157,9 @@ def _record_before_rules_11(cluster: Asker, changes: Sequence[PaymentChange]) ->
 def _order(report: BankReport) -> tuple[str, int]:
     """Return a report's sort key. A payment is debited before it can come back, and a batch may lack the
     payments that were rejected."""
-    if report.outcome == "rejected":
+    if report.outcome == BankOutcome.REJECTED:
         return "", 1
-    if report.outcome != "debited":
+    if report.outcome != BankOutcome.DEBITED:
         return report.date, 3
     if report.whole_file:
         return report.date, 2
@@ -174,7 +174,7 @@ class _Preview:
         self._matcher = Matcher(cluster, list(chain.from_iterable(reply.reports for reply in replies)))
         self._result = Reconciliation(", ".join(sorted({reply.kind for reply in replies})))
         self._entries: dict[object, list[object]] = defaultdict(list)  # see _number
-        self._seen: set[object] = set()
+        self._booking_keys: set[object] = set()  # to notice a debit that a statement repeats
         self._latest: dict[str, tuple[BankReport, Booking, TransferCount]] = {}  # by payment
         self._warnings: dict[str, list[str]] = defaultdict(list)  # likewise
         self._taken_back: set[str] = set()  # payments returned by hand, whose return is listed
@@ -204,6 +204,7 @@ class _Preview:
         return self._result
 
     def _take(self, report: BankReport, file: int, match: Match) -> None:
+        """Count a report for each payment that it matches, or list it for the user."""
         booking = Booking(
             subject=match.subject,
             message=self._replies[file].kind[: len("camt.053")],
@@ -226,13 +227,13 @@ class _Preview:
         date = self._matcher.noon(report.date)
         for payment in match.payments:
             numbered = replace(booking, number=self._number(report, file, payment.id))
-            seen = file, report.statement, payment.id, action, numbered
-            if action == JournalAction.DEBIT and seen in self._seen:
-                further = replace(numbered, number=numbered.number + 1)
-                self._list_payment(report, further, payment, _why(_ListingCause.REPEATED), transfers=1)
+            booking_key = (file, report.statement, payment.id, action, numbered)
+            if action == JournalAction.DEBIT and booking_key in self._booking_keys:
+                repeated = replace(numbered, number=numbered.number + 1)
+                self._list_payment(report, repeated, payment, _why(_ListingCause.REPEATED), transfers=1)
             elif self._count(report, PaymentEvent(action, date, numbered), payment, reason):
                 by_number[numbered].append(payment.id)
-            self._seen.add(seen)
+            self._booking_keys.add(booking_key)
 
         for numbered, ids in by_number.items():
             self._result.lines.append(BankLine(BankAction(action), match.payout, ids, numbered, reason, date))
@@ -310,13 +311,13 @@ class _Preview:
         """List a report that does not fit. The books keep it if it is a booking that names a payout."""
         difference = ""
         if match.payout and report.amount:
-            if report.outcome == "debited":
+            if report.outcome == BankOutcome.DEBITED:
                 difference = report.amount
-            elif report.outcome == "returned":
+            elif report.outcome == BankOutcome.RETURNED:
                 difference = f"-{report.amount}"
 
         was_taken_back = any(payment.action == JournalAction.TAKE_BACK for payment in match.payments)
-        if report.outcome != "debited" and was_taken_back:
+        if report.outcome != BankOutcome.DEBITED and was_taken_back:
             self._taken_back.add(match.subject)
         elif match.payout and report.date:
             self._keep(match.payout, booking, match.why)
@@ -324,7 +325,7 @@ class _Preview:
 
     def _list_lost(self, report: BankReport, booking: Booking) -> None:
         """List and keep a booking of a payout that the books lack."""
-        booking = replace(booking, is_return=report.outcome == "returned")
+        booking = replace(booking, is_return=report.outcome == BankOutcome.RETURNED)
         difference = f"-{report.amount}" if booking.is_return else report.amount
         why = lost_advice(booking)
         if booking.owner:

@@ -21,15 +21,19 @@ def read_replies(content: bytes, most_bytes: int = MAX_BYTES) -> list[BankReply]
     overlooked. Raises BankReplyError."""
     if not content.startswith((b"PK\x03\x04", b"PK\x05\x06")) or len(content) > MAX_BYTES:
         return [bank_replies.parse(content)]
-    replies, reports = [], 0
+
+    replies = []
+    report_count = 0
     for name, file in _files(content, most_bytes):
         try:
-            replies.append(bank_replies.parse(file))
+            reply = bank_replies.parse(file)
         except BankReplyError as error:
             raise BankReplyError(f"has the file {name[-80:]!r}, which {error}") from None
-        reports += len(replies[-1].reports)
-        if reports > MAX_REPORTS:
+        replies.append(reply)
+        report_count += len(reply.reports)
+        if report_count > MAX_REPORTS:
             raise BankReplyError(f"has more than {MAX_REPORTS:,} transfers: {_SHORTER}")
+
     if not replies:
         raise BankReplyError("is a zip archive without XML files: download the statement as camt")
     return replies
@@ -39,17 +43,21 @@ def _files(content: bytes, most_bytes: int) -> Iterator[tuple[str, bytes]]:
     """Yield the name and content of each file, except printable copies and what macOS adds."""
     if content.count(b"PK\x01\x02") > MAX_FILES:  # zipfile would first load the whole directory
         raise BankReplyError(f"has more than {MAX_FILES:,} files: {_SHORTER}")
+
     try:
         with zipfile.ZipFile(io.BytesIO(content)) as archive:
-            files = [each for each in archive.infolist() if not _is_extra(each.filename)]
-            if sum(each.file_size for each in files) > most_bytes:
+            members = [member for member in archive.infolist() if not _is_extra(member.filename)]
+            if sum(member.file_size for member in members) > most_bytes:
                 raise BankReplyError(f"is larger than {most_bytes >> 20} MB when unpacked: {_SHORTER}")
-            for each in files:
+
+            for member in members:
+                is_encrypted = bool(member.flag_bits & 1)
                 # zipfile unpacks other methods without a bound.
-                if each.flag_bits & 1 or each.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
+                has_safe_method = member.compress_type in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED)
+                if is_encrypted or not has_safe_method:
                     raise BankReplyError("is encrypted, or not compressed with Deflate: unpack it first")
-                with archive.open(each) as file:
-                    yield each.filename, file.read(each.file_size + 1)
+                with archive.open(member) as file:
+                    yield member.filename, file.read(member.file_size + 1)
     except (zipfile.BadZipFile, zlib.error, EOFError, OSError, ValueError, OverflowError, RuntimeError):
         raise BankReplyError("is a damaged zip archive: download it again") from None
 

@@ -1,6 +1,6 @@
 """Reads a bank's reply in ISO 20022: a status report (pain.002), an account report (camt.052), a statement
-(camt.053) or a notification (camt.054). The result has one Report for each transfer, or for a batch whose
-transfers the bank omits.
+(camt.053) or a notification (camt.054). The result has one BankReport for each transfer, or for a batch
+whose transfers the bank omits.
 
     pain.002  OrgnlGrpInfAndSts (the file), OrgnlPmtInfAndSts (a batch) > TxInfAndSts (a transfer)
     camt      Rpt, Stmt or Ntfctn (an account) > Ntry (a booking) > NtryDtls (a batch) > TxDtls (a transfer)
@@ -16,8 +16,9 @@ from collections import Counter
 from collections.abc import Iterator
 from datetime import date
 from decimal import Decimal
+from enum import StrEnum
 from itertools import pairwise
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 from xml.parsers import expat
 
 import msgspec
@@ -30,7 +31,18 @@ _MAX_OUTSIDE = 10_000  # elements of an envelope
 _MAX_TEXT = 500  # characters of a field; no field that is read may have more
 _LINE_BYTES = 200
 
-Outcome = Literal["debited", "rejected", "returned", "duplicate", "unverified", "pending", "other"]
+
+class BankOutcome(StrEnum):
+    """What has become of a transfer or a batch, according to the bank."""
+
+    DEBITED = "debited"  # the money has left the payer's account
+    REJECTED = "rejected"  # refused or canceled before it was booked
+    RETURNED = "returned"  # the money has come back after a debit
+    DUPLICATE = "duplicate"  # refused as a second upload; the first may have been executed
+    UNVERIFIED = "unverified"  # the recipient's name is not confirmed for the account
+    PENDING = "pending"  # received or accepted, but not booked yet
+    OTHER = "other"  # an unknown or mixed status, a charge, or another kind of booking
+
 
 _MESSAGES = {
     "CstmrPmtStsRpt": "pain.002",
@@ -47,19 +59,22 @@ _OTHER_FORMATS = {
     b"%PDF": f"is a PDF file: {_DOWNLOAD}",
 }
 
-_OUTCOMES: dict[str, Outcome] = {
-    "RJCT": "rejected",
-    "CANC": "rejected",
-    "ACSC": "debited",
-    "ACCC": "debited",
-    **dict.fromkeys(("RCVD", "PDNG", "ACTC", "PATC", "ACCP", "ACFC", "ACSP", "ACWC", "ACWP"), "pending"),
+_OUTCOMES: dict[str, BankOutcome] = {
+    "RJCT": BankOutcome.REJECTED,
+    "CANC": BankOutcome.REJECTED,
+    "ACSC": BankOutcome.DEBITED,
+    "ACCC": BankOutcome.DEBITED,
+    **dict.fromkeys(
+        ("RCVD", "PDNG", "ACTC", "PATC", "ACCP", "ACFC", "ACSP", "ACWC", "ACWP"), BankOutcome.PENDING
+    ),
     # Verification of payee: a match; a close match, no match, no result, and a file with any of these.
-    "RCVC": "pending",
-    **dict.fromkeys(("RVMC", "RVNM", "RVNA", "RVCM"), "unverified"),
+    "RCVC": BankOutcome.PENDING,
+    **dict.fromkeys(("RVMC", "RVNM", "RVNA", "RVCM"), BankOutcome.UNVERIFIED),
 }
 # Some banks name a duplicate only in their text. To take it for a rejection would pay everyone twice.
 DUPLICATE = re.compile(r"\b(DU0[1-5]|AM05|RF01|DUPL)\b|dupli[ck]at", re.IGNORECASE)
 _OWN_ID = re.compile(r"-[0-9A-F]{16}", re.IGNORECASE)  # the end of a payment's id
+_AMOUNT = re.compile(r"\+?([0-9]{1,18}(\.[0-9]{0,18})?|\.[0-9]{1,18})")
 _RETURN_CODES = {"RRTN", "RPCR", "ARET", "AREV"}  # sub-families of bank transaction codes
 _PLACEHOLDERS = {"NOTPROVIDED", "NONREF"}
 _CHARGE_CODES = {"CHRG", "FEES", "COMM"}
@@ -109,7 +124,8 @@ _PARTS = {
     "Ntry": ("NtryDtls",),
     "NtryDtls": ("TxDtls",),
 }
-_SUBFAMILY, _INSTRUCTED = "BkTxCd/Domn/Fmly/SubFmlyCd", "AmtDtls/InstdAmt/Amt"
+_SUBFAMILY = "BkTxCd/Domn/Fmly/SubFmlyCd"
+_INSTRUCTED = "AmtDtls/InstdAmt/Amt"
 _BOOKED = ("AmtDtls/TxAmt/Amt", "Amt")
 _RETURN = ("RtrInf/Rsn/Cd", "RtrInf/Rsn/Prtry", "RtrInf/AddtlInf", "RtrInf/OrgnlBkTxCd/Domn/Cd")
 # The paths that are read below a record. Later versions put Pty around a party's name; it is left out here.
@@ -133,7 +149,7 @@ class BankReplyError(Exception):
 class BankReport(msgspec.Struct, frozen=True, kw_only=True):
     """What the bank reports about one transfer or one batch. A field that the bank omits is empty."""
 
-    outcome: Outcome
+    outcome: BankOutcome
     payment_id: str = ""  # the EndToEndId
     file_id: str = ""  # the original PmtInfId, or else the original MsgId
     whole_file: bool = False  # the report is about a file or a batch, and names no payment
@@ -151,7 +167,7 @@ class BankReport(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_duplicate(self) -> bool:
         """Whether the transfer has come back because it was made twice."""
-        return self.outcome == "returned" and bool(DUPLICATE.search(self.reason))
+        return self.outcome == BankOutcome.RETURNED and bool(DUPLICATE.search(self.reason))
 
 
 class BankReply(NamedTuple):
@@ -168,9 +184,15 @@ def parse(content: bytes) -> BankReply:
     for magic, problem in _OTHER_FORMATS.items():
         if content.startswith(magic):
             raise BankReplyError(problem)
-    if b"<" not in content[:1000].lstrip(b"\xef\xbb\xbf\xff\xfe\0 \t\r\n")[:1]:
-        what = "MT940 or MT942" if re.search(rb"(?m)^:20:", content[:1000]) else "not XML"
-        raise BankReplyError(f"is {what if content else 'empty'}: {_DOWNLOAD}")
+    if not content:
+        raise BankReplyError(f"is empty: {_DOWNLOAD}")
+
+    head = content[:1000]
+    first_byte = head.lstrip(b"\xef\xbb\xbf\xff\xfe\0 \t\r\n")[:1]  # after a byte order mark and white space
+    if first_byte != b"<":
+        file_format = "MT940 or MT942" if re.search(rb"(?m)^:20:", head) else "not XML"
+        raise BankReplyError(f"is {file_format}: {_DOWNLOAD}")
+
     return _Reader().read(content)
 
 
@@ -226,7 +248,8 @@ class _Reader:
         parser = expat.ParserCreate(intern=None)
         parser.buffer_text = True
         parser.StartDoctypeDeclHandler = _refuse_dtd  # entities can be declared only in a DTD
-        parser.StartElementHandler, parser.EndElementHandler = self._start, self._end
+        parser.StartElementHandler = self._start
+        parser.EndElementHandler = self._end
         parser.CharacterDataHandler = self._characters
         try:
             for begin in range(0, len(content), _MB):
@@ -245,6 +268,7 @@ class _Reader:
     def _start(self, tag: str, attributes: dict[str, str]) -> None:
         if len(self._paths) >= _MAX_DEPTH:
             raise BankReplyError(f"has elements nested more than {_MAX_DEPTH} deep: {_DOWNLOAD}")
+
         prefix, _, name = tag.rpartition(":")
         if not self._records:
             self._start_outside(prefix, name, attributes)
@@ -254,21 +278,27 @@ class _Reader:
             self._start_record(name)
         else:
             self._paths.append(_STEPS.get((parent, name)))
-            self._text, self._currency = "", attributes.get("Ccy", "")
+            self._text = ""
+            self._currency = attributes.get("Ccy", "")
 
     def _start_outside(self, prefix: str, name: str, attributes: dict[str, str]) -> None:
         """Handle an element of an envelope, a Document, or the beginning of a message."""
         self._outside_count += 1
         if self._outside_count > _MAX_OUTSIDE:
             raise BankReplyError(_NOT_A_REPLY)
-        for key, value in attributes.items():
-            if key.partition(":")[0] == "xmlns":
-                self._namespaces[key.partition(":")[2]] = value[:_MAX_TEXT]
-        kind = found[0] if (found := _KIND.search(self._namespaces.get(prefix, ""))) else ""
+
+        for attribute, value in attributes.items():
+            attribute_prefix, _, declared_prefix = attribute.partition(":")
+            if attribute_prefix == "xmlns":
+                self._namespaces[declared_prefix] = value[:_MAX_TEXT]
+
+        kind_match = _KIND.search(self._namespaces.get(prefix, ""))
+        kind = kind_match[0] if kind_match else ""
         if kind.startswith("pain.001"):
             raise BankReplyError(f"is a payment file (pain.001), not the bank's reply to it: {_DOWNLOAD}")
         if kind and not kind.startswith(tuple(_MESSAGES.values())):
             raise BankReplyError(f"is a {kind} message, which is not supported: {_DOWNLOAD}")
+
         if name in _MESSAGES:
             self._kind = self._kind or kind or _MESSAGES[name]
             self._start_record(name)
@@ -321,13 +351,17 @@ def _refuse_dtd(*_declaration: object) -> None:
 def _line(text: str) -> str:
     """Return a bank's text as one short line without control characters."""
     if not text.isprintable():
-        text = "".join(each if each.isprintable() else " " for each in text[:_MAX_TEXT])
-    return " ".join(text.split()).encode()[:_LINE_BYTES].decode(errors="ignore").rstrip()
+        text = "".join(character if character.isprintable() else " " for character in text[:_MAX_TEXT])
+    line = " ".join(text.split())
+    return line.encode()[:_LINE_BYTES].decode(errors="ignore").rstrip()
 
 
 def _reference(record: _Record, *paths: str) -> str:
     """Return the first of these ids that is not a placeholder."""
-    return next((_line(each) for each in record.all(*paths) if each.upper() not in _PLACEHOLDERS), "")
+    for reference in record.all(*paths):
+        if reference.upper() not in _PLACEHOLDERS:
+            return _line(reference)
+    return ""
 
 
 def _iban(record: _Record, path: str) -> str:
@@ -335,12 +369,17 @@ def _iban(record: _Record, path: str) -> str:
 
 
 def _money(record: _Record, *paths: str) -> tuple[str, str] | None:
-    """Return the first of these amounts, and its currency."""
+    """Return the first of these amounts as a plain decimal, and its currency; None if the record has none."""
     for path in paths:
-        if text := record.first(path):
-            if not re.fullmatch(r"\+?([0-9]{1,18}(\.[0-9]{0,18})?|\.[0-9]{1,18})", text):
-                raise BankReplyError(f"has the invalid amount {text[:40]!r}: download it again")
-            return f"{Decimal(text):f}", _line(record.first(f"{path}@Ccy"))
+        text = record.first(path)
+        if not text:
+            continue
+        if not _AMOUNT.fullmatch(text):
+            raise BankReplyError(f"has the invalid amount {text[:40]!r}: download it again")
+
+        amount = f"{Decimal(text):f}"
+        currency = _line(record.first(f"{path}@Ccy"))
+        return amount, currency
     return None
 
 
@@ -360,13 +399,17 @@ def _booking_date(entry: _Record) -> str:
 
 
 def _mentioned(entry: _Record, transfer: _Record) -> str:
-    """Banks wrap a text at any place."""
+    """Return what looks like the end of a payment's id in the texts. Banks wrap a text at any place."""
     text = "".join(transfer.all("RmtInf/Ustrd", "AddtlTxInf")) + entry.first("AddtlNtryInf")
-    found = _OWN_ID.search(text.replace(" ", ""))
-    return found[0] if found else ""
+    id_match = _OWN_ID.search(text.replace(" ", ""))
+    return id_match[0] if id_match else ""
 
 
 # --- pain.002 ---
+
+
+def _outcome_of(status_code: str) -> BankOutcome:
+    return _OUTCOMES.get(status_code, BankOutcome.OTHER)
 
 
 class _Status(NamedTuple):
@@ -378,7 +421,7 @@ class _Status(NamedTuple):
 
     def of_part(self, record: _Record) -> _Status:
         code = record.first("GrpSts", "PmtInfSts", "TxSts").upper() or self.code
-        inherits = code == self.code or _OUTCOMES.get(code) == "rejected"
+        inherits = code == self.code or _OUTCOMES.get(code) == BankOutcome.REJECTED
         reason = _reason(record, "StsRsnInf")
         texts = record.all("StsRsnInf/Rsn/Cd", "StsRsnInf/Rsn/Prtry", "StsRsnInf/AddtlInf")
         if any(map(DUPLICATE.search, texts)):
@@ -388,9 +431,11 @@ class _Status(NamedTuple):
         return _Status(code, reason, self.is_duplicate)
 
     @property
-    def outcome(self) -> Outcome:
-        outcome = _OUTCOMES.get(self.code, "other")
-        return "duplicate" if outcome == "rejected" and self.is_duplicate else outcome
+    def outcome(self) -> BankOutcome:
+        outcome = _outcome_of(self.code)
+        if self.is_duplicate and outcome == BankOutcome.REJECTED:
+            return BankOutcome.DUPLICATE
+        return outcome
 
     @property
     def in_full(self) -> str:
@@ -398,35 +443,43 @@ class _Status(NamedTuple):
 
     @property
     def explained(self) -> str:
-        if self.outcome in ("other", "unverified"):
+        if self.outcome in (BankOutcome.OTHER, BankOutcome.UNVERIFIED):
             return self.in_full
         return self.reason or ("cancelled" if self.code == "CANC" else "")
 
 
 def _status_reports(message: _Record) -> Iterator[BankReport]:
     """Yield the reports of a pain.002. If it lists batches, the file's status is reported for each batch."""
-    file = next((each for each in message.parts if each.tag == "OrgnlGrpInfAndSts"), None)
+    file = next((part for part in message.parts if part.tag == "OrgnlGrpInfAndSts"), None)
     if file is None:
         raise BankReplyError("is a pain.002 that does not name the original file: download it again")
-    file_status, message_id = _Status().of_part(file), _reference(file, "OrgnlMsgId")
-    batches = [each for each in message.parts if each.tag == "OrgnlPmtInfAndSts"]
-    file_counted = _counted_outcomes(file)
+    file_status = _Status().of_part(file)
+    file_counts = _counted_outcomes(file)
+    message_id = _reference(file, "OrgnlMsgId")
+
+    batches = [part for part in message.parts if part.tag == "OrgnlPmtInfAndSts"]
     for batch in batches or [_Record("OrgnlPmtInfAndSts")]:
-        status, file_id = file_status.of_part(batch), _reference(batch, "OrgnlPmtInfId") or message_id
-        listed = [_transfer_status(each, status.of_part(each), file_id) for each in batch.parts]
+        status = file_status.of_part(batch)
+        file_id = _reference(batch, "OrgnlPmtInfId") or message_id
+        listed = [_transfer_status(transfer, status.of_part(transfer), file_id) for transfer in batch.parts]
         yield from listed
-        counted = _counted_outcomes(batch)
-        if status.code == file_status.code:
-            counted = counted or file_counted
-        totals = batch if batch.first("OrgnlNbOfTxs", "OrgnlCtrlSum") or len(batches) > 1 else file
-        if whole := _batch_status(status, listed, counted, _count(totals.first("OrgnlNbOfTxs"))):
+
+        counts = _counted_outcomes(batch)
+        if not counts and status.code == file_status.code:
+            counts = file_counts
+        totals = batch
+        if len(batches) <= 1 and not batch.first("OrgnlNbOfTxs", "OrgnlCtrlSum"):
+            totals = file
+        size = _count(totals.first("OrgnlNbOfTxs"))
+
+        if batch_status := _batch_status(status, listed, counts, size):
+            outcome, reason = batch_status
             amount, _ = _money(totals, "OrgnlCtrlSum") or ("", "")
-            yield BankReport(
-                outcome=whole[0], file_id=file_id, whole_file=True, amount=amount, reason=whole[1]
-            )
+            yield BankReport(outcome=outcome, file_id=file_id, whole_file=True, amount=amount, reason=reason)
 
 
 def _transfer_status(transfer: _Record, status: _Status, file_id: str) -> BankReport:
+    """Return the report of a transfer that a pain.002 lists."""
     amount, currency = _money(transfer, "OrgnlTxRef/Amt/InstdAmt") or ("", "")
     return BankReport(
         outcome=status.outcome,
@@ -444,35 +497,53 @@ def _count(text: str) -> int:
     return int(text) if re.fullmatch("[0-9]{1,15}", text) else 0
 
 
-def _counted_outcomes(record: _Record) -> Counter[Outcome]:
-    """Return how many transfers of each outcome a file or a batch counts."""
-    counted: Counter[Outcome] = Counter()
-    codes, counts = record.all("NbOfTxsPerSts/DtldSts"), record.all("NbOfTxsPerSts/DtldNbOfTxs")
-    for code, count in zip(codes, counts, strict=False):
-        counted[_OUTCOMES.get(code, "other")] += _count(count)
-    return +counted
+def _counted_outcomes(record: _Record) -> Counter[BankOutcome]:
+    """Return how many transfers of each outcome a file or a batch counts, without the counts of zero."""
+    codes = record.all("NbOfTxsPerSts/DtldSts")
+    count_texts = record.all("NbOfTxsPerSts/DtldNbOfTxs")
+
+    counts: Counter[BankOutcome] = Counter()
+    for code, count_text in zip(codes, count_texts, strict=False):
+        if count := _count(count_text):
+            counts[_outcome_of(code)] += count
+    return counts
 
 
 def _batch_status(
-    status: _Status, listed: list[BankReport], counted: Counter[Outcome], size: int
-) -> tuple[Outcome, str] | None:
+    status: _Status, listed: list[BankReport], counts: Counter[BankOutcome], size: int
+) -> tuple[BankOutcome, str] | None:
     """Return the outcome and the reason for a whole batch, or None if only the listed transfers have one.
 
     Beside a list of transfers, the batch's status may only summarize that list. It then counts for all
     transfers only if the batch has a reason of its own, or if the bank's counts confirm it.
     size: the number of transfers in the batch; 0 if the bank omits it."""
-    outcome = _OUTCOMES.get(status.code, "other")
-    if outcome == "unverified":
+    outcome = _outcome_of(status.code)
+    if outcome == BankOutcome.UNVERIFIED:
         return None if listed else (outcome, status.in_full)
-    found = {"rejected" if each.outcome == "duplicate" else each.outcome for each in listed} | counted.keys()
-    if outcome == "other" or found - {outcome} or 0 < counted.total() < size:
-        return None if listed else ("other", status.in_full)
-    if not listed or status.reason or counted.total() > len(listed):
-        duplicate = next((each for each in listed if each.outcome == "duplicate"), None)
-        return (duplicate.outcome, duplicate.reason) if duplicate else (status.outcome, status.explained)
-    if size <= len(listed) or outcome == "pending":
+
+    transfer_outcomes = {report.outcome for report in listed} | counts.keys()
+    duplicate = None
+    if BankOutcome.DUPLICATE in transfer_outcomes:  # its status code is that of a rejection
+        duplicate = next(report for report in listed if report.outcome == BankOutcome.DUPLICATE)
+        transfer_outcomes.remove(BankOutcome.DUPLICATE)
+        transfer_outcomes.add(BankOutcome.REJECTED)
+
+    is_mixed = bool(transfer_outcomes - {outcome})
+    is_partly_counted = 0 < counts.total() < size
+    if outcome == BankOutcome.OTHER or is_mixed or is_partly_counted:
+        return None if listed else (BankOutcome.OTHER, status.in_full)
+
+    if not listed or status.reason or counts.total() > len(listed):
+        if duplicate:
+            return duplicate.outcome, duplicate.reason
+        return status.outcome, status.explained
+
+    if size <= len(listed) or outcome == BankOutcome.PENDING:
         return None
-    return "other", f"status {status.code}, but only {len(listed):,} of {size:,} payments are listed"
+    return (
+        BankOutcome.OTHER,
+        f"status {status.code}, but only {len(listed):,} of {size:,} payments are listed",
+    )
 
 
 # --- camt.052, camt.053 and camt.054 ---
@@ -481,30 +552,45 @@ def _batch_status(
 def _entry_reports(account: _Record, entry: _Record, statement: int, place: int) -> Iterator[BankReport]:
     """Yield a report for each transfer of a booking, and for each batch that lists no transfers."""
     batches = entry.parts or [_Record("NtryDtls")]
-    direction, booked_on = entry.first("CdtDbtInd"), _booking_date(entry)
+    entry_direction = entry.first("CdtDbtInd")
+    booked_on = _booking_date(entry)
     # A booking can net debits and credits. If none has the booking's direction, their indicators are wrong.
-    is_netted = any(each.first("CdtDbtInd") == direction for batch in batches for each in batch.parts)
+    is_netted = _has_transfer_in_direction(batches, entry_direction)
+
     for batch in batches:
         batch_id = _reference(batch, "Btch/PmtInfId")
         message_id = _reference(batch, "Btch/MsgId")
+        is_alone = len(batch.parts) <= 1
+
         for transfer in batch.parts or [_Record("TxDtls")]:
-            own_direction = transfer.first("CdtDbtInd") if is_netted else ""
-            outcome = _entry_outcome(entry, transfer, own_direction or direction)
+            direction = entry_direction
+            if is_netted:
+                direction = transfer.first("CdtDbtInd") or entry_direction
+            outcome = _entry_outcome(entry, transfer, direction)
+
             payment_id = _reference(transfer, "Refs/EndToEndId")
             file_id = _reference(transfer, "Refs/PmtInfId") or batch_id
-            file_id = file_id or _reference(transfer, "Refs/MsgId") or message_id
-            iban, name = _other_party(account, transfer, outcome, own_direction or direction)
-            is_alone = len(batch.parts) <= 1
-            whole_file = is_alone and bool(file_id or batch.fields) and not (payment_id or iban or name)
+            if not file_id:
+                file_id = _reference(transfer, "Refs/MsgId") or message_id
+            iban, name = _other_party(account, transfer, outcome, direction)
+            names_batch = bool(file_id or batch.fields)
+            names_payment = bool(payment_id or iban or name)
+            whole_file = is_alone and names_batch and not names_payment
+
             # The totals of the batch and the booking are this report's only if it covers all of them.
-            covers_batch = whole_file or (is_alone and batch.first("Btch/NbOfTxs").lstrip("0") in ("", "1"))
-            covers_entry = covers_batch and len(batches) == 1
-            amount, currency = _amount(
-                transfer, batch if covers_batch else None, entry if covers_entry else None
-            )
+            is_only_transfer = is_alone and batch.first("Btch/NbOfTxs").lstrip("0") in ("", "1")
+            covered_batch = None
+            covered_entry = None
+            if whole_file or is_only_transfer:
+                covered_batch = batch
+                if len(batches) == 1:
+                    covered_entry = entry
+            amount, currency = _amount(transfer, covered_batch, covered_entry)
+
             reason = _reason(transfer, "RtrInf")
-            if outcome == "returned" and not reason:
+            if outcome == BankOutcome.RETURNED and not reason:
                 reason = _line(transfer.first("AddtlTxInf") or entry.first("AddtlNtryInf"))
+
             yield BankReport(
                 outcome=outcome,
                 payment_id=payment_id,
@@ -523,51 +609,85 @@ def _entry_reports(account: _Record, entry: _Record, statement: int, place: int)
             )
 
 
-def _entry_outcome(entry: _Record, transfer: _Record, direction: str) -> Outcome:
+def _has_transfer_in_direction(batches: list[_Record], direction: str) -> bool:
+    for batch in batches:
+        for transfer in batch.parts:
+            if transfer.first("CdtDbtInd") == direction:
+                return True
+    return False
+
+
+def _entry_outcome(entry: _Record, transfer: _Record, direction: str) -> BankOutcome:
+    """Return the outcome of one transfer of a booking. direction: DBIT or CRDT."""
     status = entry.first("Sts", "Sts/Cd")
     if status == "INFO" and transfer.first(*_RETURN):  # it has failed before it was booked
-        return "duplicate" if DUPLICATE.search(_reason(transfer, "RtrInf")) else "rejected"
+        if DUPLICATE.search(_reason(transfer, "RtrInf")):
+            return BankOutcome.DUPLICATE
+        return BankOutcome.REJECTED
     if status != "BOOK":
-        return "pending"
+        return BankOutcome.PENDING
+
     code = transfer.first(_SUBFAMILY) or entry.first(_SUBFAMILY)
     if code in _CHARGE_CODES:  # a charge may repeat the references of its transfer
-        return "other"
+        return BankOutcome.OTHER
+
     is_reversed = (
         entry.first("RvslInd") in ("true", "1")
         or bool(transfer.first(*_RETURN))
         or not _RETURN_CODES.isdisjoint((code, entry.first(_SUBFAMILY)))
     )
     if direction == "CRDT" and is_reversed:
-        return "returned"
+        return BankOutcome.RETURNED
     # A reversing debit takes back a credit, and pays nobody.
-    return "debited" if direction == "DBIT" and not is_reversed else "other"
+    if direction == "DBIT" and not is_reversed:
+        return BankOutcome.DEBITED
+    return BankOutcome.OTHER
 
 
 def _amount(transfer: _Record, batch: _Record | None, entry: _Record | None) -> tuple[str, str]:
-    """Return the instructed amount, or else the booked amount, which may include charges or a conversion."""
-    sources = (
-        (transfer, (_INSTRUCTED,)),
-        (entry, (_INSTRUCTED,)),
-        (transfer, _BOOKED),
-        (batch, ("Btch/TtlAmt",)),
-        (entry, _BOOKED),
-    )
-    for record, paths in sources:
-        if record and (money := _money(record, *paths)):
-            return money
+    """Return the instructed amount, or else the booked amount, which may include charges or a conversion.
+
+    The currency is returned with it. batch, entry: None if their totals may include other transfers."""
+    if instructed := _money(transfer, _INSTRUCTED):
+        return instructed
+    if entry and (instructed := _money(entry, _INSTRUCTED)):
+        return instructed
+
+    if booked := _money(transfer, *_BOOKED):
+        return booked
+    if batch and (booked := _money(batch, "Btch/TtlAmt")):
+        return booked
+    if entry and (booked := _money(entry, *_BOOKED)):
+        return booked
     return "", ""
 
 
-def _other_party(account: _Record, transfer: _Record, outcome: Outcome, direction: str) -> tuple[str, str]:
+def _other_party(
+    account: _Record, transfer: _Record, outcome: BankOutcome, direction: str
+) -> tuple[str, str]:
     """Return the IBAN and the name of the party that is not the account's owner; empty if that is unclear."""
-    creditor, debtor = (
-        (_iban(transfer, f"RltdPties/{role}Acct/Id/IBAN"), _line(transfer.first(f"RltdPties/{role}/Nm")))
-        for role in ("Cdtr", "Dbtr")
-    )
-    if outcome not in ("returned", "rejected"):
+    creditor = _party(transfer, "Cdtr")
+    debtor = _party(transfer, "Dbtr")
+    if outcome not in (BankOutcome.RETURNED, BankOutcome.REJECTED):
         return creditor if direction == "DBIT" else debtor
+
     # In a return, some banks keep the roles of the original transfer, and others swap them.
-    own_iban, own_name = _iban(account, "Acct/Id/IBAN"), _line(account.first("Acct/Ownr/Nm"))
-    others = [each for each in (creditor, debtor) if each[0] not in ("", own_iban)]
-    others = others or [each for each in (creditor, debtor) if not each[0] and each[1] not in ("", own_name)]
+    own_iban = _iban(account, "Acct/Id/IBAN")
+    own_name = _line(account.first("Acct/Ownr/Nm"))
+    others_by_iban = []
+    others_by_name = []
+    for iban, name in (creditor, debtor):
+        if iban not in ("", own_iban):
+            others_by_iban.append((iban, name))
+        elif not iban and name not in ("", own_name):
+            others_by_name.append((iban, name))
+
+    others = others_by_iban or others_by_name
     return others[0] if len(others) == 1 else ("", "")
+
+
+def _party(transfer: _Record, role: str) -> tuple[str, str]:
+    """Return the IBAN and the name of a transfer's creditor (Cdtr) or debtor (Dbtr)."""
+    iban = _iban(transfer, f"RltdPties/{role}Acct/Id/IBAN")
+    name = _line(transfer.first(f"RltdPties/{role}/Nm"))
+    return iban, name

@@ -357,10 +357,13 @@ class Outbox:
         return chain.from_iterable(followers.values() for followers in self.touched.values())
 
     def rebuild_derived(self, followers: list[Follower]) -> None:
-        """Make what a snapshot leaves out."""
-        changed = [each for each in followers if each.applied_index > self.projected_index]
-        for follower in sorted(changed, key=lambda each: each.applied_index):
-            self.touched.setdefault(follower.applied_index // ENTRIES_A_DICT, {})[follower.ordinal] = follower
+        """Rebuild the index of changed followers, which a snapshot leaves out."""
+        changed = [follower for follower in followers if follower.applied_index > self.projected_index]
+        changed.sort(key=lambda follower: follower.applied_index)
+
+        for follower in changed:
+            bucket = self.touched.setdefault(follower.applied_index // ENTRIES_A_DICT, {})
+            bucket[follower.ordinal] = follower
         self.touched_rows = len(changed)
 
     def end_of_batch(self, max_rows: int) -> int:

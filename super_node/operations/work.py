@@ -123,7 +123,9 @@ def pending_work(facts: WorkFacts, problems: int = 0) -> list[Task]:
     if problems:
         subject = counted(problems, "problem")
         tasks.append(Task(TaskKind.PROBLEMS, subject, "/cluster", mail=Mail.NEVER, weight=problems))
-    return sorted(tasks, key=lambda each: [*TaskKind].index(each.step))
+
+    kinds_in_order = list(TaskKind)
+    return sorted(tasks, key=lambda task: kinds_in_order.index(task.step))
 
 
 def recipients(task: Task, facts: WorkFacts) -> list[str]:
@@ -205,24 +207,38 @@ def _can_be_asked_to_approve(colleague: Colleague, payout: PayoutInForce) -> boo
 
 
 def _of_people(facts: WorkFacts) -> Iterator[Task]:
+    """Yield the tasks that concern owners and staff."""
     for payee in facts.returned:
         if payee.has_new_account:
             query = urlencode({"currency": payee.currency, "owner": payee.id})
             yield Task(TaskKind.REPAY, payee.name, f"/payouts/owed?{query}", payee.since)
         else:
             yield Task(TaskKind.RETURNED, payee.name, f"/owners/{payee.id}/edit", payee.since)
+
     for payee in facts.without_account:
         yield Task(TaskKind.ACCOUNT, payee.name, f"/owners/{payee.id}/edit")
+
+    returned_owners = {payee.id for payee in facts.returned}
     for payee in facts.leaving:
-        if all(each.id != payee.id for each in facts.returned):
+        if payee.id not in returned_owners:
             yield Task(TaskKind.LEAVING, payee.name, f"/owners/{payee.id}/leave")
-    for each in facts.proposals:
-        yield Task(TaskKind.STAFF, each.name, "/people/proposals", each.since, Mail.AS_REMINDER, each.by)
+
+    for proposal in facts.proposals:
+        yield Task(
+            TaskKind.STAFF,
+            proposal.name,
+            "/people/proposals",
+            since=proposal.since,
+            mail=Mail.AS_REMINDER,
+            excluded=proposal.by,
+        )
+
     if count := facts.requests:
         subject = counted(count, "request")
         yield Task(
             TaskKind.REQUESTS, subject, "/requests", facts.requested_at, Mail.AS_REMINDER, weight=count
         )
+
     if names := facts.uninvited:
         subject = ", ".join(names) if len(names) < MAX_LISTED_OWNERS else "the new owners"
         yield Task(TaskKind.INVITE, subject, "/people", identity=names[0])

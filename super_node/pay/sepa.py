@@ -130,8 +130,11 @@ def outside_eea(order: PaymentOrder, payments: Sequence[Transfer]) -> list[Trans
     The scheme never requires the recipient's address."""
     if _payer_address(order.settings):
         return []
-    payer_inside = _IN_EEA[compact(order.settings.payer_iban)[:2]]
-    return [each for each in payments if not (payer_inside and _IN_EEA[each.account[:2]])]
+
+    payer_country = compact(order.settings.payer_iban)[:2]
+    if not _IN_EEA[payer_country]:
+        return list(payments)
+    return [payment for payment in payments if not _IN_EEA[payment.account[:2]]]
 
 
 def file_id(payout: str, issue: int) -> str:

@@ -97,17 +97,31 @@ def verify(directory: Path, on_total: Advance, advance: Advance) -> DirectoryRep
 
 
 def verify_backup(file: Path, on_total: Advance, advance: Advance) -> DirectoryReport:
-    """Checks one snapshot file under any name: `restore` takes what is sound. Raises StorageError if the file
-    cannot be read."""
+    """Check one snapshot file, whatever its name. `restore` accepts a file that is reported as sound.
+
+    Raises StorageError if the file cannot be read."""
     on_total(_size(file))
-    cluster, content, problem = None, "", None
+
+    cluster = None
+    content = ""
+    problem = None
     try:
         loaded = load_file(file, advance)
-        cluster, content = loaded.header.cluster, loaded.describe()
+        content = loaded.describe()
+        cluster = loaded.header.cluster
     except (CorruptFileError, OtherReleaseError, SnapshotFormatError) as error:
         problem = _problem(error, file)
+
     report = FileReport(file.name, "snapshot", _size(file), content, problem)
-    return DirectoryReport(str(file), problem is None, None, cluster, problem, (), (report,))
+    return DirectoryReport(
+        directory=str(file),
+        sound=problem is None,
+        node_id=None,
+        cluster=cluster,
+        problem=problem,
+        notes=(),
+        files=(report,),
+    )
 
 
 def load_file(file: Path, advance: Advance) -> LoadedFile:

@@ -189,7 +189,7 @@ class Followers:
         self.balances = array("q")  # by ordinal, to find the highest quickly; made anew after a snapshot
 
     def add(self, ordinal: int, follower_id: str, kind: FollowerKind, address: str, at_ms: int) -> Follower:
-        """Enter a new follower, not active yet. The caller has checked that id and place are free."""
+        """Add a follower that is not active yet. The caller has checked that its id and ordinal are free."""
         follower = Follower(
             id=follower_id,
             kind=kind,
@@ -200,12 +200,14 @@ class Followers:
             applied_index=0,
             ordinal=ordinal,
         )
+
         self.by_id[follower_id] = follower
         if ordinal == len(self.in_order):
             self.in_order.append(follower)
             self.balances.append(0)
         else:
-            self.in_order[ordinal], self.balances[ordinal] = follower, 0
+            self.in_order[ordinal] = follower
+            self.balances[ordinal] = 0
         self.counts[LEFT] += 1
         return follower
 

@@ -177,25 +177,52 @@ def describe(code: int, number: int, part: str = "", rules: int = NEWEST) -> tup
     """Return a finding's public code and its description. part: from name_part, if it is known."""
     if code == FindingCode.PARTLY_PASSED and rules >= Rules.PARTIAL_CHECKS:
         return "passed", _partly_passed(number, part)
-    details = _DETAILS_11 if rules >= Rules.PARTIAL_CHECKS else _DETAILS
-    is_new = rules >= Rules.CURL_PROBES
-    table = _WORDS if rules >= Rules.CHECK_TYPES else _WORDS_9 if is_new else _WORDS_8
-    saw = FindingCode(code) if code in table else FindingCode.NOTHING
-    position, number = split_position(code, number) if table is _WORDS else (0, number)
-    words = table[saw].format(number)
-    if saw is FindingCode.BAD_CERTIFICATE:
-        words = _CERTIFICATES.get(number, words) + " (TLS)" * is_new
-    elif is_new and saw in (FindingCode.STATUS, FindingCode.PASSED):
-        number, days = split_status(number)
-        words = _DETAILS.get((saw, number), table[saw].format(number))
-        words += " (certificate expires soon)" * (days is not None)
-    elif saw is FindingCode.UNMET:
-        saw, words = _UNMET.get(split_condition(number)[0], (FindingCode.WRONG_JSON, words))
-    elif is_new:
-        words = details.get((saw, number), words)
-    if part or position:
-        words = f"{part or f'check {position}'}: {words}"
-    return _SAME_AS.get(saw, saw).name.lower(), words
+
+    position = 0
+    if rules >= Rules.CHECK_TYPES:
+        position, number = split_position(code, number)
+        details = _DETAILS_11 if rules >= Rules.PARTIAL_CHECKS else _DETAILS
+        finding, description = _describe_finding(code, number, _WORDS, details)
+    elif rules >= Rules.CURL_PROBES:
+        finding, description = _describe_finding(code, number, _WORDS_9, _DETAILS)
+    else:
+        finding, description = _describe_finding_before_rules_9(code, number)
+
+    if part:
+        description = f"{part}: {description}"
+    elif position:
+        description = f"check {position}: {description}"
+    return _SAME_AS.get(finding, finding).name.lower(), description
+
+
+def _describe_finding(
+    code: int, number: int, templates: dict[int, str], details: dict[tuple[int, int], str]
+) -> tuple[FindingCode, str]:
+    """Return the code under which a finding is shown, and its description without the name of the check."""
+    finding = FindingCode(code) if code in templates else FindingCode.NOTHING
+    template = templates[finding]
+
+    if finding in (FindingCode.STATUS, FindingCode.PASSED):
+        status, certificate_days = split_status(number)
+        description = _DETAILS.get((finding, status), template.format(status))
+        if certificate_days is not None:
+            description += " (certificate expires soon)"
+        return finding, description
+
+    general_description = template.format(number)
+    if finding is FindingCode.BAD_CERTIFICATE:
+        return finding, _CERTIFICATES.get(number, general_description) + " (TLS)"
+    if finding is FindingCode.UNMET:
+        fault = split_condition(number)[0]
+        return _UNMET.get(fault, (FindingCode.WRONG_JSON, general_description))
+    return finding, details.get((finding, number), general_description)
+
+
+def _describe_finding_before_rules_9(code: int, number: int) -> tuple[FindingCode, str]:
+    finding = FindingCode(code) if code in _WORDS_8 else FindingCode.NOTHING
+    if finding is FindingCode.BAD_CERTIFICATE and number in _CERTIFICATES:
+        return finding, _CERTIFICATES[number]
+    return finding, _WORDS_8[finding].format(number)
 
 
 def _partly_passed(number: int, part: str) -> str:

@@ -42,11 +42,12 @@ class Explainer:
             and self._decided.outcomes[name] == EXCUSED
         ):
             return {}
+
         place = self._places.get(name)
         if place is None:
             return None if terms.check is None else {}
         begin = place * self._size
-        return {node: each[begin : begin + self._size] for node, each in self._by_node.items()}
+        return {node: packed[begin : begin + self._size] for node, packed in self._by_node.items()}
 
     def explain(self, name: str, terms: Terms, found: int, outcome: int, seen: dict[int, bytes]) -> bytes:
         """Add the turn to the follower's trail, and return the packed Why.
@@ -77,12 +78,21 @@ class Explainer:
             )
         return packed
 
-    def _excuse(self, name: str, terms: Terms, found: int) -> str | None:
-        if found != EXCUSED:
+    def _excuse(self, name: str, terms: Terms, measured_outcome: int) -> str | None:
+        """Return why a turn is excused. measured_outcome: the outcome before any excuse."""
+        if measured_outcome != EXCUSED:
             return IN_BAN if name in self._decided.banned else self._closed.excuse
-        ledger, away = self._ledger, terms.excuse_in(self._interval)
+
+        ledger = self._ledger
+        maintenance = terms.excuse_in(self._interval)
         if counting.is_pushing(ledger, name):
             state = ledger.pushes.state(name, self._closed.closed_at, ledger.terms)
-            return away or self._interval.windows.get("") or pushes.EXCUSES.get(state)
-        ledger.events.undecided += away is None
-        return away or (SECRETS_LOST if terms.check and terms.check.secrets_lost else NO_MAJORITY)
+            return maintenance or self._interval.windows.get("") or pushes.EXCUSES.get(state)
+
+        if maintenance is None:
+            ledger.events.undecided += 1
+        if maintenance:
+            return maintenance
+        if terms.check and terms.check.secrets_lost:
+            return SECRETS_LOST
+        return NO_MAJORITY

@@ -126,7 +126,9 @@ def split_status(number: int) -> tuple[int, int | None]:
 
 def join_skipped(cause: FindingCode, positions: Iterable[int]) -> int:
     """Return which checks a node could not run, counted from 1, and the cause for the first of them."""
-    return SKIPPED.index(cause) << _POSITION_BITS | sum(1 << (each - 1) for each in positions)
+    cause_bits = SKIPPED.index(cause) << _POSITION_BITS
+    skipped_bits = sum(1 << (position - 1) for position in positions)
+    return cause_bits | skipped_bits
 
 
 def split_skipped(number: int) -> tuple[FindingCode, list[int]]:
@@ -156,9 +158,11 @@ def split_position(code: int, number: int) -> tuple[int, int]:
 
 
 def pack(saw: FindingCode, number: int, after_ms: float, took_ms: float) -> bytes:
-    """One finding. A number that does not fit becomes the nearest that does."""
-    number, after, took = max(number, 0), max(round(after_ms), -(2**31)), max(round(took_ms), 0)
-    return FINDING.pack(saw, min(number, 0xFFFF), min(after, 2**31 - 1), min(took, 0xFFFF))
+    """Return one packed finding. Each number is clamped to the range of its field."""
+    number = min(max(number, 0), 0xFFFF)
+    delay_ms = min(max(round(after_ms), -(2**31)), 2**31 - 1)
+    duration_ms = min(max(round(took_ms), 0), 0xFFFF)
+    return FINDING.pack(saw, number, delay_ms, duration_ms)
 
 
 PASSED = frozenset(each for each in FindingCode if FindingCode.STATUS <= each < FindingCode.WRONG_STATUS)

@@ -196,28 +196,35 @@ class Intervals:
             self._deal(followers, [follower.ordinal])
 
     def _deal(self, followers: Followers, ordinals: Sequence[int]) -> None:
-        """Each has its next turn turn_every intervals later.
+        """Give these followers a turn in the open interval, and their next turn turn_every intervals later.
 
-        But where too many have theirs at once, as after turn_every was raised, the next ones are spread: the
-        same crowd would come back together for ever.
+        If too many followers have their turn at once, as after turn_every was raised, their next turns are
+        spread over several intervals. Otherwise they would share one interval forever.
         """
         interval = self.open
         assert interval is not None
         self._emptiest_ones.clear()
         turn_every = interval.policy.turn_every
-        share = max(MAX_TURNS, -(-followers.counts[ACTIVE] // turn_every))
+        even_share = -(-followers.counts[ACTIVE] // turn_every)  # rounded up
+        share = max(MAX_TURNS, even_share)
+
         while ordinals:
-            full_shares, begun = divmod(len(interval.turns), share)
+            full_shares, turns_in_share = divmod(len(interval.turns), share)
+            room = share - turns_in_share
+            batch = ordinals[:room]
+            ordinals = ordinals[room:]
+
             next_turn = self.last + max(1, turn_every - full_shares)
-            coming = self.coming.setdefault(next_turn, array("q"))
-            some, ordinals = ordinals[: share - begun], ordinals[share - begun :]
-            among = slice(bisect_left(coming, some[0]), bisect_left(coming, some[-1]))
-            coming[among] = array("q", sorted([*coming[among], *some]))
-            for follower in map(followers.in_order.__getitem__, some):
+            scheduled = self.coming.setdefault(next_turn, array("q"))
+            overlap = slice(bisect_left(scheduled, batch[0]), bisect_left(scheduled, batch[-1]))
+            scheduled[overlap] = array("q", sorted([*scheduled[overlap], *batch]))
+
+            for ordinal in batch:
+                follower = followers.in_order[ordinal]
                 follower.next_turn = next_turn
                 interval.turns[follower.id] = None
-                if follower.excused_in_row:
-                    self.silent_and_gone += interval.is_gone(follower)
+                if follower.excused_in_row and interval.is_gone(follower):
+                    self.silent_and_gone += 1
 
     def derived(self, followers: Followers) -> tuple[dict[int, array[int]], int]:
         """coming and silent_and_gone, as they follow from what a snapshot has."""

@@ -310,20 +310,26 @@ class Pushes:
         job = self.jobs[name]
         if not job.key:
             return NO_TOKEN
-        since, last = at_ms - job.valid_ms, job.pushed_at or 0
-        if last >= since:
+
+        valid_since = at_ms - job.valid_ms
+        pushed_at = job.pushed_at or 0
+        if pushed_at >= valid_since:
             return ON_TIME
         if at_ms <= job.waits_until:
             return WAITING
-        due_at = last + job.valid_ms
-        windows = terms.away_of(name, terms.of(name), last, due_at)
-        was_away = any(each.begins_at < due_at and each.until >= since for each in windows)
+
+        due_at = pushed_at + job.valid_ms
+        windows = terms.away_of(name, terms.of(name), pushed_at, due_at)
+        had_maintenance = any(window.begins_at < due_at and window.until >= valid_since for window in windows)
         may_be_alive = job.silent_ms < DOUBTED * job.valid_ms
-        is_blocked = self.blocked_at >= since and not self._gets_through(job)
-        is_blocked_at_former_url = bool(job.former_url) and self._former_lost_at(job) >= since
+        is_blocked = self.blocked_at >= valid_since and not self._gets_through(job)
+        is_blocked_at_former_url = bool(job.former_url) and self._former_lost_at(job) >= valid_since
+
         if may_be_alive and (is_blocked or is_blocked_at_former_url) and not job.was_overdue:
             return BLOCKED
-        return INTERRUPTED if was_away or (may_be_alive and self.interrupted_at >= since) else OVERDUE
+        if had_maintenance or (may_be_alive and self.interrupted_at >= valid_since):
+            return INTERRUPTED
+        return OVERDUE
 
     def close_turn(self, name: str, at_ms: int, turn_ms: int, terms: AllTerms, rules: int) -> PushState:
         """Return the state at the close of a turn, and count the job's silence. Without that count, a nightly
@@ -355,11 +361,14 @@ class Pushes:
 
     def recover(self, name: str, audited: bytes) -> None:
         """Repeat a change from after a backup. The audit trail has no hashes, so a new token is lost."""
-        new = msgspec.json.decode(audited)
-        if new and new["token"] == TokenChange.KEPT and (job := self.jobs.get(name)):
-            job.every_s, job.grace_s = new["every_s"], new["grace_s"]
+        settings = msgspec.json.decode(audited)
+        if settings is None:
+            self.put(name, None)
+        elif settings["token"] == TokenChange.KEPT and (job := self.jobs.get(name)):
+            job.every_s = settings["every_s"]
+            job.grace_s = settings["grace_s"]
         else:
-            self.put(name, new and Job(new["every_s"], new["grace_s"]))
+            self.put(name, Job(settings["every_s"], settings["grace_s"]))
 
     def rebuild_derived(self) -> None:
         """Make what a snapshot leaves out."""

@@ -20,19 +20,34 @@ def with_turn(points: bytes, at_ms: int, missed: bool, took_ms: int | None) -> b
     """Return the points with one more turn.
 
     A point covers a quarter of an hour. The first points cover less, so that a new service has a chart."""
-    begun, turns, misses, timed, sum_ms, longest_ms = at_ms, 0, 0, 0, 0, 0
+    begins_at = at_ms
+    turns = 0
+    misses = 0
+    timed = 0
+    sum_ms = 0
+    longest_ms = 0
+
+    # Drop the points that are a day old, and continue the newest point if it has room.
     while points:
         age_ms: int = at_ms - _unpack_begin(points)[0]
         if age_ms < _DAY_MS:
-            last: tuple[int, int, int, int, int, int] = _unpack(points, -_SIZE)
-            if at_ms - last[0] <= min(_QUARTER_MS, age_ms // 16) and last[1] < _MAX_TURNS:
+            newest: tuple[int, int, int, int, int, int] = _unpack(points, -_SIZE)
+            newest_age_ms = at_ms - newest[0]
+            newest_turns = newest[1]
+            if newest_age_ms <= min(_QUARTER_MS, age_ms // 16) and newest_turns < _MAX_TURNS:
                 points = points[:-_SIZE]
-                begun, turns, misses, timed, sum_ms, longest_ms = last
+                begins_at, turns, misses, timed, sum_ms, longest_ms = newest
             break
         points = points[_SIZE:]
+
+    turns += 1
+    if missed:
+        misses += 1
     if took_ms is not None:
-        timed, sum_ms, longest_ms = timed + 1, sum_ms + took_ms, max(longest_ms, took_ms)
-    return points + _pack(begun, turns + 1, misses + missed, timed, sum_ms, longest_ms)
+        timed += 1
+        sum_ms += took_ms
+        longest_ms = max(longest_ms, took_ms)
+    return points + _pack(begins_at, turns, misses, timed, sum_ms, longest_ms)
 
 
 def recent_ms(points: bytes) -> int | None:

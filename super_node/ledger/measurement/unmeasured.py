@@ -93,11 +93,11 @@ def partly_by_cause(findings: Findings, outcomes: Mapping[str, int]) -> dict[str
         for name, (code, number, _, _) in zip(findings.names, FINDING.iter_unpack(packed), strict=True):
             if code == FindingCode.PARTLY_PASSED:
                 skipped.setdefault(name, []).append(split_skipped(number)[0])
-    found: dict[str, list[str]] = {}
-    for name, causes in skipped.items():
-        if outcomes[name] == HIT and 2 * len(causes) >= len(findings.by_node):
-            saw = max(causes, key=causes.count)
-            found.setdefault(PARTLY + (OFFLINE if saw is FindingCode.OFFLINE else _CAUSES[saw]), []).append(
-                name
-            )
-    return found
+
+    services_by_cause: dict[str, list[str]] = {}
+    for name, codes in skipped.items():
+        if outcomes[name] == HIT and 2 * len(codes) >= len(findings.by_node):
+            commonest_code = max(codes, key=codes.count)
+            cause = OFFLINE if commonest_code is FindingCode.OFFLINE else _CAUSES[commonest_code]
+            services_by_cause.setdefault(PARTLY + cause, []).append(name)
+    return services_by_cause

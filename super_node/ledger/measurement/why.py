@@ -31,19 +31,23 @@ class Why(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """Return this turn with the names of the checks and conditions that did not pass, as they are now."""
         if check is None:
             return self
-        failures = {
-            FINDING.unpack(each)[:2]
-            for each in self.found.values()
-            if each[0] not in PASSED or each[0] == FindingCode.PARTLY_PASSED
-        }
+
+        failures: set[tuple[int, int]] = set()
+        for finding in self.found.values():
+            code = finding[0]
+            if code not in PASSED or code == FindingCode.PARTLY_PASSED:
+                number = FINDING.unpack(finding)[1]
+                failures.add((code, number))
         if not failures:
             return self
-        named = (
-            (*each, name_part(check, *each))
-            for each in sorted(failures)
-            if check.also or each[0] == FindingCode.UNMET
-        )
-        return msgspec.structs.replace(self, parts=tuple(each for each in named if each[2]))
+
+        parts = []
+        for code, number in sorted(failures):
+            if check.also or code == FindingCode.UNMET:
+                name = name_part(check, code, number)
+                if name:
+                    parts.append((code, number, name))
+        return msgspec.structs.replace(self, parts=tuple(parts))
 
     def part(self, code: int, number: int) -> str:
         """Return the name of the check or condition that a finding is about, or ""."""

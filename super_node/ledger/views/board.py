@@ -75,16 +75,22 @@ class Summary(msgspec.Struct):
 
     def add(self, rows: Iterable[BoardRow]) -> Summary:
         """Add these rows, and return the summary."""
-        counts, (up, down, maintenance, unmeasured, _) = self.counts, msgspec.structs.astuple(self.times)
+        counts = self.counts
+        up_ms = self.times.up_ms
+        down_ms = self.times.down_ms
+        maintenance_ms = self.times.maintenance_ms
+        unmeasured_ms = self.times.unmeasured_ms
+
         for row in rows:
             counts[row.health] += 1
             if row.health != RETIRED:
                 times = row.times
-                up += times.up_ms
-                down += times.down_ms
-                maintenance += times.maintenance_ms
-                unmeasured += times.unmeasured_ms
-        self.times = Totals(up, down, maintenance, unmeasured)
+                up_ms += times.up_ms
+                down_ms += times.down_ms
+                maintenance_ms += times.maintenance_ms
+                unmeasured_ms += times.unmeasured_ms
+
+        self.times = Totals(up_ms, down_ms, maintenance_ms, unmeasured_ms)
         return self
 
 
@@ -108,31 +114,55 @@ def rows_of(
     ledger: Ledger, followers: Iterable[Follower], period: Period | None, at_ms: int
 ) -> Iterator[BoardRow]:
     """Yield the rows of those followers that are not members of the cluster."""
-    counts_time, all_terms, trails = bool(ledger.timeline.began), ledger.terms, ledger.trails
-    windows = cache(lambda group: all_terms.away_of("", Terms("", group=group), 0, at_ms + 1))
-    with_own_window = {each.follower for each in all_terms.windows.values()}
+    counts_time = bool(ledger.timeline.began)
+    all_terms = ledger.terms
+    trails = ledger.trails
+    windows_of_group = cache(lambda group: all_terms.away_of("", Terms("", group=group), 0, at_ms + 1))
+    with_own_window = {window.follower for window in all_terms.windows.values()}
+
     for follower in followers:
         if follower.kind != OUTSIDE:
             continue
-        name, timesheet = follower.id, ledger.timesheet_of(follower)
-        terms, trail = all_terms.of(name), trails.get(name)
-        health = RETIRED if timesheet.retired else HEALTH_NAMES[timesheet.health]
-        if not counts_time:
+        follower_id = follower.id
+        timesheet = ledger.timesheet_of(follower)
+        terms = all_terms.of(follower_id)
+        trail = trails.get(follower_id)
+
+        since = None
+        why = None
+        if counts_time:
+            health = RETIRED if timesheet.retired else HEALTH_NAMES[timesheet.health]
+            since = health_since(follower, timesheet)
+            if timesheet.health != UP:
+                why = why_not_up(ledger, follower, timesheet)
+        else:
             health = _by_last_turn(follower)
-        has_own = terms.away or name in with_own_window
+
+        times = period_times(follower, timesheet, period) if period else timesheet.totals
+        response_ms = None
+        if trail and health == "up" and terms.check:
+            response_ms = recent_ms(trail.points)
+
+        if terms.away or follower_id in with_own_window:
+            windows = all_terms.away_of(follower_id, terms, 0, at_ms + 1)
+        else:
+            windows = windows_of_group(terms.group)
+        absent_turns = _absent_turns(ledger, follower, timesheet, at_ms) if health == "down" else 0
+
+        # Keyword arguments would slow down the scan of a large fleet.
         yield BoardRow(
-            name,
-            terms.name or name,
+            follower_id,
+            terms.name or follower_id,
             terms.owner,
             terms.group,
             health,
-            health_since(follower, timesheet) if counts_time else None,
-            why_not_up(ledger, follower, timesheet) if counts_time and timesheet.health != UP else None,
-            period_times(follower, timesheet, period) if period else timesheet.totals,
-            recent_ms(trail.points) if trail and health == "up" and terms.check else None,
+            since,
+            why,
+            times,
+            response_ms,
             copy(follower),
-            all_terms.away_of(name, terms, 0, at_ms + 1) if has_own else windows(terms.group),
-            _absent_turns(ledger, follower, timesheet, at_ms) if health == "down" else 0,
+            windows,
+            absent_turns,
             terms.owned_since,
         )
 

@@ -137,11 +137,11 @@ def _explained_turns(
             closed_at=past.closed_at,
         )
         if why := whys.get(past.interval):
-            seen = why.seen(context.rules, ledger.sites)
+            findings = why.seen(context.rules, ledger.sites)
             turn.opened_at = why.opened_at
             turn.excuse = why.excuse
-            turn.why = why.sentence(seen)
-            turn.seen = node_findings(seen)
+            turn.why = why.sentence(findings)
+            turn.seen = node_findings(findings)
         elif interval := ledger.intervals.closed.get(past.interval):
             turn.opened_at = interval.opened_at
             if past.outcome == "excused":

@@ -156,9 +156,9 @@ def _add_explanations(
 
     latest = trail.whys().get(follower.judged_interval)
     if latest is not None and tenure.contains(latest.opened_at):
-        seen = latest.seen(context.rules, ledger.sites)
-        status.why = latest.sentence(seen)
-        status.seen = node_findings(seen)
+        findings = latest.seen(context.rules, ledger.sites)
+        status.why = latest.sentence(findings)
+        status.seen = node_findings(findings)
 
     miss = trail.miss()
     if miss is not None and tenure.contains(miss.opened_at):

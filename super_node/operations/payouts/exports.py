@@ -356,17 +356,20 @@ def _as_recorded(
 def _repeat_warnings(
     payout: PeriodPayout, file: PaymentFile, earlier: ListedTransaction, *, is_same: bool
 ) -> Iterator[str]:
+    """Yield the warnings for a file that repeats an earlier export (is_same) or replaces it."""
     assert earlier.file is not None
-    first = f"the export that {earlier.user} made on {moment_label(earlier.at)} ({earlier.file.name})"
+    earlier_export = (
+        f"the export that {earlier.user} made on {moment_label(earlier.at)} ({earlier.file.name})"
+    )
+    relation = "repeats" if is_same else "replaces"
     yield worded(
-        f"{file.name} {'repeats' if is_same else 'replaces'} {first}: the bank must execute it only once",
+        f"{file.name} {relation} {earlier_export}: the bank must execute it only once",
         page=f"this file was already downloaded by {earlier.user} on {moment_label(earlier.at)}. Continue "
         "only if that copy has not been executed and never will be, or the owners may be paid twice",
     )
     if is_same and file.settings != earlier.file.settings:
-        yield f"{file.name} keeps the payer's details of that export" + worded(
-            ": --reissue takes those of the settings", page=""
-        )
+        advice = worded(": --reissue takes those of the settings", page="")
+        yield f"{file.name} keeps the payer's details of that export{advice}"
 
     changed = []
     for payment in _exported_in(payout, file.format):
@@ -374,8 +377,8 @@ def _repeat_warnings(
             change = _change_since_export(payment.state)
             changed.append(f"{owner_label(payment.owner)} ({change})")
     if changed:
-        what = "still has" if is_same else "leaves out"
-        yield f"{file.name} {what} the payments that have changed since: {money_list.abridged(changed)}"
+        verb = "still has" if is_same else "leaves out"
+        yield f"{file.name} {verb} the payments that have changed since: {money_list.abridged(changed)}"
 
 
 def _change_since_export(state: PaymentState) -> str:

@@ -162,7 +162,7 @@ def next_step(payout: PayoutDescription, books: BookedPayout | None) -> PayoutSt
 
 def version_of(books: BookedPayout | None) -> str:
     """Return a hash that changes with a payout's accounts, its exports and the states of its payments."""
-    seen = None
+    hashed_fields = None
     if books:
-        seen = (books.fingerprint, books.states, len(books.exports))
-    return hashlib.sha256(msgspec.json.encode(seen)).hexdigest()
+        hashed_fields = (books.fingerprint, books.states, len(books.exports))
+    return hashlib.sha256(msgspec.json.encode(hashed_fields)).hexdigest()

@@ -102,25 +102,30 @@ def read_later(
     on_followers: Callable[[int], None] = lambda _more: None,
     pause: Callable[[float], None] = time.sleep,
 ) -> LaterRows:
-    """What came after the backup. on_followers(so many more are read); pause(seconds). Raises
-    NothingLaterError, InUseError and UncommittedTailError.
+    """Return the rows that were written to MongoDB after the backup. Raises NothingLaterError, InUseError and
+    UncommittedTailError.
 
-    If something was written there a moment ago, it waits for the next interval to show whether the cluster
-    still runs: the restored one would take its database away."""
+    After a recent write, this waits for the next interval to show whether the cluster is still running,
+    because the restored cluster would take over its database.
+
+    on_followers: receives the number of followers read since its last call. pause: like time.sleep."""
     try:
         client = new_client(settings.uri)
     except DatabaseConfigError as problem:
         raise HistoryUnreachableError(str(problem)) from problem
+
     with client:
         try:
             database = client.get_database(settings.name, read_preference=Primary())
             checkpoint = _checkpoint(database, backup)
             if backup.tail_term and _has_replaced_tail(database, backup):
                 raise UncommittedTailError
-            seconds = _seconds_to_wait(checkpoint, backup.ledger.policy)
-            while seconds > 0 and _is_newest(database, checkpoint):
+
+            seconds_left = _seconds_to_wait(checkpoint, backup.ledger.policy)
+            while seconds_left > 0 and _is_newest(database, checkpoint):
                 pause(1.0)
-                seconds -= 1
+                seconds_left -= 1
+
             later = _read(database, backup, checkpoint, on_followers)
             if _is_newest(database, checkpoint):
                 return later
@@ -129,8 +134,8 @@ def read_later(
             fault = fault_of(problem, client)
             raise HistoryUnreachableError(f"MongoDB at {address} {fault.what}") from problem
         except (KeyError, TypeError, msgspec.ValidationError) as problem:
-            what = f"has a document that this program did not write: {problem}"
-            raise OtherLedgerError(f"MongoDB's database {settings.name} {what}") from problem
+            reason = f"has a document that this program did not write: {problem}"
+            raise OtherLedgerError(f"MongoDB's database {settings.name} {reason}") from problem
     raise InUseError(f"a cluster is writing to MongoDB's database {settings.name}: stop its nodes first")
 
 

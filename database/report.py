@@ -24,6 +24,7 @@ from super_node.database.client import Connection, DatabaseConfigError, Document
 from super_node.database.documents import plain, spans_of, to_date, totals_of
 from super_node.database.faults import brief, fault_of
 from super_node.database.queries import Query, run_together
+from super_node.ledger.enrollment.followers import TurnOutcome
 from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure
 from super_node.ledger.measurement.uptime import Totals, overlap_ms, percent, without
 from super_node.ledger.points.claims import claim_state
@@ -317,7 +318,7 @@ class Records:
         tells those that the ledger keeps."""
         earlier = {"node": name, "interval": {"$lt": before}} | _within(tenure, "opened_at", "closed_at")
         (documents,) = self._ask(Query("intervals", earlier, "-interval", count))
-        excused = [each["interval"] for each in documents if each["outcome"] == "excused"]
+        excused = [each["interval"] for each in documents if each["outcome"] == TurnOutcome.EXCUSED]
         summaries = self._ask(Query("summary", {"_id": {"$in": excused}}))[0] if excused else []
         excuses = {each["_id"]: each["excuse"] for each in summaries}
         return [

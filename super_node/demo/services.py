@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 from super_node.demo.plan import services_address
 from super_node.demo.sample_fleet import AWAY, BAD_LINK, DOWN, PROBED, DemoService, is_unreachable
+from super_node.ledger.enrollment.followers import TurnOutcome
 from super_node.ledger.measurement.explainer import NO_MAJORITY
 from super_node.ledger.measurement.findings import FAILED, PASSED, FindingCode
 from super_node.ledger.views.follower_replies import FollowerInfo
@@ -120,7 +121,7 @@ def last_turn(info: FollowerInfo, closed_after: float) -> DemoTurn | None:
     tested = [code for code in codes if code in _TESTED]
     is_split = info.why.endswith(NO_MAJORITY) and 2 * len(tested) > len(codes) and "busy" not in codes
 
-    description = "up" if latest.outcome == "hit" else latest.outcome
+    description = "up" if latest.outcome == TurnOutcome.HIT else latest.outcome
     if latest.delta:
         description += f", {latest.delta:+} points"
     description += f" ({info.why.removeprefix('excused: ')})"

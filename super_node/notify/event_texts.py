@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal, TypeAlias, assert_never, assert_type
 
 from super_node.ledger.arguments import MEMBER_PREFIX
-from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT
+from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT, BanReason
 from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.measurement.descriptions import REDIRECT_STATUSES
 from super_node.ledger.measurement.findings import FindingCode, split_position
@@ -303,7 +303,7 @@ def _ban(event: Event, notice: BanNotice, network: NetworkFacts) -> EventText:
     else:
         effect = f"It earns nothing until then; afterwards {_how_scoring_resumes(event)}."
 
-    if notice.reason == "spam":
+    if notice.reason == BanReason.SPAM:
         advice = "Its program must report only the interval that the last OK reply named."
         return summary, ["It has reported out of turn too often.", effect, advice]
     return summary, ["It has missed too many turns in a row.", _findings(event), effect, _advice(event)]

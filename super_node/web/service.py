@@ -5,7 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple, assert_never
 
-from super_node.ledger.enrollment.followers import ACTIVE, BANNED, MEMBER, FollowerState
+from super_node.ledger.enrollment.followers import (
+    ACTIVE,
+    BANNED,
+    MEMBER,
+    BanReason,
+    FollowerState,
+    TurnOutcome,
+)
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.measurement.interruptions import joined
 from super_node.ledger.measurement.uptime_replies import OutageSpan, ServiceHealth
@@ -17,7 +24,7 @@ LONG_REASON = 60  # characters; a longer reason, which names a check's URL, does
 
 def turn_result(turn: ExplainedTurn) -> str:
     """Return a turn's outcome and its points."""
-    outcome = "answered" if turn.outcome == "hit" else turn.outcome
+    outcome = "answered" if turn.outcome == TurnOutcome.HIT else turn.outcome
     return f"{outcome}, {figure(turn.delta, signed=True)}"
 
 
@@ -90,7 +97,9 @@ class Headline(NamedTuple):
 
 def ban_cause(reason: str | None) -> str:
     """Return why a follower was banned."""
-    return "it sent too many reports out of turn" if reason == "spam" else "it missed too many turns in a row"
+    if reason == BanReason.SPAM:
+        return "it sent too many reports out of turn"
+    return "it missed too many turns in a row"
 
 
 class ServiceStanding:

@@ -13,6 +13,7 @@ from flask import current_app, request
 
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.enrollment.followers import TurnOutcome
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DAYS, first_day
 from super_node.ledger.views.follower_replies import DayUptime, ExplainedTurn
@@ -157,7 +158,7 @@ def _silences(turns: Sequence[ExplainedTurn], turn_every: int) -> list[list[Expl
     """Group the consecutive unanswered turns that ended alike. All lists have the newest first."""
     groups: list[list[ExplainedTurn]] = []
     for turn in turns:
-        if turn.outcome == "hit":
+        if turn.outcome == TurnOutcome.HIT:
             continue
         later = groups[-1][-1] if groups else None
         if later and later.interval - turn.interval <= turn_every and ended_alike(later, turn):

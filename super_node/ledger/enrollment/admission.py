@@ -22,6 +22,7 @@ from super_node.ledger.enrollment.followers import (
     MAX_FOLLOWERS,
     MEMBER,
     OUTSIDE,
+    BanReason,
     Follower,
     FollowerKind,
 )
@@ -253,8 +254,9 @@ def pardon(ledger: Ledger, context: Context, raw_name: bytes, raw_reason: bytes)
     return OK
 
 
-def ban(ledger: Ledger, context: Context, follower: Follower, cause: str, cooldown_s: int) -> None:
-    """Ban follower from now for cooldown_s. cause: misses or spam. The caller notes the change of the row."""
+def ban(ledger: Ledger, context: Context, follower: Follower, reason: BanReason, cooldown_s: int) -> None:
+    """Ban a follower from now for cooldown_s. The caller notes the change of the row."""
+    cause = reason.value
     follower.departed = follower.state == LEFT
     follower.banned_at = context.at_ms
     follower.banned_until = context.at_ms + cooldown_s * 1000

@@ -38,6 +38,21 @@ class FollowerState(_DocumentEnum):
     LEFT = "left"
 
 
+class BanReason(OpenEnum):
+    """Why a follower is banned. The values are stored."""
+
+    MISSES = "misses"
+    SPAM = "spam"  # too many reports out of turn
+
+
+class TurnOutcome(OpenEnum):
+    """How a turn has ended, as replies and documents name it. The order is that of the numbers below."""
+
+    MISSED = "missed"
+    HIT = "hit"
+    EXCUSED = "excused"
+
+
 # Scoring reads these for every turn, and a global is faster than an enum's attribute.
 MEMBER = FollowerKind.MEMBER
 OUTSIDE = FollowerKind.OUTSIDE
@@ -48,7 +63,7 @@ LEFT = FollowerState.LEFT
 MISSED: Final = 0
 HIT: Final = 1
 EXCUSED: Final = 2
-OUTCOME_NAMES = ("missed", "hit", "excused")
+OUTCOME_NAMES = tuple(outcome.value for outcome in TurnOutcome)
 _FORGOTTEN = 3  # stands for an outcome that recall() was not told
 MAX_FOLLOWERS = 1 << 20  # a million, and the members
 KEPT_OUTCOMES = 32  # of each follower, for REWARD HISTORY
@@ -72,7 +87,7 @@ class FollowerRow(msgspec.Struct, array_like=True, gc=False, kw_only=True):
     misses_in_row: int = 0
     spam: int = 0  # answers out of turn since the last one in turn
     banned_until: Time | None = None
-    ban_reason: str | None = None  # of the ban that it has
+    ban_reason: str | None = None  # the BanReason of its current ban
     pardon_reason: str | None = None
     joined_at: Time  # its latest admission
     updated_at: Time

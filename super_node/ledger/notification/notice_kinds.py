@@ -153,7 +153,7 @@ class BanInOutage(IntEnum):
 
 
 class BanNotice(Struct, frozen=True):
-    """A ban has begun. reason: misses or spam."""
+    """A ban has begun. reason: a BanReason."""
 
     follower: str
     until: int

@@ -14,7 +14,7 @@ from typing import Annotated, Protocol
 
 import msgspec
 
-from super_node.ledger.enrollment.followers import HIT, Follower
+from super_node.ledger.enrollment.followers import HIT, BanReason, Follower
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import unmeasured, uptime
@@ -255,7 +255,9 @@ class Notices:
         if when.rules < Rules.NOTICES:
             return
         until = follower.banned_until or 0
-        in_outage = self._enter_ban(when, follower) if follower.ban_reason == "misses" else BanInOutage.NO
+        in_outage = (
+            self._enter_ban(when, follower) if follower.ban_reason == BanReason.MISSES else BanInOutage.NO
+        )
         self.announce(when, BanNotice(follower.id, until, str(follower.ban_reason or ""), in_outage))
         insort(self.ban_ends, (until, follower.id))
 

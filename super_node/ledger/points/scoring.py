@@ -7,7 +7,16 @@ Every node does this for every turn, so the module is compiled.
 from __future__ import annotations
 
 from super_node.ledger.enrollment import admission
-from super_node.ledger.enrollment.followers import ACTIVE, HIT, LEFT, MISSED, OUTCOME_NAMES, OUTSIDE, Follower
+from super_node.ledger.enrollment.followers import (
+    ACTIVE,
+    HIT,
+    LEFT,
+    MISSED,
+    OUTCOME_NAMES,
+    OUTSIDE,
+    BanReason,
+    Follower,
+)
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.ledger.state import Context, Ledger
@@ -78,7 +87,7 @@ class Scorer:
         misses = follower.misses_in_row
         threshold = self._policy.ban_threshold
         if misses >= threshold:
-            admission.ban(ledger, self._context, follower, "misses", self._policy.ban_cooldown_s)
+            admission.ban(ledger, self._context, follower, BanReason.MISSES, self._policy.ban_cooldown_s)
         elif misses in ((threshold + 1) // 2, threshold - 1):
             ledger.events.follower(follower.id, f"warning misses {misses} of {threshold}")
             ledger.notices.warned(self._context, follower, threshold)

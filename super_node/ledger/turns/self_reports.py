@@ -8,7 +8,7 @@ from super_node.commands import WRITE, Error, Reach, RefusedError, Reply
 from super_node.ledger import arguments, timekeeping
 from super_node.ledger.arguments import OutsideId, integer_named
 from super_node.ledger.enrollment import admission
-from super_node.ledger.enrollment.followers import BANNED, LEFT, Follower
+from super_node.ledger.enrollment.followers import BANNED, LEFT, BanReason, Follower, TurnOutcome
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import push_commands
 from super_node.ledger.measurement.next_turn import ms_until, next_turn_reply
@@ -68,7 +68,7 @@ def _report_out_of_turn(
     name = follower.id
     interval = ledger.intervals.open
     outcome = follower.outcome_of(number)
-    if outcome == "hit":
+    if outcome == TurnOutcome.HIT:
         return next_turn_reply(ledger, context, follower)
     if outcome is not None and context.rules >= Rules.LATE_REPORTS:
         raise RefusedError(f"NOTURN {name} is late: its turn in interval {number} was {outcome}")
@@ -85,7 +85,7 @@ def _report_out_of_turn(
     refusal += "none is open" if interval is None else f"open is {interval.number}"
     refusal += f"; out of turn {follower.spam} of {policy.max_spam}"
     if follower.spam >= policy.max_spam:
-        admission.ban(ledger, context, follower, "spam", policy.ban_cooldown_s)
+        admission.ban(ledger, context, follower, BanReason.SPAM, policy.ban_cooldown_s)
         refusal += f": banned for {policy.ban_cooldown_s} seconds"
     timekeeping.note_change(ledger, context, follower)
     return Error(refusal)

@@ -12,7 +12,7 @@ import msgspec
 
 from super_node.commands import READ, RefusedError
 from super_node.ledger.arguments import FollowerId, integer_named
-from super_node.ledger.enrollment.followers import OUTSIDE, Follower
+from super_node.ledger.enrollment.followers import OUTSIDE, Follower, TurnOutcome
 from super_node.ledger.enrollment.parameters import KnownFollower
 from super_node.ledger.enrollment.tenure import readable
 from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure
@@ -144,7 +144,7 @@ def _explained_turns(
             turn.seen = node_findings(findings)
         elif interval := ledger.intervals.closed.get(past.interval):
             turn.opened_at = interval.opened_at
-            if past.outcome == "excused":
+            if past.outcome == TurnOutcome.EXCUSED:
                 turn.excuse = _excuse(ledger, follower, interval)
 
         if tenure.contains(turn.at, turn.closed_at):

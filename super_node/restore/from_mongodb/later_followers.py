@@ -22,6 +22,7 @@ from super_node.ledger.enrollment.followers import (
     Follower,
     FollowerRow,
     PastOutcome,
+    TurnOutcome,
 )
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.intervals import KEPT_CLOSED
@@ -127,11 +128,11 @@ def _take_turns(follower: Follower, later: LaterRows, outcomes_in_backup: Sequen
         is_after_day = day is not None and turn.closed_at >= day.day + DAY_MS
         if index <= counted_index and not is_after_day:
             continue
-        if turn.outcome == "hit":
+        if turn.outcome == TurnOutcome.HIT:
             follower.answered += 1
-        elif turn.outcome == "missed":
+        elif turn.outcome == TurnOutcome.MISSED:
             follower.missed += 1
-        elif turn.outcome == "excused":
+        elif turn.outcome == TurnOutcome.EXCUSED:
             follower.excused += 1
 
     if follower.earned and not follower.answered:

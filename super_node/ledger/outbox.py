@@ -45,9 +45,8 @@ from super_node.runtime.rules import Rules
 
 DEFAULT_BYTES = 256 * 2**20
 MAX_ROWS = 2_000_000  # waiting ones; a payout alone can make a million
-MAX_RECORDS = (
-    100_000  # likewise, of intervals, which may have no outcomes that MongoDB gets; pieces count once
-)
+# Likewise for intervals, which may have no outcomes for MongoDB. The pieces of an interval count once.
+MAX_RECORDS = 100_000
 ENTRIES_A_DICT = 16  # in Outbox.touched
 _applied_index = attrgetter("applied_index")
 

@@ -99,10 +99,9 @@ _UNMET: dict[int, tuple[FindingCode, str]] = {
 # By code and number.
 _DETAILS: dict[tuple[int, int], str] = {
     **{
-        (
-            FindingCode.WRONG_STATUS,
-            status,
-        ): f"wrong status {status} (HTTP; set or raise REDIRECTS to follow it)"
+        (FindingCode.WRONG_STATUS, status): (
+            f"wrong status {status} (HTTP; set or raise REDIRECTS to follow it)"
+        )
         for status in REDIRECT_STATUSES
     },
     (FindingCode.NO_TEXT, 0): "connection ended without the text",
@@ -147,20 +146,17 @@ _DETAILS: dict[tuple[int, int], str] = {
 }
 # Since Rules.PARTIAL_CHECKS.
 _DETAILS_11 = _DETAILS | {
-    (
-        FindingCode.FORBIDDEN,
-        MOVED,
-    ): "moved to an address that checks.networks does not allow (DNS or redirect)",
+    (FindingCode.FORBIDDEN, MOVED): (
+        "moved to an address that checks.networks does not allow (DNS or redirect)"
+    ),
     (FindingCode.UNDIALABLE, MOVED): "moved to an address that this node cannot dial (DNS or redirect)",
-    (
-        FindingCode.GARBLED,
-        Fault.CLOSED_AT_ONCE,
-    ): "the WebSocket opened, but broke off or closed with a server error",
+    (FindingCode.GARBLED, Fault.CLOSED_AT_ONCE): (
+        "the WebSocket opened, but broke off or closed with a server error"
+    ),
     (FindingCode.GARBLED, Fault.RPC_ERROR): "the reply is a JSON-RPC error (WebSocket)",
-    (
-        FindingCode.STALLED,
-        Fault.STARTTLS,
-    ): "connected, but no greeting or no reply to STARTTLS (WITHIN waits longer)",
+    (FindingCode.STALLED, Fault.STARTTLS): (
+        "connected, but no greeting or no reply to STARTTLS (WITHIN waits longer)"
+    ),
 }
 # By X509_V_ERR of OpenSSL's x509_vfy.h.
 _CERTIFICATES = {

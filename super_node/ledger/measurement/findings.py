@@ -96,12 +96,8 @@ class Fault(IntEnum):
 REFERENCE_ANSWERED = 1  # the node reached one of its checks.reference at that time, so its network works
 # The number of FORBIDDEN and UNDIALABLE since Rules.PARTIAL_CHECKS: see checks/last_addresses.py.
 NOT_MOVED, MOVED = 1, 2
-SKIPPED = (
-    FindingCode.FORBIDDEN,
-    FindingCode.UNDIALABLE,
-    FindingCode.OFFLINE,
-    FindingCode.UNUSABLE,
-)  # the log has indexes into this
+# The log has indexes into this tuple.
+SKIPPED = (FindingCode.FORBIDDEN, FindingCode.UNDIALABLE, FindingCode.OFFLINE, FindingCode.UNUSABLE)
 CERTIFICATE_NOTICE_DAYS = 14  # how long before a certificate fails the check its owner is notified
 _STATUS_BITS, _FAULT_BITS, _NUMBER_BITS = 10, 6, 12
 _POSITION_BITS = 8  # one for each check of a service

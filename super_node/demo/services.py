@@ -125,4 +125,5 @@ def last_turn(info: FollowerInfo, closed_after: float) -> DemoTurn | None:
     if latest.delta:
         description += f", {latest.delta:+} points"
     description += f" ({info.why.removeprefix('excused: ')})"
-    return DemoTurn(latest.outcome, description, own=latest.outcome != "excused" or is_split or not codes)
+    is_own = latest.outcome != TurnOutcome.EXCUSED or is_split or not codes
+    return DemoTurn(latest.outcome, description, own=is_own)

@@ -32,7 +32,7 @@ def ended_alike(turn: ExplainedTurn, other: ExplainedTurn) -> bool:
     """Whether two turns have the same outcome for the same reason."""
     if turn.outcome != other.outcome or turn.excuse != other.excuse:
         return False
-    if turn.outcome != "missed":
+    if turn.outcome != TurnOutcome.MISSED:
         return True
     return [finding.saw for finding in turn.seen] == [finding.saw for finding in other.seen]
 

@@ -11,7 +11,7 @@ from functools import cache
 
 import msgspec
 
-from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower
+from super_node.ledger.enrollment.followers import ACTIVE, KEPT_OUTCOMES, OUTSIDE, Follower, TurnOutcome
 from super_node.ledger.enrollment.roster import why_not_up
 from super_node.ledger.enrollment.terms import Away, Terms, Window
 from super_node.ledger.measurement import counting
@@ -25,7 +25,7 @@ from super_node.ledger.notification.announcements import Announcement
 from super_node.ledger.state import Ledger
 
 RETIRED = "retired"
-_BY_OUTCOME = {"hit": "up", "missed": "down"}
+_BY_OUTCOME: dict[str, str] = {TurnOutcome.HIT: "up", TurnOutcome.MISSED: "down"}
 
 
 class BoardRow(msgspec.Struct, frozen=True, gc=False):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from typing import Any
 
 import msgspec
 import wtforms
@@ -25,6 +24,7 @@ from super_node.operations import own_maintenance, requests
 from super_node.web.evidence import evidence
 from super_node.web.forms import Form, done, one_line, refusals, refuse, sentence, show
 from super_node.web.pages import number
+from super_node.web.reader import client_for
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -152,14 +152,7 @@ def _outages(service: FollowerDetails) -> list[ListedOutage]:
     return whole_outages
 
 
-class _VisitReader:
-    """Visit.read as an Asker."""
-
-    def ask(self, *command: str) -> Any:
-        return visit.read(*command)
-
-
 def _service(follower: str) -> FollowerDetails:
-    service = LedgerClient(_VisitReader()).pages.follower(follower)
+    service = client_for(visit.read).pages.follower(follower)
     service.name = service.name or follower  # there are no names before Rules.OWNERS
     return service

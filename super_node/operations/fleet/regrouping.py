@@ -78,8 +78,7 @@ def mismatched_excuses(
         if leaving:
             yield (
                 f"{subject} still covers {abridged(leaving, service_label)}: if it should not, "
-                "withdraw it and "
-                "enter it again afterwards"
+                "withdraw it and enter it again afterwards"
             )
 
 

@@ -1,7 +1,7 @@
 """Reads a fleet file and validates all that does not depend on the cluster.
 
 Cells are checked by the ledger's own parsers, so the cluster accepts what passes here. An invalid cell is
-recorded as a Problem and then treated as absent, so that one run reports all errors.
+recorded as a SheetProblem and then treated as absent, so that one run reports all errors.
 """
 
 from __future__ import annotations

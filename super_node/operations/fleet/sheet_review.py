@@ -24,19 +24,17 @@ _TITLES: dict[tuple[EditSubject, str], str] = {
     (EditSubject.FOLLOWER, "owner"): "Transfers to another owner",
     (EditSubject.OWNER, OwnerField.EMAIL): "Changed email addresses",
     (EditSubject.OWNER, OwnerField.NAME): "Renamed owners",
-    (
-        EditSubject.FOLLOWER,
-        COUNT,
-    ): "Number of checks: rows with the same name are one service, which is paid once",
+    (EditSubject.FOLLOWER, COUNT): (
+        "Number of checks: rows with the same name are one service, which is paid once"
+    ),
     (EditSubject.OWNER, ChangeAction.ADD): "New owners",
     (EditSubject.FOLLOWER, ChangeAction.ADD): "New services",
     (EditSubject.FOLLOWER, ChangeAction.ENROLL): "Retired services to enroll again",
     (EditSubject.FOLLOWER, ChangeAction.CHANGE): "Changed services",
     (EditSubject.OWNER, ChangeAction.CHANGE): "Changed owners",
-    (
-        EditSubject.FOLLOWER,
-        ChangeAction.REMOVE_CHECK,
-    ): "Retired services that lose their check, to make room for new checks",
+    (EditSubject.FOLLOWER, ChangeAction.REMOVE_CHECK): (
+        "Retired services that lose their check, to make room for new checks"
+    ),
     (EditSubject.FOLLOWER, _MISSING): "Services that are missing from the sheet and stay enrolled",
 }
 

@@ -318,21 +318,21 @@ class Records:
         tells those that the ledger keeps."""
         earlier = {"node": name, "interval": {"$lt": before}} | _within(tenure, "opened_at", "closed_at")
         (documents,) = self._ask(Query("intervals", earlier, "-interval", count))
-        excused = [each["interval"] for each in documents if each["outcome"] == TurnOutcome.EXCUSED]
+        excused = [turn["interval"] for turn in documents if turn["outcome"] == TurnOutcome.EXCUSED]
         summaries = self._ask(Query("summary", {"_id": {"$in": excused}}))[0] if excused else []
-        excuses = {each["_id"]: each["excuse"] for each in summaries}
+        excuses = {summary["_id"]: summary["excuse"] for summary in summaries}
         return [
             {
                 **{
-                    field: plain(each[field])
+                    field: plain(turn[field])
                     for field in ("interval", "outcome", "delta", "opened_at", "closed_at")
                 },
-                "balance": int(each["amount"]),
-                "excuse": each.get("excuse", excuses.get(each["interval"])),
-                "why": each.get("why"),
-                "seen": plain(each.get("seen", [])),
+                "balance": int(turn["amount"]),
+                "excuse": turn.get("excuse", excuses.get(turn["interval"])),
+                "why": turn.get("why"),
+                "seen": plain(turn.get("seen", [])),
             }
-            for each in documents
+            for turn in documents
         ]
 
     def probes(self, name: str, begin_ms: int, end_ms: int, count: int) -> list[Document]:

@@ -30,12 +30,12 @@ class PayoutInForce(msgspec.Struct, frozen=True):
 
 
 class OwedOwner(msgspec.Struct, frozen=True):
-    """An owner who is owed money. If a payment was returned, `since` is the time of the return."""
+    """An owner with an outstanding balance."""
 
     id: str
     name: str
     currency: str
-    since: int = 0
+    since: int = 0  # the time at which a payment was returned, or 0
     has_new_account: bool = False
 
 

@@ -136,11 +136,7 @@ def decide_interval(
     policy = interval.policy
     decided = ledger.intervals.decided.outcomes if ledger.intervals.decided else {}
 
-    pinged = []
-    for name in sorted(answered_members):
-        has_open_turn = name in interval.turns and interval.turns[name] is None
-        if has_open_turn and followers[name].kind == MEMBER and name not in decided:
-            pinged.append(name)
+    pinged = _pinged_members(ledger, interval, answered_members, decided)
     if pinged:
         decided = decided | dict.fromkeys(pinged, HIT)
     counts = _count_turns(ledger, interval, decided)
@@ -184,6 +180,19 @@ def decide_interval(
         excuse=excuse if counts.missed > penalized else None,
     )
     return Verdict(closed, is_mass_miss, pinged)
+
+
+def _pinged_members(
+    ledger: Ledger, interval: OpenInterval, answered_members: Collection[str], decided: Mapping[str, int]
+) -> list[str]:
+    """Return the members whose turn passes only because they answered the leader's ping."""
+    followers = ledger.followers.by_id
+    pinged = []
+    for name in sorted(answered_members):
+        has_open_turn = name in interval.turns and interval.turns[name] is None
+        if has_open_turn and followers[name].kind == MEMBER and name not in decided:
+            pinged.append(name)
+    return pinged
 
 
 def _total_points(points: int, turns: int, weighted: list[Terms]) -> int:

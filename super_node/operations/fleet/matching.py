@@ -172,10 +172,8 @@ class Matching:
         """Match a renamed subject by its trait, and warn if several subjects share that trait."""
         kind = self._kind
         count_in_file = Counter(subject.trait for subject in self._wanted)
-        by_trait = defaultdict(list)
-        for stored in self.absent.values():
-            if stored.trait and not stored.retired:
-                by_trait[stored.trait].append(stored)
+        enrolled = [stored for stored in self.absent.values() if stored.trait and not stored.retired]
+        by_trait = grouped(enrolled, lambda stored: stored.trait)
 
         for position in self._unmatched():
             row, _, name, trait = self._wanted[position]

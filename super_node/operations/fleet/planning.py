@@ -60,7 +60,7 @@ from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, PAYEE_COLUM
 from super_node.operations.fleet.pairing import current_check
 from super_node.operations.fleet.payees import payee_fields
 from super_node.operations.fleet.roster import Roster
-from super_node.operations.fleet.rows import doubtful_join, join_rows
+from super_node.operations.fleet.rows import doubtful_join, join_rows, unambiguous_ids
 from super_node.operations.fleet.sheet import STEP, FleetSheet, SheetEntry, SheetProblem, follower_noun
 from super_node.operations.fleet.sheet_cells import has_variable
 from super_node.runtime.formatting import counted
@@ -498,7 +498,7 @@ def plan_owners(
     plan: FleetPlan, entries: list[SheetEntry], roster: Roster, sharing: Collection[str], overwrite: Overwrite
 ) -> list[ListedOwner | None]:
     """Add the owners' changes to the plan, and return each entry's owner as it will be."""
-    id_by_name = _owner_ids_by_name(entries)
+    id_by_name = unambiguous_ids(entries, name_column="owner", id_column="owner id")
 
     def identity(entry: SheetEntry) -> tuple[str, str]:
         owner_id = entry.fields.get("owner id") or id_by_name.get(_owner_name(entry), "")
@@ -522,17 +522,6 @@ def plan_owners(
     for key, owner_id in zip(rows_of, _match_owners(plan, wanted, roster), strict=True):
         owners[key] = _plan_owner(plan, owner_id, rows_of[key], cells_of[key], roster, overwrite)
     return [owners.get(identity(entry)) for entry in entries]
-
-
-def _owner_ids_by_name(entries: list[SheetEntry]) -> dict[str, str]:
-    """Return the id of each owner's name that has exactly one id in the file."""
-    with_ids = [entry for entry in entries if entry.fields.get("owner id")]
-    id_by_name = {}
-    for name, rows in grouped(with_ids, _owner_name).items():
-        ids = {entry.fields["owner id"] for entry in rows}
-        if name and len(ids) == 1:
-            id_by_name[name] = ids.pop()
-    return id_by_name
 
 
 def _match_owners(plan: FleetPlan, wanted: list[SubjectInFile], roster: Roster) -> list[str]:

@@ -58,16 +58,21 @@ def _name(entry: SheetEntry) -> str:
 
 def _ids_by_name(rows: list[SheetEntry], roster: Roster) -> dict[str, str]:
     """Return the id for each name that can mean only one follower, and that has an id in some row."""
-    rows_with_id = [row for row in rows if row.fields.get("id")]
-    listed_ids = {row.fields["id"] for row in rows_with_id}
+    listed_ids = {row.fields["id"] for row in rows if row.fields.get("id")}
     taken_names = {follower.name for follower in roster.followers.values() if follower.id not in listed_ids}
+    ids_by_name = unambiguous_ids(rows, name_column="name", id_column="id")
+    return {name: follower_id for name, follower_id in ids_by_name.items() if name not in taken_names}
+
+
+def unambiguous_ids(rows: list[SheetEntry], *, name_column: str, id_column: str) -> dict[str, str]:
+    """Return the id of each name that has exactly one id in these rows."""
+    rows_with_id = [row for row in rows if row.fields.get(id_column)]
+    rows_by_name = grouped(rows_with_id, lambda row: row.fields.get(name_column, ""))
 
     ids_by_name = {}
-    for name, namesakes in grouped(rows_with_id, _name).items():
-        if name in taken_names:
-            continue
-        ids = {row.fields["id"] for row in namesakes}
-        if len(ids) == 1:
+    for name, namesakes in rows_by_name.items():
+        ids = {row.fields[id_column] for row in namesakes}
+        if name and len(ids) == 1:
             ids_by_name[name] = ids.pop()
     return ids_by_name
 

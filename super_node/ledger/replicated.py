@@ -151,6 +151,10 @@ def rebuild_derived(ledger: Ledger) -> None:
     ledger.periods.rebuild_derived()
     ledger.books.rebuild_derived()
 
+    ledger.adjustments_by_follower = {}
+    for adjustment in ledger.adjustments.values():
+        ledger.adjustments_by_follower.setdefault(adjustment.node, []).append(adjustment)
+
     intervals = ledger.intervals
     if intervals.open is not None and intervals.verdict is None:
         for name, report in intervals.open.turns.items():

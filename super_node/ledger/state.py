@@ -129,6 +129,7 @@ class Ledger:
         self.own_claims = OwnClaims()
         self.refused_claims: dict[str, Claim] = {}  # each follower's last
         self.adjustments: dict[str, Adjustment] = {}  # by claims.key, for ever
+        self.adjustments_by_follower: dict[str, list[Adjustment]] = {}  # derived, oldest first
         self.payouts: dict[str, PayoutProgress] = {}  # by name, for ever
         self.payout_records: dict[str, PayoutRecord] = {}  # likewise, since Rules.PAYOUT_RECORDS
 

@@ -112,6 +112,23 @@ def count_until(
     follower.timesheet = timesheet.encode()
 
 
+def count_before_new_terms(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """New terms count from the follower's last turn. Count its time up to now if they would thereby cover a
+    stop of the cluster, an absence without turns, or an adjustment of its points."""
+    counting.note_gap(ledger, context)
+    timesheet = ledger.timesheet_of(follower)
+    if timesheet.retired or timesheet.until >= context.at_ms:
+        return
+
+    gaps = ledger.timeline.gaps
+    adjustments = ledger.adjustments_by_follower.get(follower.id, [])
+    has_stopped = bool(gaps) and gaps[-1][1] > timesheet.until
+    was_adjusted = bool(adjustments) and adjustments[-1].at >= timesheet.until
+    if has_stopped or was_adjusted or counting.absence_of(ledger, follower):
+        count_until_now(ledger, context, follower)
+        note_change(ledger, context, follower)
+
+
 def cut_running(ledger: Ledger, context: Context, follower: Follower) -> None:
     """Cut at the follower's latest counted moment, so that its terms so far apply up to there."""
     if ledger.periods.ending(counted_until(follower, ledger.timesheet_of(follower)), context.at_ms):

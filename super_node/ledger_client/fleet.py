@@ -80,6 +80,11 @@ def withdraw_command(correction_id: str, follower: str, reason: str) -> CommandW
     return ("FLEET", "WITHDRAW", correction_id, follower, reason)
 
 
+def revert_command(correction_id: str, follower: str, reason: str) -> CommandWords:
+    """Return FLEET REVERT."""
+    return ("FLEET", "REVERT", correction_id, follower, reason)
+
+
 class FleetCommands(ClientSection):
     """The commands about the fleet as a whole."""
 
@@ -185,13 +190,18 @@ class FleetCommands(ClientSection):
         """Withdraw a follower's correction or excuse."""
         self._send(*withdraw_command(correction_id, follower, reason))
 
-    def corrections(self, cursor: int = 0) -> CorrectionsPage:
-        """Return a page of the corrections and excuses that no payout includes yet."""
-        return self._json(CorrectionsPage, "FLEET", "CORRECTIONS", cursor)
+    def revert(self, correction_id: str, follower: str, reason: str) -> None:
+        """Withdraw the values that a correction has set from its moment on."""
+        self._send(*revert_command(correction_id, follower, reason))
 
-    def all_corrections(self) -> Iterator[FollowerCorrection]:
+    def corrections(self, cursor: int = 0, record_id: str = "") -> CorrectionsPage:
+        """Return a page of the corrections and excuses that no payout includes yet, or of all with an id."""
+        options = ["ID", record_id] if record_id else []
+        return self._json(CorrectionsPage, "FLEET", "CORRECTIONS", cursor, *options)
+
+    def all_corrections(self, record_id: str = "") -> Iterator[FollowerCorrection]:
         """Yield the rows of all pages of `corrections`."""
-        for page in all_pages("FLEET CORRECTIONS", self.corrections):
+        for page in all_pages("FLEET CORRECTIONS", lambda cursor: self.corrections(cursor, record_id)):
             yield from page.corrections
 
     def preview(self, period: str, commands: Sequence[Sequence[str]]) -> PreviewedShares:

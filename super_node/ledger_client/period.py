@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import builtins
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 import msgspec
 
+from super_node.ledger.money.correction_replies import EditedFollower, EditsPage, PreviewedChange
 from super_node.ledger.money.payments import ResultPage, Share, Sums
 from super_node.ledger.money.period_replies import ListedPeriod, PeriodsPage, SharesPage
 from super_node.ledger.money.periods import MAX_LISTED
@@ -67,6 +68,23 @@ class PeriodCommands(ClientSection):
             progress(f"reading period {period}", done, page.total)
         return shares
 
+    def edits(self, period: str, cursor: int = 0) -> EditsPage:
+        """Return a page of the followers with corrections or adjusted points in a period."""
+        return self._json(EditsPage, "PERIOD", "EDITS", period, cursor)
+
+    def all_edits(self, period: str) -> Iterator[EditedFollower]:
+        """Yield the rows of all pages of `edits`."""
+        for page in all_pages("PERIOD EDITS", lambda cursor: self.edits(period, cursor)):
+            yield from page.followers
+
+    def preview(
+        self, periods: Sequence[str], followers: Sequence[str], commands: Sequence[Sequence[str]]
+    ) -> PreviewedChange:
+        """Return what these commands would change for these followers. Nothing changes."""
+        return self._json(
+            PreviewedChange, "PERIOD", "PREVIEW", _as_json(periods), _as_json(followers), _as_json(commands)
+        )
+
     def start(self, name: str, period: str, plan: Plan, run: str) -> PayoutDescription:
         """Begin a period's payout unless the name exists. If the period has a plan, only the pool counts."""
         return self._ask(PayoutDescription, "PERIOD", "START", name, period, _as_json(plan), run)
@@ -88,5 +106,5 @@ class PeriodCommands(ClientSection):
         return self._json(ResultPage, "PERIOD", "PAGE", name, number)
 
 
-def _as_json(value: msgspec.Struct) -> str:
+def _as_json(value: object) -> str:
     return msgspec.json.encode(value).decode()

@@ -48,6 +48,8 @@ from super_node.ledger.money import (  # noqa: F401
     excuse_commands,
     period_payouts,
     plan_commands,
+    preview_commands,
+    withdrawal_commands,
 )
 from super_node.ledger.notification import (  # noqa: F401
     announcement_commands,

@@ -2,22 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
+from super_node.ledger.enrollment.request_commands import excuse_id
 from super_node.ledger.enrollment.request_replies import ListedRequest
 from super_node.ledger.measurement.uptime import overlap_ms
 from super_node.ledger.money.book_replies import ListedBalance, ListedPayment
-from super_node.ledger.money.journal import exact
+from super_node.ledger.money.correction_replies import PreviewedChange
+from super_node.ledger.money.journal import as_decimal, exact
 from super_node.ledger.money.payment_states import PaymentState
-from super_node.ledger.money.payments import UNOWNED, Share
+from super_node.ledger.money.payments import UNOWNED, BackPay
 from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
-from super_node.operations.effects import Preview, Pricing, compared
-from super_node.pay.compute import PlanError
-from super_node.pay.currency_units import to_money, to_units
+from super_node.ledger_client.fleet import excuse_command
+from super_node.operations.effects import Basis, Preview
+from super_node.operations.previews import Previewer
 from super_node.runtime.asking import Asker
 from super_node.runtime.progress import Progress, quiet
 
@@ -36,7 +37,7 @@ class Cost(NamedTuple):
     gain: str = "0"
     from_others: str = "0"
     from_budget: str = "0"
-    preview: Preview | None = None
+    previews: Sequence[Preview] = ()  # of the whole dispute
 
 
 class AccountEffect(NamedTuple):
@@ -71,18 +72,12 @@ def dispute_costs(
     if not any(request.downtime for request in requests):
         return costs
 
-    for period in reversed(LedgerClient(cluster).period.all_periods()):
-        disputes = [request for request in requests if _downtime_ms(request, period)]
-        if not disputes:
-            continue
-        try:
-            pricing = _DisputePricing(cluster, period, progress)
-        except PlanError:
-            pricing = None
-
-        for done, dispute in enumerate(disputes):
-            progress("computing what the disputes cost", done, len(disputes))
-            costs[dispute.id].append(pricing.cost(dispute) if pricing else Cost(period))
+    previewer = Previewer(cluster)
+    all_periods = LedgerClient(cluster).period.all_periods()[::-1]
+    for done, dispute in enumerate(requests):
+        progress("computing what the disputes cost", done, len(requests))
+        if periods := [period for period in all_periods if _downtime_ms(dispute, period)]:
+            costs[dispute.id] = list(_costs(previewer, dispute, periods))
     return costs
 
 
@@ -90,60 +85,46 @@ def _downtime_ms(request: ListedRequest, period: ListedPeriod) -> int:
     return overlap_ms(request.downtime, period.until) - overlap_ms(request.downtime, period.begins_at)
 
 
-class _DisputePricing(Pricing):
-    """Reads a period once for all of its disputes. The constructor raises PlanError."""
+def _costs(previewer: Previewer, dispute: ListedRequest, periods: Sequence[ListedPeriod]) -> Iterator[Cost]:
+    """Preview the excuse that accepting a dispute makes."""
+    begin = dispute.begins_at
+    end = dispute.until
+    command = excuse_command(excuse_id(dispute), str(begin), str(end), "preview", follower=dispute.follower)
+    change = previewer.run({dispute.follower: [command]}, previewer.overlapping(begin, end))
+    previews = previewer.price(change)
+    by_period = {preview.period: preview for preview in previews}
+    payees = (dispute.owner, UNOWNED + dispute.follower)  # back pay goes to the payee at the payout
 
-    def __init__(self, cluster: Asker, period: ListedPeriod, progress: Progress) -> None:
-        super().__init__(cluster, period, progress)
-        self._names = {owner.id: owner.name for owner in LedgerClient(cluster).owner.list_all()}
-        self._shares = self.settlement.shares()
-        self._before = self.amounts(self._shares)
+    for period in periods:
+        plan = None if period.state == PeriodState.EXPIRED else previewer.plan_of(period)
+        if plan is None:
+            yield Cost(period, previews=previews)
+            continue
 
-    def cost(self, request: ListedRequest) -> Cost:
-        """Return what accepting one dispute changes in this period."""
-        shares = list(self._shares)
-        group = ""
-        for position, share in enumerate(shares):
-            if share.follower == request.follower and share.owner == request.owner:
-                shares[position] = _excused(share, _downtime_ms(request, self.period))
-                group = share.group
-        after = self.amounts(shares)
-
-        # Back pay goes to the payee that a service had at the payout.
-        payees = [request.owner, UNOWNED + request.follower]
-        change = sum(after.get(payee, 0) - self._before.get(payee, 0) for payee in payees)
-        gain = max(0, change)
-        from_budget = self._from_budget(gain, group, after)
-
-        decimals = self.plan.decimals
-        return Cost(
-            period=self.period,
-            is_paid=self.paid is not None,
-            currency=self.plan.currency,
-            gain=to_money(gain, decimals),
-            from_others=to_money(gain - from_budget, decimals),
-            from_budget=to_money(from_budget, decimals),
-            preview=compared(self.period.name, self.basis, self.plan, self._before, after, self._names),
+        gain = 0
+        from_budget = 0
+        if preview := by_period.get(period.name):
+            gain = max(0, sum(exact(effect.change) for effect in preview.owners if effect.owner in payees))
+            from_budget = min(max(0, _further_spending(previewer, change, preview)), gain)
+        yield Cost(
+            period=period,
+            is_paid=previewer.is_paid(period),
+            currency=plan.currency,
+            gain=as_decimal(gain, plan.decimals),
+            from_others=as_decimal(gain - from_budget, plan.decimals),
+            from_budget=as_decimal(from_budget, plan.decimals),
+            previews=previews,
         )
 
-    def _from_budget(self, gain: int, group: str, after: Mapping[str, int]) -> int:
-        """Return the part of an owner's gain that the payer spends in addition."""
-        budgets = self.plan.by_group()
-        if self.paid is None:  # the growth of the period's total
-            available = sum(after.values()) - sum(self._before.values())
-        elif budgets.get(group, budgets[""]).pool is None:  # no pool limits the pay
-            available = gain
-        else:  # what the payout and the earlier back pay have left of the pool
-            available = to_units(self.paid.totals.remainder, self.plan.decimals) - sum(self._before.values())
-        return min(max(available, 0), gain)
 
+def _further_spending(previewer: Previewer, change: PreviewedChange, preview: Preview) -> int:
+    """Return how much more of a period's own budget a change uses."""
+    if preview.basis != Basis.BACK_PAY:
+        return exact(preview.after) - exact(preview.before)
 
-def _excused(share: Share, downtime_ms: int) -> Share:
-    """Return a share in which this much downtime has become maintenance."""
-    excused_ms = min(downtime_ms, share.down_ms)
-    return replace(
-        share,
-        down_ms=share.down_ms - excused_ms,
-        maintenance_ms=share.maintenance_ms + excused_ms,
-        excused_ms=share.excused_ms + excused_ms,
-    )
+    def from_unspent(back_pay: Mapping[str, list[BackPay]]) -> int:
+        return sum(
+            exact(row.from_unspent) for row in back_pay[preview.currency] if row.period == preview.period
+        )
+
+    return from_unspent(previewer.back_pay_after(change)) - from_unspent(previewer.back_pay)

@@ -5,7 +5,7 @@
     factor    from 0 to 1: its uptime, or the plan's step that its uptime reaches               factor_rule
               or 0 if too little of its time was measured                                       is_flagged
     score     base × factor
-    price     of one unit of score: the rate, or the pool ÷ all scores, whichever is lower      _price
+    price     of one unit of score: the rate, or the pool ÷ all scores, whichever is lower      price_of
     earned    score × price, summed over an owner's shares, up to the plan's cap                earnings_of
     due       earned + back pay + what the owner is still owed − the owner's debt               compute
     amount    what is due, unless that is held back and stays owed                              _why_held
@@ -210,7 +210,9 @@ def earnings_of(
 
     prices = {}
     for group, budget in budgets.items():
-        prices[group] = _price(plan, budget, length_ms, total_scores[group], back_pay_by_group.get(group, 0))
+        prices[group] = price_of(
+            plan, budget, length_ms, total_scores[group], back_pay_by_group.get(group, 0)
+        )
     # With a common denominator, an owner's shares add up exactly, and the sum is rounded only once.
     denominator = lcm(*(price.denominator for price in prices.values()))
     price_numerators = {group: int(price * denominator) for group, price in prices.items()}
@@ -314,7 +316,7 @@ def factor_rule(plan: Plan, budget: Budget, counts_maintenance: bool = True) -> 
     return factor
 
 
-def _price(plan: Plan, budget: Budget, length_ms: int, all_scores: int, back_pay: int) -> Fraction:
+def price_of(plan: Plan, budget: Budget, length_ms: int, all_scores: int, back_pay: int) -> Fraction:
     """Return what one unit of score earns, in the currency's smallest unit."""
     prices: list[Fraction] = []
     if budget.rate is not None:

@@ -29,6 +29,12 @@ def to_money(units: int, decimals: int) -> str:
     return f"{digits[:-decimals]}.{digits[-decimals:]}" if decimals else digits
 
 
+def signed_money(units: int, decimals: int) -> str:
+    """As `to_money`, with a minus sign below zero."""
+    amount = to_money(abs(units), decimals)
+    return f"-{amount}" if units < 0 else amount
+
+
 def trimmed(amount: str, keep: int = 0) -> str:
     """Return the decimal string without trailing zeros, except within the first `keep` decimals."""
     whole, _, fraction = amount.partition(".")

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Any, NamedTuple
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
-from super_node.ledger.money.corrections import CorrectedValues
+from super_node.ledger.money.corrections import CorrectedValues, Correction, Withdrawal
 from super_node.pay.compute import PayoutResult
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Change, Downtime, total_ms
@@ -73,7 +73,9 @@ class StatementHistory:
         self._owners_then = {
             entry.follower: entry.owner for entry in entries if entry.action == AuditAction.CORRECT
         }
-        self._reassigned = _reassigned(entry for entry in entries if entry.at <= self._complete_at)
+        self._owner_corrections = _owner_corrections(
+            entry for entry in entries if entry.at <= self._complete_at
+        )
         for entry in entries:
             # A follower's first owner also gets the time from before it was named.
             if (
@@ -101,11 +103,24 @@ class StatementHistory:
         ):
             return [whole]
         spans = _within(self._owned(follower, owner), *whole)
-        for new_owner, begin, end in self._reassigned.get(follower, {}).values():
+        for new_owner, begin, end in self._reassigned(follower):
             spans = _within(spans, 0, begin) + _within(spans, end, _FOREVER)
             if new_owner == owner:
                 spans = sorted(spans + _within([whole], begin, end))
         return spans
+
+    def _reassigned(self, follower: str) -> Iterator[tuple[str, int, int]]:
+        """Yield each owner and span that replace those of the transfers. A later span takes precedence."""
+        corrections = self._owner_corrections.get(follower, {}).values()
+        for correction in corrections:
+            if correction.reversal and correction.replaced:
+                later = [entry.at for entry in self._transfers.get(follower, []) if entry.at > correction.at]
+                for span in _within(correction.reversal.spans, 0, min([correction.reversal.at, *later])):
+                    yield correction.replaced.owner, *span
+        for correction in corrections:
+            if correction.values and correction.values.owner:
+                for span in correction.in_force:
+                    yield correction.values.owner, *span
 
     def _owned(self, follower: str, owner: str) -> Iterator[Span]:
         transfers = self._transfers.get(follower, [])
@@ -187,24 +202,19 @@ class StatementHistory:
                 yield owner, Change(entry.at, follower, text, span)
 
 
-class _Reassignment(NamedTuple):
-    owner: str
-    begin: int
-    end: int
-
-
-def _reassigned(entries: Iterable[ListedAuditEntry]) -> dict[str, dict[str, _Reassignment]]:
+def _owner_corrections(entries: Iterable[ListedAuditEntry]) -> dict[str, dict[str, Correction]]:
     """Return each correction of an owner, by follower and id."""
-    by_follower: dict[str, dict[str, _Reassignment]] = defaultdict(dict)
+    by_follower: dict[str, dict[str, Correction]] = defaultdict(dict)
     for entry in entries:
         if entry.action not in (AuditAction.CORRECT, AuditAction.WITHDRAW):
             continue
         by_id = by_follower[entry.follower or ""]
-        record = entry.new
-        if entry.action == AuditAction.CORRECT and "owner" in record["values"]:
-            by_id[record["id"]] = _Reassignment(record["values"]["owner"], record["from"], record["until"])
-        elif entry.action == AuditAction.WITHDRAW and record["id"] in by_id:
-            by_id[record["id"]] = by_id[record["id"]]._replace(end=record["from"])
+        record_id = entry.new["id"]
+        if entry.action == AuditAction.CORRECT and "owner" in entry.new["values"]:
+            by_id[record_id] = msgspec.convert(entry.new, Correction)
+        elif entry.action == AuditAction.WITHDRAW and record_id in by_id:
+            withdrawal = msgspec.convert(entry.new, Withdrawal)
+            by_id[record_id] = by_id[record_id].withdrawn(withdrawal, entry.new["kind"])
     return by_follower
 
 

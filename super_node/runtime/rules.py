@@ -123,6 +123,11 @@ class Rules(IntEnum):
     FIRST_CALENDAR = 11  # before the first service and plan, a new calendar replaces the running period
     NODE_INVITATIONS = 11  # a machine joins with a token
 
+    FULL_WITHDRAWALS = 12  # all that no payout includes can be withdrawn, also settings and adjusted points
+    UNWEIGHTED_BONUSES = 12  # a correction neither scales nor divides adjusted points
+    WEIGHTS_IN_TIME = 12  # retired time, and a stop of the cluster, keep the weight that preceded them
+    PERIOD_PREVIEWS = 12  # PERIOD PREVIEW and PERIOD EDITS
+
     CLUSTER_KEYS = 12  # the log holds each member's values of the keys that affect measurement and retention
     SUCCESSORS = 12  # a cluster recognizes the cluster that was restored from its backup, and stops paying
 

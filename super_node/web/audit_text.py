@@ -103,6 +103,8 @@ _VERBS: dict[str, str] = {  # by the new state of a payout or a request
 }
 _HIDDEN = {"id", "serial", "state", "at", "user", "secrets_index", "usual_weight", "outages"}
 _HIDDEN_IN = {
+    AuditAction.CORRECT: {"past_weights", "replaced", "names_first_owner"},
+    AuditAction.WITHDRAW: {"kept"},
     AuditAction.PAYOUT: {"followers", "points", "rules", "plan"},
     AuditAction.OWNER_REQUEST: {"closed_at", "closed_by"},
 }

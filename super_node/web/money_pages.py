@@ -16,6 +16,8 @@ from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.corrections import unpaid_periods
+from super_node.operations.payouts.changes import Review
+from super_node.operations.payouts.changes.change import Change
 from super_node.operations.payouts.concern import Concern, by_code, by_heading
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
@@ -30,6 +32,8 @@ from super_node.web.visit import visit
 
 READ = ("REWARD PAYOUTS", "MONEY PAGE", "MONEY PAYMENTS", "MONEY BALANCES", "OWNER LIST", "FLEET LIST")
 STALE = "Nothing was done, because something has changed since you opened this page. Check it again."
+
+_CHANGES_A_PAGE = 25
 
 _Row = TypeVar("_Row")
 
@@ -56,6 +60,24 @@ class Reviewed(Form):
     warned = HiddenField()
     understood = BooleanField("I have read the warnings, and want to continue")
     concerns: Sequence[Concern] = ()
+    review: Review | None = None
+
+    @property
+    def changes(self) -> Paged[Change]:
+        """A page of the review's rows."""
+        return Paged(self.review.changes if self.review else [], _CHANGES_A_PAGE, "changes")
+
+    @property
+    def cancelled(self) -> Paged[Change]:
+        """A page of what has cancelled out."""
+        return Paged(self.review.cancelled if self.review else [], _CHANGES_A_PAGE, "cancelled")
+
+    @property
+    def actions(self) -> list[list[Concern]]:
+        """The concerns that the review's rows stand for, by code."""
+        if self.review is None or not self.review.is_complete:
+            return []
+        return list(by_code(concern for concern in self.concerns if concern.is_action).values())
 
     @property
     def needs_consent(self) -> bool:
@@ -64,8 +86,8 @@ class Reviewed(Form):
 
     @property
     def sections(self) -> dict[str, list[list[Concern]]]:
-        """The concerns under their headings."""
-        return by_heading(self.concerns)
+        """The other concerns under their headings."""
+        return by_heading(self.review.warnings if self.review else self.concerns)
 
     @property
     def expanded(self) -> Paged[Concern]:

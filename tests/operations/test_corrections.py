@@ -19,11 +19,10 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger.state import Context
 from super_node.ledger_client import LedgerClient
-from super_node.operations import corrections, requests
+from super_node.operations import corrections, requests, withdrawals
 from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.effects import Preview
 from super_node.operations.fleet import forecast
-from super_node.operations.fleet.forecast import NewTerms
 from super_node.operations.fleet.maintenance import announce_window, excuse_downtime, window_warnings
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.payouts import recompute
@@ -95,17 +94,21 @@ class Fleet(FragileCluster):
     def correct(self, values: CorrectedValues, number: int = 1, its_id: str = "fix", **options: Any) -> None:
         correction = CorrectionRequest(its_id, self.period(number).name, "a typo", **options)
         commands = [correction.command("a", values)]
-        previews, self.warnings = corrections.preview_correction(self, correction, {"a": values})
+        previews, self.warnings = corrections.preview_correction(
+            self, read_roster(self), correction, {"a": values}
+        )
         self.as_previewed(previews, lambda: corrections.send(self, commands))
 
     def excuse(self, begin: int, end: int, its_id: str = "storm") -> None:
-        previews = corrections.preview_excuse(self, "abc", begin, end)
+        previews, _ = corrections.preview_excuse(self, read_roster(self), begin, end)
         self.as_previewed(previews, lambda: excuse_downtime(self, its_id, str(begin), str(end), "a storm"))
 
-    def withdraw(self, its_id: str) -> None:
-        listed = corrections.find_correction(self, its_id)
-        previews = corrections.preview_withdrawal(self, listed)
-        self.as_previewed(previews, lambda: corrections.withdraw(self, listed, "not so"))
+    def withdraw(self, its_id: str, *services: str, onward: bool = False) -> None:
+        listed = withdrawals.find_correction(self, its_id, services)
+        previews, self.warnings = withdrawals.preview_withdrawal(
+            self, read_roster(self), listed, onward=onward
+        )
+        self.as_previewed(previews, lambda: withdrawals.withdraw(self, listed, "not so", onward=onward))
 
     def figures(self) -> object:
         ledger = self.machine.ledger
@@ -135,7 +138,7 @@ def test_a_correction_gives_the_amounts_without_the_mistake(kind: str, noticed_a
     for fleet in (right, wrong):
         fleet.live(11 - noticed_after)
     assert [*map(wrong.earned, range(5))] == [*map(right.earned, range(5))]
-    assert len(corrections.list_corrections(wrong)) == 1
+    assert len(withdrawals.list_corrections(wrong)) == 1
     assert len(json.loads(wrong.ask("NOTICE", "WORK"))["unpaid"]) == 5
 
 
@@ -193,7 +196,7 @@ def test_a_later_start_keeps_an_earlier_change_that_was_right(kind: str) -> None
     fleet.correct(CorrectedValues(4, "hill", "ann", enrolled=True), begin=begin, onward=True)
     assert float(fleet.earned(1)["ann"]) == pytest.approx(90, abs=0.011)
     assert "from 1 to 4" not in str(fleet.warnings)
-    assert "weight 4" in corrections.find_correction(fleet, "fix").remains(read_roster(fleet))[0]
+    assert "weight 4" in fleet.command("fleet", "withdraw", "fix", "--dry-run").err
     fleet.correct(CorrectedValues(weight=4), its_id="whole")
     assert "from 1 to 4" in str(fleet.warnings)
 
@@ -255,7 +258,9 @@ def test_the_right_owner_can_dispute_an_outage_from_the_time_of_a_wrong_transfer
 def test_the_preview_of_an_excuse_until_now_covers_a_running_outage() -> None:
     fleet = Fleet(pool="900", steps={"100": "1"})
     fleet.live(2, "a")
-    (preview,) = corrections.preview_excuse(fleet, "a", fleet.period(1).begins_at - TURN_MS, None)[-1:]
+    (preview,) = corrections.preview_excuse(
+        fleet, read_roster(fleet), fleet.period(1).begins_at - TURN_MS, None, follower="a"
+    ).previews[-1:]
     assert (preview.owners[-1].owner, preview.owners[-1].after) == ("ann", "300.00")
 
 
@@ -294,7 +299,7 @@ def test_an_old_period_with_a_changed_weight_is_first_corrected_as_a_whole() -> 
     fleet.correct(CorrectedValues(weight=1))
     fleet.correct(CorrectedValues(weight=2), its_id="second", begin=begin)
     assert fleet.earned(1)["ann"] == "50.00"
-    with pytest.raises(ClusterError, match="builds on it"):
+    with pytest.raises(ClusterError, match="'second' builds on it"):
         fleet.withdraw("fix")
 
 
@@ -336,7 +341,7 @@ def test_withdrawing_everything_gives_the_measured_figures(steps: list[tuple[Any
                 if "whole period" not in str(error):
                     raise
     for its_id in sorted(
-        (each.first.id for each in corrections.list_corrections(fleet)), key=int, reverse=True
+        (each.first.id for each in withdrawals.list_corrections(fleet)), key=int, reverse=True
     ):
         fleet.withdraw(its_id)
     assert fleet.figures() == measured
@@ -385,11 +390,11 @@ def test_an_accepted_dispute_can_be_withdrawn_until_its_back_pay(is_settled: boo
     (outage,) = LedgerClient(fleet).follower.outages("a")
     LedgerClient(fleet).request.dispute("d", "a", outage.begins_at, outage.until, "your fault")
     LedgerClient(fleet).request.accept("d", "")
-    (listed,) = corrections.list_corrections(fleet)
+    (listed,) = withdrawals.list_corrections(fleet)
     if is_settled:
         assert fleet.pay(2).result.back_pay
         with pytest.raises(ClusterError, match="already includes"):
-            corrections.send(fleet, listed.withdrawals("no"))
+            withdrawals.withdraw(fleet, listed, "no")
     else:
         fleet.withdraw(listed.first.id)
         assert (fleet.pay(2).result.back_pay, requests.find_request(fleet, "d").state) == ([], "rejected")
@@ -413,10 +418,10 @@ def test_a_restore_recovers_corrections_and_withdrawals(server: EmbeddedServer, 
             if number == backup_at:
                 fleet.back_up()
             step()
-        before = fleet.figures(), corrections.list_corrections(fleet)
+        before = fleet.figures(), withdrawals.list_corrections(fleet)
         fleet.project()
         fleet.restore()
-    assert (fleet.figures(), corrections.list_corrections(fleet)) == before
+    assert (fleet.figures(), withdrawals.list_corrections(fleet)) == before
 
 
 def test_maintenance_of_one_service_is_paid_even_for_a_whole_period() -> None:
@@ -435,20 +440,11 @@ def test_maintenance_of_one_service_is_paid_even_for_a_whole_period() -> None:
     )
 
 
-@pytest.mark.parametrize(
-    ("kind", "terms"),
-    [
-        ("weight", NewTerms(weight=11)),
-        ("group", NewTerms(group="upland")),
-        ("owner", NewTerms(owner="cy")),
-        ("retired", NewTerms(enrolled=False)),
-    ],
-)
-def test_a_forecast_comes_true(kind: str, terms: NewTerms, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("kind", MISTAKES)
+def test_a_forecast_comes_true(kind: str) -> None:
     fleet = Fleet()
     fleet.live(1)
-    monkeypatch.setattr(forecast, "_now_ms", lambda: fleet.now_ms)
-    previews = forecast.forecast(fleet, read_roster(fleet), {"a": terms})
+    previews = forecast.forecast(fleet, read_roster(fleet), {"a": [tuple(MISTAKES[kind][0].split())]})
     fleet.ask(*MISTAKES[kind][0].split())
     fleet.live(5)
     for number, preview in zip((1, 2), previews, strict=True):
@@ -500,9 +496,9 @@ def test_giving_money_to_an_erased_owner_causes_a_warning() -> None:
     fleet.ask(*wrong.command("a", CorrectedValues(weight=0)))
     machine = fleet.machine
     erase(machine.ledger, Context(machine.applied_index, 1, fleet.now_ms, NEWEST), "ann")
-    listed = corrections.find_correction(fleet, "wrong")
-    withdrawn = corrections.withdrawal_warnings(fleet, listed, corrections.preview_withdrawal(fleet, listed))
+    listed = withdrawals.find_correction(fleet, "wrong")
+    _, withdrawn = withdrawals.preview_withdrawal(fleet, read_roster(fleet), listed)
     _, corrected = corrections.preview_correction(
-        fleet, wrong._replace(id="right"), {"a": CorrectedValues(weight=1)}
+        fleet, read_roster(fleet), wrong._replace(id="right"), {"a": CorrectedValues(weight=1)}
     )
     assert "Erased owner 1" in withdrawn[0] and "Erased owner 1" in corrected[-1]

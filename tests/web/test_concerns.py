@@ -322,7 +322,8 @@ def test_a_bonus_is_shown_until_a_payout_with_it_is_sent(desk: Desk, tess: Visit
     desk.do(overflow_audit_trail)
     page = tess.get("/payouts/owed?owner=o-2")
     shown = desk.pay("rest", "--owed", "--owner", "o-2", "--sepa", "a.xml", "--execute-on", "2999-01-01")
-    assert codes(page) == codes(shown) == ["unknown", "adjustment", "settled_by_hand"]
+    assert codes(shown) == ["unknown", "adjustment", "settled_by_hand"]
+    assert sorted(codes(page)) == sorted(codes(shown))
     assert (shown["concerns"][1]["owners"], shown["warnings"]) == (["o-2"], [])
     desk.do(day(), make())
     assert "cable" in desk.printed and "travel" not in desk.printed

@@ -58,15 +58,8 @@ def run(options: argparse.Namespace) -> int:
             options.correction, period.name, options.reason, begin, options.onward
         )
         by_service = {roster.follower(each).id: values for each in options.follower}
-        previews, warnings = corrections.preview_correction(cluster, correction, by_service, bar)
-        coming, more = corrections.preview_onward(cluster, roster, correction, by_service, bar)
+        outlook = corrections.preview_correction(cluster, roster, correction, by_service, bar)
         if not options.dry_run:
             corrections.send(cluster, correction.commands(by_service), bar)
-    print_outcome(
-        options,
-        options.correction,
-        previews + coming,
-        f"The correction {options.correction} is applied.",
-        warnings + more,
-    )
+    print_outcome(options, options.correction, outlook, f"The correction {options.correction} is applied.")
     return 0

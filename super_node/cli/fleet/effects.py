@@ -7,6 +7,7 @@ import sys
 from collections.abc import Sequence
 
 from super_node.cli.output import print_json, print_table
+from super_node.operations.corrections import Outlook
 from super_node.operations.effects import Preview
 from super_node.pay.currency_units import display
 from super_node.runtime.formatting import printable
@@ -30,14 +31,9 @@ def print_previews(previews: Sequence[Preview]) -> None:
         print()
 
 
-def print_outcome(
-    options: argparse.Namespace,
-    record_id: str,
-    previews: Sequence[Preview],
-    applied: str = "",
-    warnings: Sequence[str] = (),
-) -> None:
+def print_outcome(options: argparse.Namespace, record_id: str, outlook: Outlook, applied: str = "") -> None:
     """Print the result of a command with an ID, --dry-run and --json. applied: its last line."""
+    previews, warnings = outlook
     for warning in warnings:
         print(printable(f"warning: {warning}"), file=sys.stderr)
     if options.json:
@@ -45,12 +41,12 @@ def print_outcome(
             {
                 "id": record_id,
                 "applied": not options.dry_run,
-                "effects": previews,
+                "effects": previews or [],
                 "warnings": warnings,
             }
         )
         return
-    print_previews(previews)
-    if not previews:
+    print_previews(previews or [])
+    if previews == []:
         print("No amount changes in any period that has a pay plan.")
     print("Dry run, nothing changed." if options.dry_run else applied)

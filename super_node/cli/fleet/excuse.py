@@ -11,8 +11,7 @@ from super_node.cli.options import add_json
 from super_node.cli.output import failed, print_json, step_bar
 from super_node.ledger.measurement.uptime import MAX_OUTAGES
 from super_node.operations.corrections import preview_excuse
-from super_node.operations.fleet.maintenance import excuse_downtime, services_of
-from super_node.operations.fleet.regrouping import changed_members
+from super_node.operations.fleet.maintenance import excuse_downtime
 from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
@@ -88,11 +87,15 @@ def _dry_run(options: argparse.Namespace, begin_ms: int, until_ms: int) -> int:
     if begin_ms >= until_ms:
         raise ConfigError("--until", "must be later than --from", "fleet excuse")
     with connect(client_settings(options.config), RETRY_S) as cluster, step_bar() as bar:
-        roster = read_roster(cluster)
-        warnings = [*changed_members(cluster, roster, options.group, begin_ms)]
-        services = services_of(roster, options.follower, options.group)
-        previews = preview_excuse(
-            cluster, services, begin_ms, None if options.until == "now" else until_ms, bar
+        end = None if options.until == "now" else until_ms
+        outlook = preview_excuse(
+            cluster,
+            read_roster(cluster),
+            begin_ms,
+            end,
+            follower=options.follower,
+            group=options.group,
+            progress=bar,
         )
-    print_outcome(options, options.excuse, previews, warnings=warnings)
+    print_outcome(options, options.excuse, outlook)
     return 0

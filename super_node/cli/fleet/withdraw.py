@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from super_node.cli.fleet.effects import add_dry_run, print_outcome
 from super_node.cli.options import add_json
 from super_node.cli.output import print_json, print_table, step_bar
-from super_node.operations import corrections
-from super_node.operations.fleet.roster import RETRY_S
+from super_node.operations import withdrawals
+from super_node.operations.fleet.roster import RETRY_S, read_roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.remote.cluster import connect
 from super_node.remote.link import client_settings
@@ -19,11 +19,19 @@ from super_node.settings import ConfigError
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet withdraw`."""
     parser.description = (
-        "Withdraw an excuse or a correction, for the periods that no payout has paid with it. Without ID, "
-        "list those that can be withdrawn."
+        "Withdraw an excuse, a correction or an adjustment of points, as far as no payout includes it. "
+        "Without ID, list the excuses and corrections that can be withdrawn."
     )
-    parser.add_argument("record", nargs="?", metavar="ID", help="the id of the excuse or correction")
+    parser.add_argument(
+        "record", nargs="?", metavar="ID", help="the id of the excuse, correction or adjustment"
+    )
     parser.add_argument("--reason", metavar="TEXT", help="the reason, which owners can see")
+    parser.add_argument(
+        "--follower", action="append", metavar="NAME", help="only for this name or id (repeatable)"
+    )
+    parser.add_argument(
+        "--onward", action="store_true", help="also undo the values that the correction has set from then on"
+    )
     add_dry_run(parser)
     add_json(parser)
 
@@ -34,20 +42,26 @@ def run(options: argparse.Namespace) -> int:
         raise ConfigError("", "add --reason", "fleet withdraw")
     with connect(client_settings(options.config), RETRY_S) as cluster:
         if options.record is None:
-            in_force = [each for each in corrections.list_corrections(cluster) if not each.first.withdrawal]
+            in_force = [each for each in withdrawals.list_corrections(cluster) if each.can_be_withdrawn]
             _print_list(in_force, as_json=options.json)
             return 0
         with step_bar() as bar:
-            listed = corrections.find_correction(cluster, options.record)
-            previews = corrections.preview_withdrawal(cluster, listed, bar)
-            warnings = corrections.withdrawal_warnings(cluster, listed, previews)
+            roster = read_roster(cluster)
+            services = [roster.follower(name).id for name in options.follower or ()]
+            listed = withdrawals.find_correction(cluster, options.record, services)
+            outlook = withdrawals.preview_withdrawal(
+                cluster, roster, listed, onward=options.onward, progress=bar
+            )
             if not options.dry_run:
-                corrections.withdraw(cluster, listed, options.reason, bar)
-    print_outcome(options, options.record, previews, f"{options.record} is withdrawn.", warnings)
+                withdrawals.withdraw(cluster, listed, options.reason, onward=options.onward, progress=bar)
+
+    is_partial = listed.final or (listed.keeps_settings and not options.onward)
+    extent = " in part: the warnings name what stays" if is_partial and outlook.warnings else ""
+    print_outcome(options, options.record, outlook, f"{options.record} is withdrawn{extent}.")
     return 0
 
 
-def _print_list(listed: Sequence[corrections.ExcuseOrCorrection], *, as_json: bool) -> None:
+def _print_list(listed: Sequence[withdrawals.ExcuseOrCorrection], *, as_json: bool) -> None:
     if as_json:
         print_json({"corrections": [{"id": each.first.id, "followers": each.records} for each in listed]})
         return

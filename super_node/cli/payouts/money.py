@@ -28,6 +28,7 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.operations import books
 from super_node.operations.reconcile import Reconciliation, reconcile
 from super_node.operations.settings import read_if_possible
+from super_node.operations.undo_entries import entry_with_id, undo_entry
 from super_node.pay.bank_replies import MAX_BYTES, BankReplyError
 from super_node.pay.currency_units import display
 from super_node.remote.cluster import ClusterError, connect
@@ -79,6 +80,13 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         each.add_argument(
             "--currency", metavar="CODE", help="a currency of the books (default: that of the plan)"
         )
+    undo = add("undo", _undo, "undo a bonus, a deduction or a move with the opposite entry")
+    undo.add_argument("key", metavar="ID", help="the --id of `money adjust` or `money move`")
+    undo.add_argument("--reason", default="", metavar="TEXT", help="why (default: entered by mistake)")
+    _add_payment_changes(add)
+
+
+def _add_payment_changes(add: Callable[[str, _Handler, str], argparse.ArgumentParser]) -> None:
     confirm = add("confirm", _settle, "mark one payment as paid")
     confirm.add_argument("--reason", metavar="TEXT", help="required if the payment is returned or cancelled")
     returned = add("return", _settle, "mark one payment as returned, so that its amount is owed again")
@@ -141,6 +149,22 @@ def _adjust(cluster: Asker, settings: Settings, options: argparse.Namespace) -> 
 def _move(cluster: Asker, settings: Settings, options: argparse.Namespace) -> None:
     given = options.source, options.target, options.amount, options.currency, options.reason, options.key
     _print_posted(books.move(cluster, settings.payouts, *given), "moved", options)
+
+
+def _undo(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
+    with step_bar() as progress:
+        transaction = entry_with_id(cluster, options.key, progress)
+    warnings = undo_entry(cluster, transaction, options.reason)
+    for warning in warnings:
+        warn(warning)
+
+    entry = transaction.entries[-1]
+    if options.json:
+        undone = {"owner": entry.owner, "amount": entry.signed_amount, "currency": transaction.currency}
+        print_json({"id": options.key, **undone, "warnings": warnings})
+    else:
+        amount = display(entry.signed_amount, transaction.currency)
+        print(printable(f"{options.key} is undone: {amount} to {entry.owner}"))
 
 
 def _print_posted(posted: books.Posted, verb: str, options: argparse.Namespace) -> None:

@@ -25,6 +25,7 @@ from super_node.cli.payouts.common import (
     warn,
 )
 from super_node.cli.payouts.plan_variables import read_variables
+from super_node.cli.payouts.review import changes_as_json, print_review
 from super_node.cli.payouts.rewards import open_records
 from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
@@ -33,9 +34,9 @@ from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import Line
 from super_node.ledger.points.payout_replies import PayoutDescription
-from super_node.operations.payouts import approvals, downloads, exports, money_list
+from super_node.operations.payouts import approvals, changes, downloads, exports, money_list
 from super_node.operations.payouts.concern import Concern
-from super_node.operations.payouts.concerns import before_paying, concerns, with_files
+from super_node.operations.payouts.concerns import before_paying, with_files
 from super_node.operations.payouts.downloads import list_notes
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payment_files import Export, FileRequest
@@ -114,8 +115,9 @@ def run(
     payout = _pay(cluster, settings, options, existing, variables)
     _print(options, kind, payout)
     with step_bar() as progress:
-        found = concerns(cluster, payout, progress)
-    print_concerns(found)
+        review = changes.review(cluster, payout, progress)
+    print_review(review, is_script=options.json or options.csv)
+    found = review.concerns
     if options.approve:
         payout = _approve(cluster, settings, options, payout)
     export = None
@@ -134,6 +136,8 @@ def run(
             "sha256": payout.recorded and payout.recorded.sha256,
             "warnings": [each.text for each in found if each.is_warning],
             "concerns": concerns_as_json(found),
+            "changes": changes_as_json(review.changes),
+            "cancelled": changes_as_json(review.cancelled),
             **written,
         }
         shown |= {

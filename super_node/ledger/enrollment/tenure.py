@@ -10,11 +10,10 @@ from super_node.runtime.rules import Rules
 def tenure_of(ledger: Ledger, follower_id: str, owner: str) -> Tenure:
     """Return an owner's tenure, with the time that corrections have given to that owner."""
     tenure = Tenure.of(ledger.terms.of(follower_id), owner)
-    corrected = []
+    corrected: list[tuple[int, int]] = []
     for correction in ledger.corrections.of(follower_id):
-        is_for_owner = correction.values is not None and correction.values.owner == owner
-        if is_for_owner and correction.begins_at < correction.counts_until:
-            corrected.append((correction.begins_at, correction.counts_until))
+        if correction.values and correction.values.owner == owner:
+            corrected += correction.in_force
     if tenure is ALWAYS or not corrected:
         return tenure
 

@@ -38,6 +38,8 @@ def put_terms(ledger: Ledger, context: Context, follower: Follower, **changes: A
     is_regrouped = terms.group != before.group and context.rules >= Rules.BOOKS
     affects_pay = is_regrouped or terms.owner != before.owner or terms.weight != before.weight
     if affects_pay and ledger.periods.in_order:
+        if context.rules >= Rules.WEIGHTS_IN_TIME:
+            timekeeping.count_before_new_terms(ledger, context, follower)
         timekeeping.cut_running(ledger, context, follower)
 
     ledger.terms.put(terms)

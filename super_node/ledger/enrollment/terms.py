@@ -8,6 +8,7 @@ transfer to another owner takes effect at once.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from copy import copy
 from itertools import chain, islice
 from operator import attrgetter
 from typing import Annotated, Any, Literal
@@ -245,6 +246,14 @@ class AllTerms:
         for window in self.windows.values():
             for begin_ms, end_ms in window.spans:
                 self._announced.setdefault(window.scope, []).append(Away(begin_ms, end_ms, window.reason))
+
+    def copy_for(self, names: Iterable[str]) -> AllTerms:
+        """Return a copy with only these followers' terms. The windows are shared."""
+        terms = copy(self)
+        terms.latest = {name: self.latest[name] for name in names if name in self.latest}
+        terms.at_open = {name: self.at_open[name] for name in terms.latest if name in self.at_open}
+        terms.checked = self.checked.intersection(terms.latest)
+        return terms
 
     def forget(self, name: str) -> None:
         """The ledger forgets a follower that has no open turn."""

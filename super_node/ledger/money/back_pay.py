@@ -60,7 +60,11 @@ def _paid_as_owed(ledger: Ledger) -> Iterator[tuple[str, BackPay]]:
         of_period = record.of_period
         if of_period is None or of_period.period or not _back_pay_currency(record):
             continue
-        for number in range(of_period.pages):
-            page = ResultPage.unpack(ledger.pay_pages[key(str(number), name)].content)
-            for row in page.back_pay:
-                yield name, row
+        for row in recorded_back_pay(ledger, record):
+            yield name, row
+
+
+def recorded_back_pay(ledger: Ledger, payout: PayoutRecord) -> Iterator[BackPay]:
+    """Yield the back pay in a complete payout."""
+    for number in range(payout.of_period.pages if payout.of_period else 0):
+        yield from ResultPage.unpack_back_pay(ledger.pay_pages[key(str(number), payout.name)].content)

@@ -37,6 +37,7 @@ from super_node.ledger.money.journal import (
 )
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
+from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.transfer_count import TransferCount
 from super_node.ledger.notification.notice_kinds import BalanceEffect, NoticeKind
 from super_node.ledger.points import payouts
@@ -75,6 +76,15 @@ def _parse_payee(ledger: Ledger, _context: Context, raw: bytes) -> str:
     return known_owner(ledger, raw)
 
 
+def _parse_target(ledger: Ledger, context: Context, raw: bytes) -> str:
+    """Undoing a move returns a balance to its service, as long as that has no owner."""
+    name = arguments.lookup_key(raw)
+    is_unowned = name.startswith(UNOWNED) and not ledger.terms.of(name.removeprefix(UNOWNED)).owner
+    if is_unowned and context.rules >= Rules.FULL_WITHDRAWALS:
+        return _parse_payee(ledger, context, raw)
+    return known_owner(ledger, raw)
+
+
 def _parse_amount(raw: bytes) -> str:
     if _AMOUNT.fullmatch(raw) is None or exact(raw.decode()) == 0:
         raise RefusedError("ERR invalid amount: give a decimal other than zero, such as 12.50 or -3")
@@ -88,7 +98,7 @@ def _parse_currency(raw: bytes) -> str:
 
 
 _Payee = Annotated[str, WithLedger(_parse_payee)]
-_KnownOwner = Annotated[str, WithLedger(lambda ledger, _context, raw: known_owner(ledger, raw))]
+_Target = Annotated[str, WithLedger(_parse_target)]
 _Amount = Annotated[str, _parse_amount]
 _Currency = Annotated[str, _parse_currency]
 
@@ -136,7 +146,7 @@ def move(
     ledger: Ledger,
     context: Context,
     source: _Payee,
-    target: _KnownOwner,
+    target: _Target,
     raw_amount: bytes,
     currency: _Currency,
     raw_reason: bytes,

@@ -433,7 +433,7 @@ def pass_to_owners(ledger: Ledger, context: Context, currency: str, payees: Iter
     for payee in dict.fromkeys(payees):
         if payee not in unowned:
             continue
-        heir = _heir(ledger, payee.removeprefix(UNOWNED))
+        heir = heir_of(ledger, payee.removeprefix(UNOWNED))
         if heir:
             entries += move_entries(payee, heir, unowned[payee].owed, decimals)
 
@@ -453,7 +453,7 @@ def owner_named(ledger: Ledger, context: Context, follower_id: str) -> None:
         pass_to_owners(ledger, context, currency, [UNOWNED + follower_id])
 
 
-def _heir(ledger: Ledger, follower_id: str) -> str:
+def heir_of(ledger: Ledger, follower_id: str) -> str:
     """Return the owner that followed the follower's latest time without one; "" if that time lasts."""
     terms = ledger.terms.of(follower_id)
     if not terms.owner:

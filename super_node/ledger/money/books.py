@@ -9,6 +9,7 @@ from __future__ import annotations
 from array import array
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
+from copy import copy
 from functools import partial
 from typing import NamedTuple
 
@@ -239,6 +240,24 @@ class Books:
         self._places: defaultdict[str, array[int]] = defaultdict(partial(array, "I"))
         for transaction in self.journal:
             self.apply(transaction, transaction.entries())
+
+    def copy_for(self, payees: Iterable[str]) -> Books:
+        """Return books with only these balances, in which they can be moved. The payouts are shared."""
+        books = Books()
+        books.journal = self.journal.copy()
+        books.queue = self.queue.copy()
+        books.decimals = self.decimals.copy()
+        books.payouts = self.payouts
+        books.balances = {currency: {} for currency in self.balances}
+        books.unowned = {currency: {} for currency in self.unowned}
+        for payee in payees:
+            books._places[payee].extend(self._places.get(payee, ()))
+            for currency, balances in self.balances.items():
+                if payee in balances:
+                    books.balances[currency][payee] = copy(balances[payee])
+                if payee in self.unowned[currency]:
+                    books.unowned[currency][payee] = books.balances[currency][payee]
+        return books
 
     @property
     def latest_currency(self) -> str:

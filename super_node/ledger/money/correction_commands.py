@@ -1,5 +1,6 @@
-"""FLEET CORRECT changes what a follower counts for in unpaid periods. FLEET WITHDRAW takes back a correction
-or an excuse. Both are for one follower, so that each entry is small; many followers can share an id.
+"""FLEET CORRECT changes what a follower counts for in unpaid periods.
+
+It is for one follower, so that each entry is small. Many followers can share an id.
 """
 
 from __future__ import annotations
@@ -7,35 +8,40 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import partial
 
-import msgspec
+from msgspec.structs import replace
 
 from super_node.commands import OK, WRITE, RefusedError, Reply
 from super_node.ledger import arguments, timekeeping, times
 from super_node.ledger.arguments import Reason
-from super_node.ledger.enrollment import owner_commands, request_commands, roster
+from super_node.ledger.enrollment import owner_commands, roster
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.services import MAX_WEIGHT
-from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.handlers import handler
-from super_node.ledger.money import corrections, cuts, excuse_commands
-from super_node.ledger.money.corrections import MAX_KEPT, CorrectedValues, Correction, Withdrawal, spans_of
+from super_node.ledger.money import cuts
+from super_node.ledger.money.corrected_figures import corrected, divided, position_at
+from super_node.ledger.money.corrections import (
+    MAX_KEPT,
+    CorrectedValues,
+    Correction,
+    PayTerms,
+    spans_of,
+)
 from super_node.ledger.money.excuse_commands import CorrectionId
-from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
-from super_node.ledger.money.shares import PeriodReader, payouts_by_period
+from super_node.ledger.money.shares import PeriodReader, bonuses_in, payouts_by_period
 from super_node.ledger.money.tally import Part, PeriodFigures, Tally
 from super_node.ledger.notification.notice_kinds import CorrectedNotice
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
-_WORK = 10  # of a command in each period, in followers of an interval
+WORK = 10  # of a command in each period, in followers of an interval
 
-_admin = partial(handler, kind=WRITE, group="fleet", admin=True, nested=False, rules=Rules.DRAFT_PERIODS)
+correcting = partial(handler, kind=WRITE, group="fleet", admin=True, nested=False, rules=Rules.DRAFT_PERIODS)
 
 
-@_admin(
+@correcting(
     "FLEET CORRECT id name period reason [FROM time] [WEIGHT n] [GROUP text] [OWNER owner] [ENROLLED] "
     "[ONWARD]",
     words=(6, 16),
@@ -53,50 +59,89 @@ def correct(
     """Everything is validated before anything changes."""
     follower = ledger.known(arguments.outside_id(raw_name))
     period = readable_period(ledger, context, raw_period)
-    correction, is_onward = new_correction(
+    correction, is_onward = _new_correction(
         ledger, context, correction_id, follower, period, reason, raw_options
     )
-    if is_recorded(ledger, follower, correction):
+    if _is_recorded(ledger, follower, correction):
         return OK
 
     periods = correction.periods_in(ledger.periods)
     if correction.begins_at >= correction.until or not periods:
         return OK  # the follower was added after that time
-    require_correctable(ledger, follower, correction)
-    require_divisible(ledger, follower, correction, PeriodReader(ledger, periods[0]).measured(follower))
+    _require_correctable(ledger, follower, correction)
+    _require_divisible(ledger, follower, correction, PeriodReader(ledger, periods[0]).measured(follower))
 
+    values = correction.values or CorrectedValues()
     if is_onward:
-        _set_terms(ledger, context, follower, correction.values or CorrectedValues())
+        if context.rules >= Rules.FULL_WITHDRAWALS:
+            cut_now(ledger, context, follower)  # the time so far keeps the terms that a withdrawal restores
+            correction = _with_replaced_terms(ledger, follower, correction, values)
+        set_values(ledger, context, follower, values)
     _align_periods(ledger, context, follower, correction, periods)
+    if values.enrolled and context.rules >= Rules.WEIGHTS_IN_TIME:
+        correction = replace(correction, past_weights=_past_weights(ledger, follower, correction))
 
-    _notify(ledger, context, follower, correction, periods)
+    notify_owners(ledger, context, follower, correction, periods)
     ledger.corrections.add(follower.id, correction, ledger.periods)
     ledger.audit(context, AuditAction.CORRECT, None, correction, follower=follower.id)
     return OK
+
+
+def pay_terms(ledger: Ledger, follower: Follower) -> PayTerms:
+    """Return what a follower is paid by now."""
+    terms = ledger.terms.of(follower.id)
+    return PayTerms(terms.weight, terms.group, terms.owner, not ledger.timesheet_of(follower).retired)
+
+
+def _with_replaced_terms(
+    ledger: Ledger, follower: Follower, correction: Correction, values: CorrectedValues
+) -> Correction:
+    terms = ledger.terms.of(follower.id)
+    names_first_owner = values.owner is not None and not (terms.owner or terms.former_owners)
+    return replace(correction, replaced=pay_terms(ledger, follower), names_first_owner=names_first_owner)
+
+
+def _past_weights(ledger: Ledger, follower: Follower, correction: Correction) -> tuple[tuple[int, int], ...]:
+    """Return the end and the weight of the enrolled parts in a correction's time, and of the last before."""
+    tally = Tally.of(follower, ledger.periods)
+    terms = ledger.terms.of(follower.id)
+    weights = []
+    for number in sorted(tally.kept):
+        for part in tally.figures(ledger.periods.in_order[number], terms).parts:
+            if part.enrolled_ms and part.until <= correction.begins_at:
+                weights = [(part.until, part.weight)]
+            elif part.enrolled_ms and part.until <= correction.until:
+                weights.append((part.until, part.weight))
+    return tuple(weights)
+
+
+def cut_now(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """Store the follower's figures up to this moment."""
+    timekeeping.count_until_now(ledger, context, follower)
+    timekeeping.note_change(ledger, context, follower)
+    timekeeping.cut_running(ledger, context, follower)
 
 
 def _align_periods(
     ledger: Ledger, context: Context, follower: Follower, correction: Correction, periods: Sequence[Period]
 ) -> None:
     """Divide the follower's stored figures where the correction begins and ends."""
-    timekeeping.count_until_now(ledger, context, follower)
-    timekeeping.note_change(ledger, context, follower)
-    timekeeping.cut_running(ledger, context, follower)
+    cut_now(ledger, context, follower)
 
     tally = Tally.of(follower, ledger.periods)
     terms = ledger.terms.of(follower.id)
     for period in periods:
-        figures = aligned(ledger, follower, correction, period, tally.figures(period, terms))
+        figures = _aligned(ledger, context, follower, correction, period, tally.figures(period, terms))
         if correction.until < period.until:  # later time must not join a corrected part
             figures.parts.append(Part(terms.owner, correction.until, group=terms.group))
         tally.keep(period, figures)
 
     cuts.keep_tally(ledger, context, follower, tally, periods)
     cuts.mark_corrected(ledger, context, periods)
-    ledger.events.worked_on += _WORK * len(periods)
+    ledger.events.worked_on += WORK * len(periods)
 
 
-def new_correction(
+def _new_correction(
     ledger: Ledger,
     context: Context,
     correction_id: str,
@@ -135,7 +180,7 @@ def new_correction(
     return correction, is_onward
 
 
-def is_recorded(ledger: Ledger, follower: Follower, correction: Correction) -> bool:
+def _is_recorded(ledger: Ledger, follower: Follower, correction: Correction) -> bool:
     """Whether a correction is a retry. Raises RefusedError if its id is taken."""
     earlier = ledger.corrections.find(follower.id, correction.id)
     if earlier is None and correction.id not in ledger.excuses:
@@ -148,7 +193,7 @@ def is_recorded(ledger: Ledger, follower: Follower, correction: Correction) -> b
     raise RefusedError(f"ERR the id '{correction.id}' was used for another correction: take a new id")
 
 
-def require_correctable(ledger: Ledger, follower: Follower, correction: Correction) -> None:
+def _require_correctable(ledger: Ledger, follower: Follower, correction: Correction) -> None:
     """Raise RefusedError if a period has a payout, or if the follower has no room for a correction."""
     payouts = payouts_by_period(ledger)
     for period in correction.periods_in(ledger.periods):
@@ -176,7 +221,14 @@ def _divided_at(
     return None
 
 
-def require_divisible(
+def is_steady(part: Part, begin: int) -> bool:
+    """Whether a part that starts at `begin` has one weight throughout, or is retired throughout."""
+    if not part.enrolled_ms:
+        return True
+    return part.enrolled_ms == part.until - begin and not part.exact_weight_ms % part.enrolled_ms
+
+
+def _require_divisible(
     ledger: Ledger, follower: Follower, correction: Correction, figures: PeriodFigures
 ) -> None:
     """Raise RefusedError if a period's figures do not tell what came before the correction's start."""
@@ -188,23 +240,27 @@ def require_divisible(
         return
 
     position, begin = division
-    part = corrections.corrected(figures, period, ledger.corrections.of(follower.id)).parts[position]
+    part = corrected(figures, period, ledger.corrections.of(follower.id)).parts[position]
     timesheet = ledger.timesheet_of(follower)
     if part.down_ms and timesheet.may_lack_outages_after(correction.begins_at, timesheet.past_spans()):
         raise RefusedError(
             f"ERR the outages of {follower.id} at that time are no longer kept: correct the whole period"
         )
 
-    is_steady = part.enrolled_ms == part.until - begin and not part.exact_weight_ms % part.enrolled_ms
-    if part.enrolled_ms and not is_steady:
+    if not is_steady(part, begin):
         raise RefusedError(
             f"ERR the weight or the enrollment of {follower.id} at that time is not on record: choose an "
             "earlier start, or correct the whole period first"
         )
 
 
-def aligned(
-    ledger: Ledger, follower: Follower, correction: Correction, period: Period, figures: PeriodFigures
+def _aligned(
+    ledger: Ledger,
+    context: Context,
+    follower: Follower,
+    correction: Correction,
+    period: Period,
+    figures: PeriodFigures,
 ) -> PeriodFigures:
     """Return figures with the same sums, whose parts begin and end where the correction does."""
     parts = list(figures.parts)
@@ -221,13 +277,15 @@ def aligned(
         position, begin = division
         down = spans_of(ledger.timesheet_of(follower).outages_within(begin, end))
         excused = spans_of(ledger.corrections.excused(follower.id, begin, end))
-        early, late = corrections.divided(parts[position], begin, correction.begins_at, down, excused)
+        bonuses = bonuses_in(ledger, follower.id, period, context.rules)
+        bonuses = [(at_ms, points) for at_ms, points in bonuses if position_at(figures, at_ms) == position]
+        early, late = divided(parts[position], begin, correction.begins_at, down, excused, bonuses)
         parts[position : position + 1] = [early, late]
     return figures
 
 
-def _set_terms(ledger: Ledger, context: Context, follower: Follower, values: CorrectedValues) -> None:
-    """A correction that reaches the present also holds from now on. Weight 0 holds only for the past."""
+def set_values(ledger: Ledger, context: Context, follower: Follower, values: CorrectedValues) -> None:
+    """Give a follower these values from now on. Weight 0 holds only for the past."""
     options = []
     if values.enrolled and ledger.timesheet_of(follower).retired:
         options.append(b"ENROLL")
@@ -240,7 +298,7 @@ def _set_terms(ledger: Ledger, context: Context, follower: Follower, values: Cor
     roster.change_follower(ledger, context, follower.id, *options)
 
 
-def _notify(
+def notify_owners(
     ledger: Ledger, context: Context, follower: Follower, correction: Correction, periods: Sequence[Period]
 ) -> None:
     """Add a notice for each owner of that time, with or without the corrections."""
@@ -252,8 +310,8 @@ def _notify(
     terms = ledger.terms.of(follower.id)
     for period in periods:
         measured = tally.figures(period, terms)
-        corrected = corrections.corrected(measured, period, ledger.corrections.of(follower.id))
-        for part in measured.parts + corrected.parts:
+        figures = corrected(measured, period, ledger.corrections.of(follower.id))
+        for part in measured.parts + figures.parts:
             if part.until > correction.begins_at:
                 owners.add(part.owner)
 
@@ -261,94 +319,3 @@ def _notify(
     for email in sorted(emails - {""}):
         since = max(correction.begins_at, periods[0].begins_at)
         ledger.notices.announce(context, CorrectedNotice(follower.id, terms.name, since), to=email)
-
-
-# --- Withdrawals
-
-
-@_admin(
-    "FLEET WITHDRAW id name reason",
-    help="Withdraws a follower's excuse or correction, for the periods that no payout has paid with it",
-)
-def withdraw(
-    ledger: Ledger, context: Context, correction_id: CorrectionId, raw_name: bytes, reason: Reason
-) -> Reply:
-    """A retry is OK again."""
-    follower = ledger.known(arguments.follower_id(raw_name))
-    correction = known_correction(ledger, follower, correction_id)
-    if correction.withdrawal:
-        return OK
-    withdrawal = new_withdrawal(ledger, context, follower, correction, reason)
-
-    outages = ledger.corrections.uncovered(follower.id, correction, withdrawal.begins_at)
-    periods = ledger.periods.overlapping(((withdrawal.begins_at, correction.until),))
-    if outages or correction.values:
-        _notify(ledger, context, follower, correction, periods)
-    ledger.corrections.withdraw(follower.id, correction, withdrawal)
-    ledger.events.worked_on += _WORK
-
-    details = {"id": correction.id, "until": correction.until, **msgspec.to_builtins(withdrawal)}
-    details["kind"] = "excuse" if correction.outages else "correction"
-    ledger.audit(context, AuditAction.WITHDRAW, None, details, follower=follower.id)
-
-    if outages:
-        excuse_commands.reinstate(ledger, context, follower, correction.id, withdrawal.reason, outages)
-        request_commands.reject_after_all(ledger, context, correction.id, withdrawal.reason)
-    if correction.values:
-        cuts.mark_corrected(ledger, context, periods)
-    return OK
-
-
-def known_correction(ledger: Ledger, follower: Follower, correction_id: str) -> Correction:
-    """Return a follower's correction or excuse with this id. Raises RefusedError."""
-    correction = ledger.corrections.find(follower.id, correction_id)
-    if correction is None:
-        raise RefusedError(f"ERR {follower.id} has no excuse or correction '{correction_id}' on record")
-    return correction
-
-
-def new_withdrawal(
-    ledger: Ledger, context: Context, follower: Follower, correction: Correction, reason: str
-) -> Withdrawal:
-    """Return the withdrawal of what no payout includes yet. Raises RefusedError."""
-    begins_at = PaidPeriods(ledger).unpaid_from(correction)
-    if begins_at >= correction.until:
-        raise RefusedError("ERR a payout already includes it: take that payout back first")
-    if correction.values:
-        _require_no_dependent(ledger, follower, correction, begins_at)
-    return Withdrawal(context.at_ms, context.actor.user, reason, begins_at)
-
-
-def _require_no_dependent(ledger: Ledger, follower: Follower, correction: Correction, begins_at: int) -> None:
-    """Refuse if a later correction may have divided a part that only this correction has made steady."""
-    records = ledger.corrections.of(follower.id)
-    for later in records[records.index(correction) + 1 :]:
-        is_inside = begins_at < later.begins_at < min(correction.until, later.counts_until)
-        if later.values and is_inside and later.begins_at not in ledger.periods.ends:
-            raise RefusedError(f"ERR the later correction '{later.reason}' builds on it: withdraw that first")
-
-
-class PaidPeriods:
-    """What the payouts have settled, for as long as the ledger does not change."""
-
-    def __init__(self, ledger: Ledger) -> None:
-        self._periods = ledger.periods
-        self._payouts = payouts_by_period(ledger)
-        self._settled_at = 0  # a payout may have the back pay for an excuse up to this moment
-        for payout in ledger.payout_records.values():
-            result = payout.of_period
-            if result is None or payout.undone_at is not None:
-                continue
-            if result.period or result.totals is None or not is_zero(result.totals.back_pay):
-                self._settled_at = max(self._settled_at, payout.complete_at or LAST_MS)
-
-    def unpaid_from(self, correction: Correction) -> int:
-        """Return the moment from which no payout includes a correction or an excuse."""
-        first = self._periods.number_at(correction.begins_at)
-        last = self._periods.number_at(correction.until - 1)
-        begins_at = correction.begins_at
-        for period in self._periods.in_order[first : last + 1]:
-            is_paid_with_it = period.name in self._payouts and correction.at <= self._settled_at
-            if period.expired_at or is_paid_with_it:
-                begins_at = period.until
-        return begins_at

@@ -1,4 +1,4 @@
-"""Lists the corrections and excuses, and shows what one would do to a period's shares."""
+"""Lists the corrections and excuses, and what people have edited in a period's figures."""
 
 from __future__ import annotations
 
@@ -6,59 +6,60 @@ from functools import partial
 from itertools import islice
 from typing import Annotated
 
-import msgspec
-from msgspec.structs import replace
-
-from super_node.commands import READ, Error, RefusedError, Words, lookup
+from super_node.commands import READ
 from super_node.ledger import arguments
+from super_node.ledger.arguments import Cursor
 from super_node.ledger.enrollment.followers import Follower
-from super_node.ledger.handlers import WithLedger, handler
-from super_node.ledger.money import correction_commands, excuse_commands
-from super_node.ledger.money.correction_replies import CorrectionsPage, FollowerCorrection, PreviewedShares
-from super_node.ledger.money.corrections import MAX_PREVIEWED, Correction, spans_of
-from super_node.ledger.money.payments import Share
-from super_node.ledger.money.period_commands import readable_period
-from super_node.ledger.money.periods import Period
-from super_node.ledger.money.shares import PeriodReader
-from super_node.ledger.money.tally import PeriodFigures
+from super_node.ledger.handlers import handler
+from super_node.ledger.measurement.uptime import without
+from super_node.ledger.money.corrected_figures import position_at, reverted
+from super_node.ledger.money.correction_replies import (
+    AdjustedPoints,
+    CorrectionsPage,
+    EditedFollower,
+    EditsPage,
+    FollowerCorrection,
+)
+from super_node.ledger.money.excuse_commands import CorrectionId
+from super_node.ledger.money.paid_time import PaidTime
+from super_node.ledger.money.period_commands import ReadablePeriod
+from super_node.ledger.money.shares import PeriodReader, adjustments_in
+from super_node.ledger.money.withdrawal_commands import adjustment_record
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 _RECORDS_A_PAGE = 500
-_Commands = Annotated[
-    list[Annotated[list[str], msgspec.Meta(min_length=2, max_length=16)]],
-    msgspec.Meta(max_length=MAX_PREVIEWED),
-]
+_FOLLOWERS_A_PAGE = 20_000  # that have no records
 
 _read = partial(
-    handler,
-    kind=READ,
-    as_json=True,
-    group="fleet",
-    admin=True,
-    slow=True,
-    nested=False,
-    rules=Rules.DRAFT_PERIODS,
+    handler, kind=READ, as_json=True, admin=True, slow=True, nested=False, granted_with="period|page"
 )
 
 
 @_read(
-    "FLEET CORRECTIONS cursor",
-    granted_with="period|page",
-    help="Returns the next followers' corrections and excuses that no payout includes yet, as JSON",
+    "FLEET CORRECTIONS cursor [ID id]",
+    group="fleet",
+    rules=Rules.DRAFT_PERIODS,
+    help="Returns the next corrections and excuses that no payout includes yet, or all with an id, as JSON",
 )
 def list_corrections(
     ledger: Ledger,
-    _context: Context,
+    context: Context,
     cursor: Annotated[int, arguments.integer_named("cursor", low=0, high=2**31)],
+    *,
+    id_: CorrectionId = "",
 ) -> CorrectionsPage:
     by_follower = ledger.corrections.by_follower
-    paid_periods = correction_commands.PaidPeriods(ledger)
+    paid_time = PaidTime(ledger, context.rules)
     rows = []
     examined = 0
     for name, records in islice(by_follower.items(), cursor, None):
-        unpaid = [record for record in records if paid_periods.unpaid_from(record) < record.until]
-        rows += [FollowerCorrection(follower=name, record=record) for record in unpaid]
+        for record in records:
+            paid = paid_time.including(ledger.known(name), record)
+            unpaid = tuple(without([(record.begins_at, record.until)], paid))
+            is_listed = record.id == id_ if id_ else bool(unpaid)
+            if is_listed:
+                rows.append(FollowerCorrection(name, record, final=tuple(without(record.in_force, unpaid))))
         cursor += 1
         examined += len(records)
         if examined >= _RECORDS_A_PAGE:
@@ -67,93 +68,44 @@ def list_corrections(
 
 
 @_read(
-    "FLEET PREVIEW period commands",
-    granted_with="period|page",
-    help="Returns followers' shares before and after corrections, excuses or withdrawals, as JSON",
+    "PERIOD EDITS period cursor",
+    group="rewards",
+    rules=Rules.PERIOD_PREVIEWS,
+    help="Returns the next followers with corrections or adjusted points in a period, as JSON",
 )
-def preview(
-    ledger: Ledger,
-    context: Context,
-    period: Annotated[Period, WithLedger(readable_period)],
-    commands: Annotated[_Commands, arguments.json_named("commands", _Commands)],
-) -> PreviewedShares:
-    reader = PeriodReader(ledger, period)
-    before: list[Share] = []
-    after: list[Share] = []
-    for texts in commands:
-        command = [text.encode() for text in texts]
-        description = lookup(command)
-        if isinstance(description, Error) or description.name not in _OUTCOMES:
-            raise RefusedError("ERR FLEET PREVIEW takes FLEET CORRECT, FLEET EXCUSE and FLEET WITHDRAW")
+def list_edits(ledger: Ledger, context: Context, period: ReadablePeriod, cursor: Cursor) -> EditsPage:
+    """The cursor is a place in join order."""
+    reader = PeriodReader(ledger, period, context.rules)
+    followers = ledger.followers.in_order
+    rows = []
+    examined = 0
+    for follower in followers[cursor : cursor + _FOLLOWERS_A_PAGE]:
+        cursor += 1
+        records = ledger.corrections.of(follower.id)
+        if not (records or follower.id in ledger.adjustments_by_follower):
+            continue
 
-        follower, figures, records = _OUTCOMES[description.name](ledger, context, reader, command[2:])
-        before += reader.shares(follower, reader.measured(follower), full=True)
-        after += reader.shares(follower, figures, records, full=True)
-    return PreviewedShares(before=before, after=after)
-
-
-_Outcome = tuple[Follower, PeriodFigures, tuple[Correction, ...]]
+        adjustments = _adjusted_points(ledger, reader, follower)
+        if adjustments or any(record.corrects(period) for record in records):
+            measured = reader.shares_of(follower, reverted(reader.measured(follower), records), full=True)
+            rows.append(EditedFollower(follower.id, measured, adjustments))
+        examined += 1 + len(records) + len(adjustments)
+        if examined >= _RECORDS_A_PAGE:
+            break
+    return EditsPage(cursor=cursor if cursor < len(followers) else None, followers=rows)
 
 
-def _corrected(ledger: Ledger, context: Context, reader: PeriodReader, raw_arguments: Words) -> _Outcome:
-    raw_id, raw_name, raw_period, raw_reason, *raw_options = raw_arguments
-    correction_id = arguments.claim_id(raw_id, "correction")
-    reason = arguments.reason(raw_reason)
-    follower = ledger.known(arguments.outside_id(raw_name))
-    period = readable_period(ledger, context, raw_period)
-    correction, _ = correction_commands.new_correction(
-        ledger, context, correction_id, follower, period, reason, raw_options
-    )
+def _adjusted_points(ledger: Ledger, reader: PeriodReader, follower: Follower) -> list[AdjustedPoints]:
+    """Return a follower's adjustments in the period that are not withdrawn."""
+    withdrawn = {record.id for record in ledger.corrections.of(follower.id) if record.points}
+    adjustments = adjustments_in(ledger, follower.id, reader.period)
+    if not adjustments:
+        return []
 
-    figures = reader.measured(follower)
-    records = ledger.corrections.of(follower.id)
-    timesheet = ledger.timesheet_of(follower)
-    if not timesheet.retired:  # the time since its latest turn is not counted yet
-        correction = replace(correction, until=min(correction.until, timesheet.until))
-    is_retry = correction_commands.is_recorded(ledger, follower, correction)
-    if is_retry or not correction.corrects(reader.period):
-        return follower, figures, records
-
-    correction_commands.require_correctable(ledger, follower, correction)
-    correction_commands.require_divisible(ledger, follower, correction, figures)
-    figures = correction_commands.aligned(ledger, follower, correction, reader.period, figures)
-    return follower, figures, (*records, correction)
-
-
-def _excused(ledger: Ledger, context: Context, reader: PeriodReader, raw_arguments: Words) -> _Outcome:
-    _raw_id, raw_begin, raw_end, raw_reason, *raw_options = raw_arguments
-    begin = excuse_commands.parse_bound(ledger, context, raw_begin)
-    end = excuse_commands.parse_bound(ledger, context, raw_end)
-    reason = arguments.reason(raw_reason)
-    options = arguments.options(raw_options, ("follower", "group"))
-    excuse = excuse_commands.requested_excuse(
-        ledger, context, begin, end, reason, options.get("follower"), options.get("group")
-    )
-    if not excuse.follower:
-        raise RefusedError("ERR FLEET PREVIEW takes an excuse for one follower: add FOLLOWER name")
-
-    follower = ledger.known(excuse.follower)
-    figures = reader.measured(follower)
-    outages = ledger.timesheet_of(follower).outages_within(excuse.begins_at, excuse.until)
-    figures.excuse(spans_of(outages), reader.period, context.rules)
-    return follower, figures, ledger.corrections.of(follower.id)
-
-
-def _withdrawn(ledger: Ledger, context: Context, reader: PeriodReader, raw_arguments: Words) -> _Outcome:
-    raw_id, raw_name, raw_reason = raw_arguments
-    correction_id = arguments.claim_id(raw_id, "correction")
-    reason = arguments.reason(raw_reason)
-    follower = ledger.known(arguments.follower_id(raw_name))
-    correction = correction_commands.known_correction(ledger, follower, correction_id)
-
-    figures = reader.measured(follower)
-    if correction.withdrawal:
-        return follower, figures, ledger.corrections.of(follower.id)
-
-    withdrawal = correction_commands.new_withdrawal(ledger, context, follower, correction, reason)
-    outages = ledger.corrections.uncovered(follower.id, correction, withdrawal.begins_at)
-    figures.excuse(spans_of(outages), reader.period, context.rules, sign=-1)
-    return follower, figures, ledger.corrections.after_withdrawal(follower.id, correction, withdrawal)
-
-
-_OUTCOMES = {b"FLEET CORRECT": _corrected, b"FLEET EXCUSE": _excused, b"FLEET WITHDRAW": _withdrawn}
+    rows = []
+    figures = reader.figures(follower)
+    for adjustment in adjustments:
+        if figures.parts and adjustment.amount and adjustment.id not in withdrawn:
+            owner = figures.parts[position_at(figures, adjustment.at)].owner
+            rows.append(AdjustedPoints(owner, adjustment_record(adjustment)))
+    return rows

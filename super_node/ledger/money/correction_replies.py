@@ -1,11 +1,19 @@
-"""The replies of the commands about excuses and corrections."""
+"""The replies of the commands about excuses, corrections and previews."""
 
 from __future__ import annotations
 
+from typing import Annotated
+
 import msgspec
 
-from super_node.ledger.money.corrections import Correction
+from super_node.ledger.field_types import Spans
+from super_node.ledger.money.corrections import Correction, PayTerms
 from super_node.ledger.money.payments import Share
+from super_node.ledger.points.policy import Policy
+from super_node.runtime.rules import Rules
+
+MAX_PREVIEWED = 50  # followers in one preview
+MAX_PREVIEWED_SHARES = 250  # followers × periods
 
 
 class ExcuseProgress(msgspec.Struct, frozen=True, kw_only=True):
@@ -22,10 +30,18 @@ class ExcuseProgress(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class FollowerCorrection(msgspec.Struct, frozen=True):
-    """One follower's record of a correction or an excuse."""
+    """One follower's record of a correction or an excuse. final: where a payout keeps it in force."""
 
     follower: str
     record: Correction
+    final: Annotated[Spans | None, Rules.FULL_WITHDRAWALS] = None
+
+    @property
+    def can_be_withdrawn(self) -> bool:
+        """Whether any of it is in force and not final. Rules 11 allow only one withdrawal."""
+        if self.final is None:
+            return self.record.withdrawal is None
+        return self.final != self.record.in_force
 
 
 class CorrectionsPage(msgspec.Struct, frozen=True):
@@ -36,7 +52,48 @@ class CorrectionsPage(msgspec.Struct, frozen=True):
 
 
 class PreviewedShares(msgspec.Struct, frozen=True):
-    """The reply to FLEET PREVIEW."""
+    """Some followers' shares of one period: the reply to FLEET PREVIEW."""
 
     before: list[Share]
     after: list[Share]
+
+
+class BalanceChange(msgspec.Struct, frozen=True):
+    """What an owner is owed more, or with a minus sign less."""
+
+    owner: str
+    currency: str
+    amount: str
+
+
+class PreviewedChange(msgspec.Struct, frozen=True, kw_only=True):
+    """The reply to PERIOD PREVIEW. It has only what the commands would change."""
+
+    at: int
+    policy: Policy
+    periods: dict[str, PreviewedShares]
+    terms: dict[str, PayTerms]  # by follower
+    heirs: dict[str, tuple[str, str]]  # by follower: who gets its pay without an owner, before and after
+    balances: list[BalanceChange]
+
+
+class AdjustedPoints(msgspec.Struct, frozen=True):
+    """An adjustment of points as a record, and the owner whose share has it."""
+
+    owner: str
+    record: Correction
+
+
+class EditedFollower(msgspec.Struct, frozen=True):
+    """A follower with corrections or adjusted points. measured: its shares without the corrections."""
+
+    follower: str
+    measured: list[Share]
+    adjustments: list[AdjustedPoints]
+
+
+class EditsPage(msgspec.Struct, frozen=True):
+    """The reply to PERIOD EDITS."""
+
+    cursor: int | None
+    followers: list[EditedFollower]

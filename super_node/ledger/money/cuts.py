@@ -63,7 +63,8 @@ def cut(
 def _join_unless_corrected(ledger: Ledger, follower: Follower, tally: Tally, period: Period) -> bool:
     """Join the parts of an old period to save memory. Return whether its figures have changed."""
     for correction in ledger.corrections.of(follower.id):
-        if correction.corrects(period):
+        has_set_terms = correction.replaced is not None and correction.at < period.until
+        if has_set_terms or correction.corrects(period):
             return False
     return tally.join_parts(period, ledger.terms.of(follower.id))
 

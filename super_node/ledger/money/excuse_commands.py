@@ -76,7 +76,7 @@ def excuse_downtime(
     follower: bytes | None = None,
     group: bytes | None = None,
 ) -> ExcuseProgress:
-    requested = requested_excuse(ledger, context, begin, end, reason, follower, group)
+    requested = _requested_excuse(ledger, context, begin, end, reason, follower, group)
     excuse = ledger.excuses.get(excuse_id)
     if excuse is None:
         excuse = requested
@@ -98,7 +98,7 @@ def excuse_downtime(
     )
 
 
-def requested_excuse(
+def _requested_excuse(
     ledger: Ledger,
     context: Context,
     begin: WindowBound,

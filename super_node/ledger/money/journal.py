@@ -34,6 +34,7 @@ ENTRIES_A_PAGE = 500
 MAX_DECIMALS = 36
 ID_LENGTH = 35  # of ISO 20022
 HASH_DIGITS = 16
+_OWED = BookAccount.OWED  # a review reads it for every entry, and a global is faster than an attribute
 
 
 class JournalEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -54,6 +55,13 @@ class JournalEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
     def lowers_owed(self) -> bool:
         """Whether the owner is owed less afterwards."""
         return self.debit == BookAccount.OWED and self.credit != BookAccount.OWED
+
+    @property
+    def owed_units(self) -> int:
+        """How much more the owner is owed afterwards, in the units of `exact`."""
+        if (self.credit == _OWED) == (self.debit == _OWED):
+            return 0
+        return exact(self.signed_amount)
 
     @property
     def signed_amount(self) -> str:

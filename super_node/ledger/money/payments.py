@@ -179,11 +179,17 @@ class ResultPage(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=Tr
         return ResultPage(_rows(Line, lines), _rows(BackPay, back_pay), _payment_rows(payments))
 
     @staticmethod
+    def unpack_back_pay(content: bytes) -> tuple[BackPay, ...]:
+        """Return only the back pay of a packed page, which is faster."""
+        return _rows(BackPay, _middle_table(content)[1])
+
+    @staticmethod
     def unpack_payments(content: bytes) -> tuple[Payment, ...]:
         """Return only the payments of a packed page, which is faster."""
         return _payment_rows(_last_table(content)[2])
 
 
+_middle_table = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[list[Any]], msgspec.Raw]).decode
 _last_table = msgspec.msgpack.Decoder(tuple[msgspec.Raw, msgspec.Raw, list[list[Any]]]).decode
 _WEIGHT_MS = Line.__struct_fields__.index("weight_ms")
 _HELD = Payment.__struct_fields__.index("held")

@@ -278,7 +278,7 @@ def list_shares(
     full: bool = False,
 ) -> bytes:
     """The cursor is a place in join order. The cluster's members are left out."""
-    reader = PeriodReader(ledger, period)
+    reader = PeriodReader(ledger, period, context.rules)
     followers = ledger.followers.in_order
     only_owner = context.actor.owner
 

@@ -7,6 +7,7 @@ evaluates time zone rules, and a boundary holds even if the cluster is down at t
 from __future__ import annotations
 
 from bisect import bisect_right
+from copy import copy
 from typing import Literal
 
 import msgspec
@@ -126,6 +127,14 @@ class Periods:
         self._numbers[period.name] = period.number
         if period.closed_at is not None:
             self.closed = max(self.closed, period.number + 1)
+
+    def copy(self) -> Periods:
+        """Return a copy that can change by itself."""
+        periods = copy(self)
+        periods.in_order = self.in_order.copy()
+        periods.ends = self.ends.copy()
+        periods._numbers = self._numbers.copy()
+        return periods
 
     def rebuild_derived(self) -> None:
         """Make what a snapshot leaves out."""

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from operator import attrgetter
 
 from msgspec.structs import replace
 
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
-from super_node.ledger.field_types import MAX_LONG
 from super_node.ledger.measurement.uptime import Outage
-from super_node.ledger.money.corrections import Correction, corrected
+from super_node.ledger.money.corrected_figures import Bonus, added_points, corrected
+from super_node.ledger.money.corrections import Correction
 from super_node.ledger.money.payments import MAX_NOTE, Share
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.tally import Part, PeriodFigures, Tally, counted_until
 from super_node.ledger.points.balances import claim_of
-from super_node.ledger.points.claims import PayoutRecord
+from super_node.ledger.points.claims import Adjustment, PayoutRecord
 from super_node.ledger.state import Ledger
 from super_node.runtime.rules import NEWEST, Rules
 
@@ -29,15 +30,32 @@ def payouts_by_period(ledger: Ledger) -> dict[str, PayoutRecord]:
     return payouts
 
 
-class PeriodReader:
-    """Reads one period, for as long as the ledger does not change."""
+def adjustments_in(ledger: Ledger, follower_id: str, period: Period) -> list[Adjustment]:
+    """Return the adjustments that count for a follower's points in a period."""
+    adjustments = ledger.adjustments_by_follower.get(follower_id, [])
+    begins_at = max(period.begins_at, ledger.periods.points_from)
+    first = bisect_left(adjustments, begins_at, key=attrgetter("at"))
+    end = bisect_left(adjustments, period.until, key=attrgetter("at"))
+    return adjustments[first:end]
 
-    def __init__(self, ledger: Ledger, period: Period) -> None:
+
+def bonuses_in(ledger: Ledger, follower_id: str, period: Period, rules: int) -> list[Bonus]:
+    """Return the points that a correction leaves as they are. Rules 11 treat them like those of turns."""
+    if rules < Rules.UNWEIGHTED_BONUSES:
+        return []
+    return [(adjustment.at, adjustment.amount) for adjustment in adjustments_in(ledger, follower_id, period)]
+
+
+class PeriodReader:
+    """Reads one period, for as long as the ledger does not change. A paid period keeps its payout's rules."""
+
+    def __init__(self, ledger: Ledger, period: Period, rules: int = NEWEST) -> None:
         self._ledger = ledger
         self.period = period
         payouts = payouts_by_period(ledger)
         later_periods = ledger.periods.in_order[period.number + 1 :]
         self._payout = payouts.get(period.name)
+        self._rules = self._payout.of_period.rules if self._payout and self._payout.of_period else rules
         self._later_payouts = [payouts[later.name].name for later in later_periods if later.name in payouts]
 
     def figures(self, follower: Follower) -> PeriodFigures:
@@ -107,32 +125,26 @@ class PeriodReader:
             return False
         return self._payout.of_period.rules < Rules.OWN_POINTS
 
-    def shares(
-        self,
-        follower: Follower,
-        measured: PeriodFigures,
-        corrections: Sequence[Correction] | None = None,
-        *,
-        full: bool = False,
-    ) -> list[Share]:
+    def shares(self, follower: Follower, measured: PeriodFigures, *, full: bool = False) -> list[Share]:
         """Return one corrected share for each owner that the follower had, the latest owner first.
 
-        corrections: instead of the follower's own. full: with groups and excused time."""
-        if corrections is None:
-            corrections = self._ledger.corrections.of(follower.id)
+        full: with groups and excused time."""
+        corrections = self._ledger.corrections.of(follower.id)
         if not corrections:  # nearly always
-            return self._shares(follower, measured, full)
+            return self.shares_of(follower, measured, full=full)
 
         figures = corrected(measured, self.period, corrections)
-        added_points = _added_points(measured, figures)
+        bonuses = bonuses_in(self._ledger, follower.id, self.period, self._rules)
+        added = added_points(measured, figures, corrections, bonuses)
         figures.parts = [part for part in figures.parts if part.enrolled_ms or part.points]
         note = _note([correction for correction in corrections if correction.corrects(self.period)])
         return [
-            replace(share, corrections=note, corrected_points=added_points[share.owner])
-            for share in self._shares(follower, figures, full)
+            replace(share, corrections=note, corrected_points=added[share.owner])
+            for share in self.shares_of(follower, figures, full=full)
         ]
 
-    def _shares(self, follower: Follower, figures: PeriodFigures, full: bool) -> list[Share]:
+    def shares_of(self, follower: Follower, figures: PeriodFigures, *, full: bool) -> list[Share]:
+        """Return the shares of these figures as they are, without applying the corrections."""
         by_owner: dict[str, Part] = {}
         for part in reversed(figures.parts):
             if part.owner in by_owner:
@@ -184,26 +196,6 @@ class PeriodReader:
                     if begin < end:
                         yield part.owner, Outage(begin, end, outage.reason)
             part_begin = part.until
-
-
-def _added_points(measured: PeriodFigures, figures: PeriodFigures) -> Counter[str]:
-    """Return the points that each owner gains by corrected weights and enrollment, in proportion to the
-    points that were earned. Only money follows from them: the follower's balance stays as it is."""
-    points = Counter[str]()
-    old_weights = Counter[str]()
-    new_weights = Counter[str]()
-    for old, new in zip(measured.parts, figures.parts, strict=True):
-        points[new.owner] += old.points
-        old_weights[new.owner] += old.exact_weight_ms
-        new_weights[new.owner] += new.exact_weight_ms
-
-    added = Counter[str]()
-    for owner, old_weight in old_weights.items():
-        if old_weight > 0:
-            earned = max(0, points[owner])
-            added_weight = new_weights[owner] - old_weight
-            added[owner] = min(earned * added_weight // old_weight, MAX_LONG)
-    return added
 
 
 def _note(corrections: Sequence[Correction]) -> str:

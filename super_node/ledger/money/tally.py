@@ -71,6 +71,11 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         """The sum of the four times."""
         return self.up_ms + self.down_ms + self.maintenance_ms + self.unmeasured_ms
 
+    @property
+    def weight(self) -> int:
+        """The average weight, rounded down; 0 without enrolled time."""
+        return self.exact_weight_ms // (self.enrolled_ms or 1)
+
     def add_weight_ms(self, more: int) -> None:
         """Add to exact_weight_ms."""
         total = self.exact_weight_ms + more

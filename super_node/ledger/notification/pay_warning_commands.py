@@ -57,7 +57,7 @@ def list_downtime(ledger: Ledger, context: Context, cursor: Cursor) -> DowntimeP
             candidates.append(follower)
 
     policy = ledger.policy_in_force()
-    reader = PeriodReader(ledger, period)
+    reader = PeriodReader(ledger, period, context.rules)
     services = []
     for follower in candidates:
         if follower.kind == OUTSIDE and follower.pay_warning != _warning_key(ledger, follower, period):

@@ -130,6 +130,7 @@ def adjust(
         applied_index=context.index,
     )
     ledger.adjustments[key(follower_id, adjust_id)] = adjustment
+    ledger.adjustments_by_follower.setdefault(follower_id, []).append(adjustment)
 
     old = {"balance": adjustment.balance - amount}
     new = {"balance": adjustment.balance, "id": adjust_id, "reason": reason}

@@ -17,7 +17,7 @@ from super_node.ledger_client.follower import decode_info, info_command
 from super_node.operations.corrections import CorrectionRequest
 from super_node.operations.fleet.browser_conflicts import Overwrite, keep_all
 from super_node.operations.fleet.lease import FleetLease, RejectedError
-from super_node.operations.fleet.pay_changes import add_previews, backdate
+from super_node.operations.fleet.pay_changes import add_previews
 from super_node.operations.fleet.planning import FleetChange, FleetPlan, make_plan
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetProblem
@@ -51,9 +51,9 @@ def plan_sheet(
     """Return what apply_sheet would do now, and change nothing. Raises ClusterError.
 
     prune: retire the followers that are not in the file. sharing, overwrite: see make_plan.
-    correction: see `backdate`."""
+    correction: see `add_previews`."""
     plan, roster = _compare(cluster, settings, sheet, prune, sharing, overwrite, progress)
-    _price(cluster, roster, plan, correction, progress)
+    add_previews(cluster, roster, plan, progress, correction)
     warn_of_addresses(plan, settings)
     return plan
 
@@ -85,7 +85,7 @@ def apply_sheet(
         compare = partial(_compare, cluster, settings, sheet, prune, sharing, overwrite, renewing)
         plan, roster = lease.hold(compare, on_wait)
         # For a huge fleet, one step of this can outlast the lease, which would make `hold` fail.
-        _price(cluster, roster, plan, correction, renewing)
+        add_previews(cluster, roster, plan, renewing, correction)
         if plan.errors:
             return plan
         warn_of_addresses(plan, settings)
@@ -148,19 +148,6 @@ def _compare(
     if has_capped_weight and _pays_points(cluster, settings.payouts):
         _warn_of_capped_points(plan, sheet, uncapped)
     return plan, roster
-
-
-def _price(
-    cluster: BatchAsker,
-    roster: Roster,
-    plan: FleetPlan,
-    correction: CorrectionRequest | None,
-    progress: Progress,
-) -> None:
-    if not plan.errors:
-        add_previews(cluster, roster, plan, progress)
-        if correction:
-            backdate(cluster, roster, plan, correction, progress)
 
 
 def _highest_uncapped_weight(cluster: BatchAsker, settings: Settings) -> int:

@@ -1,109 +1,151 @@
-"""Prices a change of the fleet. Most of its effect lies ahead, so each service's figures are continued at the
-uptime that it has had in the running period.
+"""Prices the time that lies ahead of a change. The shares so far and the new terms come from previews.py.
+
+In the running period, each service keeps the uptime that it has had. In later periods, the services are up.
+All functions raise ClusterError.
 """
 
 from __future__ import annotations
 
-import time
+from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from fractions import Fraction
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.money.correction_replies import PreviewedChange
+from super_node.ledger.money.corrections import PayTerms
 from super_node.ledger.money.payments import Share
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
-from super_node.ledger_client import LedgerClient
-from super_node.operations.effects import Basis, Preview, Pricing, compared, earned
+from super_node.ledger.money.plans import Plan
+from super_node.ledger.points.policy import Policy
+from super_node.operations.effects import Basis, Preview, compared, earned
 from super_node.operations.fleet.roster import Roster
+from super_node.operations.previews import STEP, CommandsByService, Previewer
 from super_node.pay.compute import PlanError
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 
-_STEP = "computing who gains and loses"
-
-
-class NewTerms(NamedTuple):
-    """What a change sets of the things that decide a service's pay. None leaves a value as it is."""
-
-    weight: int | None = None
-    group: str | None = None
-    owner: str | None = None
-    enrolled: bool | None = None
-
-    def applied_to(self, service: ListedFollower) -> ListedFollower:
-        """Return a service after the change."""
-        changed = replace(service)
-        if self.weight is not None:
-            changed.weight = self.weight
-        if self.group is not None:
-            changed.group = self.group
-        if self.owner is not None:
-            changed.owner = self.owner
-        if self.enrolled is not None:
-            changed.retired = not self.enrolled
-        return changed
-
-
-SAME_TERMS = NewTerms()
+_Fleet = Mapping[str, PayTerms]
 
 
 def forecast(
-    cluster: Asker, roster: Roster, changes: Mapping[str, NewTerms], progress: Progress = quiet
-) -> list[Preview]:
-    """Return who gains and loses in the running period and in the next. changes: by service id.
+    cluster: Asker, roster: Roster, commands: CommandsByService, progress: Progress = quiet
+) -> list[Preview] | None:
+    """Return who gains and loses by a change from now on, which may also move earlier pay to a new owner.
 
-    Without a pay plan, or for a user who may not read amounts, the list is empty. Raises ClusterError."""
-    with suppress(PlanError, NoPermissionError, OldRulesError):
-        return [preview for preview in _previews(cluster, roster, changes, progress) if preview.owners]
-    return []
+    Return None without a change, without a pay plan, and for a user who may not read amounts."""
+    if not commands:
+        return None
+
+    with suppress(NoPermissionError, OldRulesError):
+        previewer = Previewer(cluster, progress)
+        periods = previewer.unpaid()
+        has_plan = bool(periods) or _next_plan(previewer) is not None
+        may_have_balances = any(period.payout for period in previewer.periods)
+        if not (has_plan or may_have_balances):
+            return None
+
+        previewer.names = roster.owner_names()
+        change = previewer.run(commands, periods)
+        previews = _rest_of_period(previewer, roster, change)
+        previews += later_periods(previewer, roster, change)
+        previews += previewer.price(change, so_far=False)
+        if previews or has_plan:
+            return previews
+    return None
 
 
-def _previews(
-    cluster: Asker, roster: Roster, changes: Mapping[str, NewTerms], progress: Progress
-) -> Iterator[Preview]:
-    """Yield a preview for the running period and for the next period, if they have a plan."""
-    if not changes:
-        return
+def _fleet_of(roster: Roster) -> dict[str, PayTerms]:
+    return {
+        service.id: PayTerms(service.weight, service.group, service.owner, not service.retired)
+        for service in roster.followers.values()
+    }
 
-    client = LedgerClient(cluster)
-    period = _running_period(cluster)
+
+def _running_period(previewer: Previewer) -> ListedPeriod | None:
+    return next((period for period in previewer.periods if period.state == PeriodState.RUNNING), None)
+
+
+def _next_plan(previewer: Previewer) -> tuple[str, Plan] | None:
+    """Return the name and the plan of the period after the running period."""
+    period = _running_period(previewer)
+    planned = previewer.client.plan.show(period.name) if period else None
+    coming = previewer.client.plan.show(planned.coming[0]) if planned and planned.coming else None
+    return (coming.period, coming.plan) if coming and coming.plan else None
+
+
+def _rest_of_period(previewer: Previewer, roster: Roster, change: PreviewedChange) -> list[Preview]:
+    period = _running_period(previewer)
     if period is None:
-        return
-    planned = client.plan.show(period.name)
-    if planned is None:
-        return
-    coming = client.plan.show(planned.coming[0]) if planned.coming else None
-    next_plan = coming.plan if coming else None
-    if planned.plan is None and next_plan is None:
-        return
+        return []
 
-    trend = _Trend(client.period.all_shares(period.name, progress, full=True))
-    names = roster.owner_names()
-    changed_fleet = dict(roster.followers)
-    for service_id, terms in changes.items():
-        service = roster.followers.get(service_id) or ListedFollower(service_id)
-        changed_fleet[service_id] = terms.applied_to(service)
+    fleet = _fleet_of(roster)
+    shares = previewer.shares_around(change, period)
+    future = _Future(change.policy, max(0, period.until - change.at), keeps_downtime=True)
+    before = future.continued(shares.before, fleet)
+    after = future.continued(shares.after, fleet | change.terms)
+    return _by_end_of(previewer, period, Basis.FORECAST, before, after)
 
-    if planned.plan:
-        pricing = Pricing(cluster, period, progress)
-        left_ms = max(0, period.until - _now_ms())
-        progress(_STEP, 0, 0)
-        before = pricing.amounts(trend.continued(roster.followers, left_ms, {}))
-        progress(_STEP, 0, 0)
-        after = pricing.amounts(trend.continued(changed_fleet, left_ms, {}))
-        yield compared(period.name, Basis.FORECAST, pricing.plan, before, after, names)
 
-    if coming and next_plan:
-        progress(_STEP, 0, 0)
-        before = earned(next_plan, period.length_ms, trend.whole_period(roster.followers, period.length_ms))
-        progress(_STEP, 0, 0)
-        after = earned(next_plan, period.length_ms, trend.whole_period(changed_fleet, period.length_ms))
-        yield compared(coming.period, Basis.NEXT, next_plan, before, after, names)
+def _by_end_of(
+    previewer: Previewer, period: ListedPeriod, basis: Basis, before: list[Share], after: list[Share]
+) -> list[Preview]:
+    plan = previewer.plan_of(period)
+    if plan is None:
+        return []
+
+    back_pay = previewer.borne_by(period, plan, previewer.back_pay)
+    try:
+        previewer.progress(STEP, 0, 0)
+        earned_before = earned(plan, period.length_ms, before, back_pay)
+        previewer.progress(STEP, 0, 0)
+        earned_after = earned(plan, period.length_ms, after, back_pay)
+    except PlanError:  # the back pay exceeds the pool
+        return []
+    preview = compared(period.name, basis, plan, earned_before, earned_after, previewer.names)
+    return [preview] if preview.owners else []
+
+
+def later_periods(previewer: Previewer, roster: Roster, change: PreviewedChange) -> list[Preview]:
+    """Return who gains and loses in a whole period with the new terms."""
+    running = _running_period(previewer)
+    coming = _next_plan(previewer) if change.terms else None
+    if running is None or coming is None:
+        return []
+
+    name, plan = coming
+    future = _Future(change.policy, running.length_ms)
+
+    def amounts(fleet: _Fleet) -> dict[str, int]:
+        previewer.progress(STEP, 0, 0)
+        return earned(plan, running.length_ms, future.continued([], fleet))
+
+    previews = []
+    with suppress(PlanError):
+        for basis, before, after in _fleets_to_compare(_fleet_of(roster), change.terms):
+            previews.append(compared(name, basis, plan, amounts(before), amounts(after), previewer.names))
+    return [preview for preview in previews if preview.owners]
+
+
+def _fleets_to_compare(
+    fleet: dict[str, PayTerms], changed: dict[str, PayTerms]
+) -> Iterator[tuple[Basis, _Fleet, _Fleet]]:
+    """The new terms of a retired service cost nothing yet, so they are also priced as if it were enrolled."""
+    after = fleet | changed
+    yield Basis.NEXT, fleet, after
+
+    old_terms = {}
+    new_terms = {}
+    for service, terms in changed.items():
+        if service in fleet and not (fleet[service].enrolled or terms.enrolled):
+            old_terms[service] = replace(fleet[service], enrolled=True)
+            new_terms[service] = replace(terms, enrolled=True)
+    if new_terms:
+        yield Basis.IF_ENROLLED, after | old_terms, after | new_terms
 
 
 def forecast_maintenance(
@@ -115,26 +157,22 @@ def forecast_maintenance(
     weekly: bool = False,
     progress: Progress = quiet,
 ) -> list[Preview]:
-    """Return who gains and loses in the running period by this window alone. Otherwise as `forecast`.
+    """Return who gains and loses in the running period by this window alone.
 
     In maintenance, a service earns no points, and cannot make up for earlier downtime."""
-    with suppress(PlanError, NoPermissionError, OldRulesError):
-        period = _running_period(cluster)
-        now_ms = _now_ms()
-        if period is None or max(span[0], now_ms) >= period.until:
+    with suppress(NoPermissionError, OldRulesError):
+        previewer = Previewer(cluster, progress)
+        period = _running_period(previewer)
+        now = previewer.run({}, [])
+        if period is None or max(span[0], now.at) >= period.until or not previewer.plan_of(period):
             return []
 
-        left_ms = period.until - now_ms
-        maintenance = dict.fromkeys(services, _planned_ms(span, now_ms, period.until, weekly=weekly))
-        pricing = Pricing(cluster, period, progress)
-        shares = LedgerClient(cluster).period.all_shares(period.name, progress, full=True)
-        trend = _Trend(shares, stays_up=True)
-
-        before = pricing.amounts(trend.continued(roster.followers, left_ms, {}))
-        after = pricing.amounts(trend.continued(roster.followers, left_ms, maintenance))
-        preview = compared(period.name, Basis.AT_BEST, pricing.plan, before, after, roster.owner_names())
-        if preview.owners:
-            return [preview]
+        maintenance = dict.fromkeys(services, _planned_ms(span, now.at, period.until, weekly=weekly))
+        fleet = _fleet_of(roster)
+        future = _Future(now.policy, period.until - now.at)
+        before = future.continued(previewer.shares(period), fleet)
+        after = future.continued(previewer.shares(period), fleet, maintenance)
+        return _by_end_of(previewer, period, Basis.AT_BEST, before, after)
     return []
 
 
@@ -151,15 +189,60 @@ def _planned_ms(window: tuple[int, int], now_ms: int, until_ms: int, *, weekly: 
     return planned_ms
 
 
-def _running_period(cluster: Asker) -> ListedPeriod | None:
-    for period in LedgerClient(cluster).period.all_periods():
-        if period.state == PeriodState.RUNNING:
-            return period
-    return None
+class _Future(NamedTuple):
+    """So much further time. keeps_downtime: each service is down as often as it has been."""
+
+    policy: Policy
+    length_ms: int
+    keeps_downtime: bool = False
+
+    def continued(
+        self, so_far: Sequence[Share], fleet: _Fleet, maintenance: Mapping[str, int] = {}
+    ) -> list[Share]:
+        """Return the shares after that time. maintenance: in ms, by service."""
+        by_service: dict[str, dict[str, Share]] = defaultdict(dict)
+        for share in so_far:
+            by_service[share.follower][share.owner] = share
+
+        shares: list[Share] = []
+        for service, terms in fleet.items():
+            by_owner = by_service.get(service, {})
+            if terms.enrolled:
+                past = by_owner.get(terms.owner)
+                future = self._share(service, terms, by_owner.values(), maintenance.get(service, 0))
+                by_owner[terms.owner] = _extended(past, future) if past else future
+            shares += by_owner.values()
+        return shares
+
+    def _share(self, service: str, terms: PayTerms, past: Collection[Share], maintenance_ms: int) -> Share:
+        measured_ms = self.length_ms - maintenance_ms
+        down_ms = 0
+        past_down_ms = sum(share.down_ms for share in past)
+        if past_down_ms and self.keeps_downtime:
+            past_up_ms = sum(share.up_ms for share in past)
+            down_ms = measured_ms * past_down_ms // (past_down_ms + past_up_ms)
+        up_ms = measured_ms - down_ms
+
+        policy = self.policy
+        weighted = Terms(service, weight=terms.weight).points
+        turn_ms = policy.interval_ms * policy.turn_every
+        points = (weighted(policy.reward) * up_ms - weighted(policy.penalty) * down_ms) // turn_ms
+        return Share(
+            follower=service,
+            owner=terms.owner,
+            group=terms.group,
+            weight_ms=terms.weight * self.length_ms,
+            up_ms=up_ms,
+            down_ms=down_ms,
+            maintenance_ms=maintenance_ms,
+            unmeasured_ms=0,
+            points=points,
+            payable_points=max(0, points),
+        )
 
 
 def _extended(past: Share, future: Share) -> Share:
-    """Return a share with the figures of further time added."""
+    """Return a share with the figures of further time added. Its last group counts for all of its time."""
     return replace(
         past,
         group=future.group,
@@ -169,71 +252,3 @@ def _extended(past: Share, future: Share) -> Share:
         maintenance_ms=past.maintenance_ms + future.maintenance_ms,
         payable_points=past.payable_points + future.payable_points,
     )
-
-
-def _now_ms() -> int:
-    return round(1000 * time.time())
-
-
-class _Trend:
-    """How the services have done so far. A service without measurements is taken to be always up.
-
-    stays_up: assume that no service has further downtime."""
-
-    def __init__(self, shares: Sequence[Share], *, stays_up: bool = False) -> None:
-        self._stays_up = stays_up
-        self._shares: dict[str, list[Share]] = {}
-        for share in shares:
-            self._shares.setdefault(share.follower, []).append(share)
-
-        points = sum(max(0, share.points) for share in shares)
-        weight_ms = sum(share.weight_ms for share in shares)
-        self._points_rate = Fraction(points, weight_ms or 1)
-
-    def share(self, service: ListedFollower, length_ms: int, maintenance_ms: int = 0) -> Share:
-        """Return a service's figures for so much further time."""
-        past = self._shares.get(service.id, ())
-        measured_ms = length_ms - maintenance_ms
-
-        down_ms = 0
-        past_down_ms = sum(share.down_ms for share in past)
-        if past_down_ms and not self._stays_up:
-            past_up_ms = sum(share.up_ms for share in past)
-            down_ms = measured_ms * past_down_ms // (past_down_ms + past_up_ms)
-
-        points = service.weight * measured_ms * self._points_rate.numerator // self._points_rate.denominator
-        return Share(
-            follower=service.id,
-            owner=service.owner,
-            group=service.group,
-            weight_ms=service.weight * length_ms,
-            up_ms=measured_ms - down_ms,
-            down_ms=down_ms,
-            maintenance_ms=maintenance_ms,
-            unmeasured_ms=0,
-            points=points,
-            payable_points=points,
-        )
-
-    def continued(
-        self, fleet: Mapping[str, ListedFollower], left_ms: int, maintenance: Mapping[str, int]
-    ) -> list[Share]:
-        """Return the shares at the period's end. As in the ledger, the last group counts for all of an
-        owner's time, and a first owner also gets the time before. maintenance: in ms, by service."""
-        shares: list[Share] = []
-        for service in fleet.values():
-            by_owner = {share.owner: share for share in self._shares.get(service.id, ())}
-            was_never_owned = list(by_owner) == [""]
-            if was_never_owned:
-                by_owner = {service.owner: replace(by_owner[""], owner=service.owner)}
-
-            if not service.retired:
-                past = by_owner.get(service.owner)
-                future = self.share(service, left_ms, maintenance.get(service.id, 0))
-                by_owner[service.owner] = _extended(past, future) if past else future
-            shares += by_owner.values()
-        return shares
-
-    def whole_period(self, fleet: Mapping[str, ListedFollower], length_ms: int) -> list[Share]:
-        """Return the shares of a future period."""
-        return [self.share(service, length_ms) for service in fleet.values() if not service.retired]

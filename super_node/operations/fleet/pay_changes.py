@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
@@ -10,10 +10,12 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.money.corrections import CorrectedValues
-from super_node.operations.corrections import CorrectionRequest, preview_correction, span_of
-from super_node.operations.effects import Basis
-from super_node.operations.fleet.forecast import SAME_TERMS, forecast
-from super_node.operations.fleet.planning import ChangeAction, FleetPlan
+from super_node.ledger_client import follower as follower_commands
+from super_node.ledger_client import owner as owner_commands
+from super_node.ledger_client.section import CommandWords
+from super_node.operations.corrections import CorrectionRequest, preview_backdated, span_of
+from super_node.operations.fleet.forecast import forecast
+from super_node.operations.fleet.planning import SAME_TERMS, ChangeAction, FleetChange, FleetPlan
 from super_node.operations.fleet.regrouping import lost_maintenance
 from super_node.operations.fleet.roster import Roster
 from super_node.operations.fleet.sheet import SheetProblem
@@ -26,31 +28,77 @@ from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import worded
 
 
-def add_previews(cluster: Asker, roster: Roster, plan: FleetPlan, progress: Progress = quiet) -> None:
-    """Set the plan's `previews`, and warn of what they cannot show. Raises ClusterError."""
+def add_previews(
+    cluster: Asker,
+    roster: Roster,
+    plan: FleetPlan,
+    progress: Progress = quiet,
+    correction: CorrectionRequest | None = None,
+) -> None:
+    """Set the plan's `previews`, and warn of what they cannot show. Raises ClusterError.
+
+    correction: makes the plan's changes count from a time in an unpaid period."""
+    if plan.errors:
+        return
+    groups = {change.id: change.terms.group for change in plan.changes if change.terms != SAME_TERMS}
+    _warn(plan, lost_maintenance(cluster, roster, groups))
+
+    corrected = {}
+    if correction:
+        correction = correction._replace(onward=True)
+        corrected = _backdate(cluster, roster, plan, correction)
+    if plan.errors:
+        return
+
     owners = dict(roster.owners)
-    new_terms = {}
+    commands = {}
     for change in plan.changes:
         if change.kind == EditSubject.OWNER:
             owners[change.id] = ListedOwner(change.id, change.name)
         if change.terms != SAME_TERMS:
-            new_terms[change.id] = change.terms
-    plan.previews = forecast(cluster, replace(roster, owners=owners), new_terms, progress)
+            commands[change.id] = _commands_for_pay(change, roster)
+    roster = replace(roster, owners=owners)
 
-    groups = {service_id: terms.group for service_id, terms in new_terms.items()}
-    plan.warnings += [
-        SheetProblem(None, None, warning) for warning in lost_maintenance(cluster, roster, groups)
-    ]
+    if correction and corrected:
+        previews, warnings = preview_backdated(cluster, roster, correction, corrected, commands, progress)
+        _warn(plan, warnings)
+    else:
+        previews = forecast(cluster, roster, commands, progress)
+    plan.previews = previews or []
+    plan.is_priced = previews is not None
 
 
-def backdate(
-    cluster: Asker, roster: Roster, plan: FleetPlan, correction: CorrectionRequest, progress: Progress
-) -> None:
-    """Make the plan's weights, groups, owners and re-enrollments count from a time in an unpaid period.
+def _warn(plan: FleetPlan, warnings: Iterable[str]) -> None:
+    plan.warnings += [SheetProblem(None, None, warning) for warning in warnings]
+
+
+def _commands_for_pay(change: FleetChange, roster: Roster) -> list[CommandWords]:
+    """Return a change's commands without the names and the checks, which have secrets and move no money."""
+    weight, group, owner, enrolled = change.terms
+    commands = []
+    if owner and owner not in roster.owners:
+        commands.append(owner_commands.set_command(owner, {}))
+    if change.correction:
+        commands.append(change.correction)
+
+    if change.action == ChangeAction.RETIRE:
+        commands.append(tuple(change.command))
+    else:
+        commands.append(
+            follower_commands.set_command(
+                change.id, enroll=bool(enrolled), group=group, owner=owner, weight=weight
+            )
+        )
+    return commands
+
+
+def _backdate(
+    cluster: Asker, roster: Roster, plan: FleetPlan, correction: CorrectionRequest
+) -> dict[str, CorrectedValues]:
+    """Add a correction to each change of a weight, group, owner or enrollment. Return its values by service.
 
     A service that was added since then, and that the plan retires, earns nothing. Each correction also sets
-    its values from now on, so planning again after an interruption gives the rest. Raises ClusterError."""
-    correction = correction._replace(onward=True)
+    its values from now on, so planning again after an interruption gives the rest."""
     corrected: dict[str, CorrectedValues] = {}
     added = _added_since(cluster, span_of(cluster, correction)[0])
     for change in plan.changes:
@@ -71,13 +119,8 @@ def backdate(
         "Its additions count from now on. For any other service, use "
         + worded("`fleet correct`", page="“Correct a period”")
     )
-    plan.warnings += [SheetProblem(None, None, warning) for warning in (scope, *_retirement_warnings(plan))]
-
-    if corrected and not plan.errors:
-        later = [preview for preview in plan.previews if preview.basis == Basis.NEXT]
-        past, warnings = preview_correction(cluster, correction, corrected, progress)
-        plan.previews = past + later
-        plan.warnings += [SheetProblem(None, None, warning) for warning in warnings]
+    _warn(plan, [scope, *_retirement_warnings(plan)])
+    return corrected
 
 
 def _added_since(cluster: Asker, since_ms: int) -> set[str]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Collection, Iterable, Iterator
 from enum import StrEnum
+from typing import NamedTuple
 
 import msgspec
 
@@ -37,7 +38,6 @@ from super_node.operations.fleet.check_change import (
     spelling_warnings,
 )
 from super_node.operations.fleet.comparisons import Compared, comparison_warnings
-from super_node.operations.fleet.forecast import SAME_TERMS, NewTerms
 from super_node.operations.fleet.handover import (
     inherited,
     inherited_details,
@@ -81,6 +81,18 @@ class ChangeAction(StrEnum):
     REMOVE_CHECK = "remove_check"  # of a retired follower, to make room for new checks
 
 
+class NewTerms(NamedTuple):
+    """What a change sets of the things that decide a service's pay. None leaves a value as it is."""
+
+    weight: int | None = None
+    group: str | None = None
+    owner: str | None = None
+    enrolled: bool | None = None
+
+
+SAME_TERMS = NewTerms()
+
+
 class FleetChange(msgspec.Struct, gc=False):
     """One command and what it does. `command` and `check` have secrets; `fields` may be printed."""
 
@@ -109,6 +121,7 @@ class FleetPlan(msgspec.Struct):
     warnings: list[SheetProblem] = []
     conflicts: list[Conflict] = []  # `changes` lacks those that are kept
     previews: list[Preview] = []  # see pay_changes.py
+    is_priced: bool = False  # so empty `previews` mean that no amount changes
 
     def digest(self) -> str:
         """Return a hash that differs if the plan sets, replaces or keeps any other value."""

@@ -77,6 +77,21 @@ _HEADINGS = {
     ConcernCode.PLAN: "Amounts",
     ConcernCode.UNDONE_EXPORT: "Payment files",
 }
+_ACTIONS = {
+    ConcernCode.ADJUSTMENT,
+    ConcernCode.MOVE,
+    ConcernCode.OVERRIDDEN_PLAN,
+    ConcernCode.CHANGED_PLAN,
+    ConcernCode.CORRECTION,
+    ConcernCode.EXCUSE,
+    ConcernCode.MAINTENANCE,
+    ConcernCode.POINTS,
+    ConcernCode.WEIGHT,
+    ConcernCode.GROUP,
+    ConcernCode.TRANSFER,
+    ConcernCode.ENROLLMENT,
+    ConcernCode.PAYEE,
+}
 _NEED_CONSENT = {
     ConcernCode.RESTORED,
     ConcernCode.REOPENED,
@@ -107,6 +122,12 @@ class Concern(NamedTuple):
     text: str
     owners: Sequence[str] = ()
     is_warning: bool = False
+    services: Sequence[str] = ()  # that an action is about
+
+    @property
+    def is_action(self) -> bool:
+        """Whether it lists what somebody did. People read the effects instead: see changes/."""
+        return self.code in _ACTIONS
 
     @property
     def needs_consent(self) -> bool:

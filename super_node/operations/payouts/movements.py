@@ -6,11 +6,12 @@ from collections import defaultdict
 
 from super_node.commands import MOST
 from super_node.ledger.money.book_replies import ListedTransaction
-from super_node.ledger.money.journal import JournalEntry, exact
+from super_node.ledger.money.journal import JournalEntry
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import totals_of
+from super_node.operations.undo_entries import undo_key
 from super_node.pay.statement import Movement
 from super_node.runtime.asking import Asker
 
@@ -25,7 +26,8 @@ def read_movements(cluster: Asker, period: str, currency: str) -> dict[str, list
     period_payouts = {payout.name for payout in payouts if payout.period}
     after_serial, last_serial = _journal_range(client, payouts, period, currency)
 
-    movements: dict[str, list[Movement]] = defaultdict(list)
+    # By the id that their undo would have. An entry and its undo between two payouts are both left out.
+    moving: dict[str, ListedTransaction] = {}
     for transaction in client.money.all_transactions(after_serial, last_serial):
         if transaction.currency != currency:
             continue
@@ -34,14 +36,24 @@ def read_movements(cluster: Asker, period: str, currency: str) -> dict[str, list
         books_a_payout = transaction.action in (JournalAction.BOOK, JournalAction.CANCEL)
         if books_a_payout and transaction.payout in period_payouts:
             continue
+        if transaction.key in moving and _is_opposite(transaction, moving[transaction.key]):
+            del moving[transaction.key]
+        elif any(entry.owed_units for entry in transaction.entries):
+            moving[undo_key(transaction.serial)] = transaction
 
+    movements: dict[str, list[Movement]] = defaultdict(list)
+    for transaction in moving.values():
         for entry in transaction.entries:
-            is_credit = entry.credit == BookAccount.OWED
-            is_debit = entry.debit == BookAccount.OWED
-            if is_credit != is_debit:
-                units = exact(entry.amount) if is_credit else -exact(entry.amount)
-                movements[entry.owner].append(Movement(transaction.at, _explain(transaction, entry), units))
+            if entry.owed_units:
+                movements[entry.owner].append(
+                    Movement(transaction.at, _explain(transaction, entry), entry.owed_units)
+                )
     return movements
+
+
+def _is_opposite(first: ListedTransaction, second: ListedTransaction) -> bool:
+    reversed_first = {(entry.owner, -entry.owed_units) for entry in first.entries}
+    return reversed_first == {(entry.owner, entry.owed_units) for entry in second.entries}
 
 
 def _journal_range(

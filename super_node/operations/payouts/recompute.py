@@ -52,15 +52,25 @@ def _recompute(
             _as_recorded(share, lines, plan, is_corrected=is_corrected) for share in settlement.shares()
         ]
 
+    counts_maintenance = relies_on_maintenance(plan, recorded.lines)
+    return compute(
+        plan,
+        period.length_ms,
+        shares,
+        payees_of(recorded),
+        recorded.back_pay,
+        counts_maintenance=counts_maintenance,
+    )
+
+
+def payees_of(recorded: PayoutResult) -> dict[str, Payee]:
+    """Return the owners with the accounts and balances that a result was computed with."""
     payees = {}
     for payment in recorded.payments:
         payees[payment.owner] = Payee(
             payment.owner, payment.name, payment.account, carried_in=payment.carried_in, debt=payment.debt
         )
-    counts_maintenance = relies_on_maintenance(plan, recorded.lines)
-    return compute(
-        plan, period.length_ms, shares, payees, recorded.back_pay, counts_maintenance=counts_maintenance
-    )
+    return payees
 
 
 def _never_corrected(share: Share) -> tuple[int, ...]:

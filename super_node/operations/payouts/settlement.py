@@ -44,7 +44,6 @@ class Settlement:
         self._progress = progress
         self._results: dict[str, PayoutResult] = {}
         self.warnings: list[str] = []
-        self.assumed: Mapping[str, list[Share]] = {}  # for a preview: replaces the shares of paid periods
 
     @cached_property
     def period_plan(self) -> PeriodPlan | None:
@@ -101,8 +100,6 @@ class Settlement:
 
     def shares(self, period: str = "") -> list[Share]:
         """Return the shares of this period, or of another."""
-        if period in self.assumed:
-            return self.assumed[period]
         full = self._has_books or not self.period.name  # only the books pay without a period
         return self._client.period.all_shares(period or self.period.name, self._progress, full=full)
 
@@ -203,9 +200,11 @@ class Settlement:
 
         return fitted_to(plan, self.unpaid_back_pay(plan.currency, payouts))
 
-    def unpaid_back_pay(self, currency: str, payouts: CompletePayouts) -> list[BackPay]:
+    def unpaid_back_pay(
+        self, currency: str, payouts: CompletePayouts, assumed: Mapping[str, list[Share]] = {}
+    ) -> list[BackPay]:
         """Return the back pay in one currency. A period's payout pays all that is due when it begins, but a
-        payout of what is owed may pay only some owners."""
+        payout of what is owed may pay only some owners. assumed: a preview's shares of paid periods."""
         periods = {period.name: period for period in self._client.period.all_periods()}
         newest_first = [payout for payout, totals in payouts if totals.currency == currency]
         settled_at = next((payout.begun_at or 0 for payout in newest_first if payout.period), 0)
@@ -215,7 +214,7 @@ class Settlement:
             period = periods.get(payout.period)
             if period is None:
                 continue
-            corrected_at = settled_at if period.name in self.assumed else period.corrected_at
+            corrected_at = settled_at if period.name in assumed else period.corrected_at
             if corrected_at is None or corrected_at < settled_at:
                 continue
             is_expired = period.state == PeriodState.EXPIRED
@@ -227,11 +226,16 @@ class Settlement:
             if is_expired or restored_later or payout.is_from_list:
                 self.warnings.append(_no_back_pay_warning(period.name, restored_later))
             else:
-                back_pay += self._back_pay_for(period, payout, later_payouts)
+                shares = assumed.get(period.name) or self.shares(period.name)
+                back_pay += self._back_pay_for(period, shares, payout, later_payouts)
         return back_pay
 
     def _back_pay_for(
-        self, period: ListedPeriod, payout: PayoutDescription, later_payouts: Sequence[PayoutDescription]
+        self,
+        period: ListedPeriod,
+        shares: Sequence[Share],
+        payout: PayoutDescription,
+        later_payouts: Sequence[PayoutDescription],
     ) -> list[BackPay]:
         """Return what a corrected period earns beyond its payout and the back pay of later payouts."""
         as_paid = self.recorded(payout)
@@ -239,9 +243,7 @@ class Settlement:
         paid_since = []
         for later in later_payouts:
             paid_since += [row for row in self.recorded(later).back_pay if row.period == period.name]
-        back_pay = back_pay_of(
-            period.name, plan, period.length_ms, as_paid, self.shares(period.name), paid_since
-        )
+        back_pay = back_pay_of(period.name, plan, period.length_ms, as_paid, shares, paid_since)
 
         pays_only_owed = not self.period.name
         has_cluster_plan = self.period_plan is not None and self.period_plan.plan is not None

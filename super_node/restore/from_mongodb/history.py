@@ -51,10 +51,10 @@ def apply_history(ledger: Ledger, later: LaterRows, context: Context) -> None:
     _take_pushes(ledger, later, context)
     later_uptime.take_excuses(ledger, later)
     later_periods.take_periods(ledger, later, context)
-    later_corrections.take_corrections(ledger, later.audit, later.excuses)
     later_uptime.continue_daily_totals(ledger, later, timesheets_in_backup)
 
     later_payouts.take_claims(ledger, later)
+    later_corrections.take_corrections(ledger, later.audit, later.excuses)
     later_payouts.take_payouts(ledger, later, context)
     later_books.take_books(ledger, later.plans, later.journal, context)
     later_books.doubt_missing_entries(ledger, later, context)

@@ -15,6 +15,7 @@ from wtforms.validators import DataRequired, InputRequired, Regexp
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.enrollment.owner_replies import ListedOwner
+from super_node.ledger.field_types import MAX_LONG
 from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
@@ -22,6 +23,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations import books
 from super_node.operations.payouts import downloads
 from super_node.operations.reconcile import PaymentChange, Reconciliation, reconcile
+from super_node.operations.undo_entries import can_be_undone, entry_with_serial, undo_entry, undo_key
 from super_node.pay.bank_archives import MAX_BYTES_IN_NODE
 from super_node.pay.bank_replies import BankReplyError
 from super_node.pay.currency_units import display
@@ -36,6 +38,7 @@ from super_node.web.forms import (
     one_line,
     refusals,
     refuse,
+    sentence,
     show,
     uploaded,
 )
@@ -71,8 +74,11 @@ def entries() -> Response:
     owner = request.args.get("owner") or abort(404, "choose an owner in the list of balances")
     journal = LedgerClient(visit.cluster).money.all_entries(owner)
     rows = [(transaction, entry) for transaction, entry in journal if entry.debit != entry.credit]
+    keys = {transaction.key for transaction, _ in rows}
+    by_hand = [transaction.serial for transaction, _ in rows if can_be_undone(transaction)]
     return show(
         "money/entries.html",
+        undoable={serial for serial in by_hand if undo_key(serial) not in keys},
         owner=owner,
         name=owner_label(owner),
         paged=Paged(rows[::-1]),
@@ -100,10 +106,7 @@ def adjust() -> Response:
     """Parameters: `owner`, `currency`, and the `period` and `pool` of the review to return to."""
     cluster = visit.cluster
     settings = visit.settings.payouts
-    if period := request.args.get("period"):
-        back = url_for("payouts.review", period=period, pool=request.args.get("pool"))
-    else:
-        back = url_for("books.balances")
+    back = _back_url()
 
     owners = LedgerClient(cluster).owner.list_all()
     names = _unique_names(owners)
@@ -126,6 +129,27 @@ def adjust() -> Response:
                 amount = display(posted.amount.lstrip("-"), posted.currency)
                 return done(f"{owner_label(owner)} gets {what} of {amount} with the next payout.", back)
     return show("money/adjust.html", form=form, back=back, names=sorted(names.values())[:MAX_SHOWN])
+
+
+def _back_url() -> str:
+    if period := request.args.get("period"):
+        return url_for("payouts.review", period=period, pool=request.args.get("pool"))
+    return url_for("books.balances")
+
+
+@pages.post("/payouts/adjust/undo", Needs(*READ, "MONEY JOURNAL", "MONEY ENTRIES", "MONEY ADJUST"), slow=True)
+def undo() -> Response:
+    """Parameters: the `serial` of a bonus, a deduction or a move, and `period` and `pool` as for `adjust`."""
+    transaction = entry_with_serial(visit.cluster, number(request.args, "serial", MAX_LONG, 1, MAX_LONG))
+    if transaction is None:
+        abort(404, "there is no such bonus, deduction or move")
+
+    warnings = undo_entry(visit.cluster, transaction)
+    entry = transaction.entries[-1]
+    message = (
+        f"The {display(entry.signed_amount, transaction.currency)} for {owner_label(entry.owner)} are undone."
+    )
+    return done(" ".join([message, *map(sentence, warnings)]), _back_url())
 
 
 def _unique_names(owners: list[ListedOwner]) -> dict[str, str]:

@@ -10,13 +10,25 @@ from wtforms.validators import DataRequired, Optional
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.money.corrections import CorrectedValues
-from super_node.operations import corrections
-from super_node.operations.corrections import CorrectionRequest, ExcuseOrCorrection
+from super_node.operations import corrections, withdrawals
+from super_node.operations.corrections import CorrectionRequest, Outlook
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
 from super_node.operations.own_maintenance import local_ms
 from super_node.operations.payouts.money_list import abridged
+from super_node.operations.withdrawals import ExcuseOrCorrection
 from super_node.runtime.wording import service_label
-from super_node.web.forms import SUGGESTED, Form, Paged, Previewed, done, one_line, refusals, refuse, show
+from super_node.web.forms import (
+    SUGGESTED,
+    Form,
+    Paged,
+    Previewed,
+    done,
+    one_line,
+    refusals,
+    refuse,
+    sentence,
+    show,
+)
 from super_node.web.money_pages import unpaid_period_choices
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
@@ -62,7 +74,7 @@ def _services(listed: ExcuseOrCorrection) -> str:
 
 @pages.get("/corrections", Needs(*_READ), slow=True)
 def index() -> Response:
-    paged = Paged(corrections.list_corrections(visit.cluster))
+    paged = Paged(withdrawals.list_corrections(visit.cluster))
     return show("corrections/index.html", paged=paged, services=_services)
 
 
@@ -79,17 +91,13 @@ def new() -> Response:
         form.depends_on(roster.followers[each] for each in values)
         if not form.errors:
             with refusals(form):
-                past, warnings = corrections.preview_correction(
-                    visit.cluster, correction, values, visit.progress
+                previews, warnings = corrections.preview_correction(
+                    visit.cluster, roster, correction, values, visit.progress
                 )
                 if form.is_confirmed:
                     corrections.send(visit.cluster, correction.commands(values), visit.progress)
                     return done("The correction is applied.", url_for("corrections.index"))
-                coming, more = corrections.preview_onward(
-                    visit.cluster, roster, correction, values, visit.progress
-                )
-                form.previews = past + coming
-                warnings += more
+                form.previews = previews or []
     owners = sorted(each.name for each in roster.owners.values())
     return show(
         "corrections/new.html",
@@ -134,21 +142,37 @@ def _values(form: CorrectionForm, roster: Roster) -> CorrectedValues:
 
 @pages.form("/corrections/withdraw", Needs(*_READ, "FLEET PREVIEW", "FLEET WITHDRAW"), slow=True)
 def withdraw() -> Response:
+    """Parameters: `id`, `service` for only that service, and `onward` to undo a correction's settings too."""
+    cluster = visit.cluster
+    onward = "onward" in request.args
+    roster = read_roster(cluster)
+    form = WithdrawalForm()
+    is_valid = form.validate_on_submit()
     try:
-        listed = corrections.find_correction(visit.cluster, request.args.get("id", ""))
+        listed = withdrawals.find_correction(
+            cluster, request.args.get("id", ""), request.args.getlist("service")
+        )
     except NotFoundError:
         abort(404, "there is no such excuse or correction, or a payout includes it: undo that payout first")
-    message = f"The {'excuse' if listed.is_excuse else 'correction'} is withdrawn."
-    if listed.first.withdrawal:
+
+    message = f"The {listed.kind} is withdrawn."
+    if not (listed.final or listed.has_settings or listed.can_be_withdrawn):
         return done(message, url_for("corrections.index"))
-    form, found = WithdrawalForm(), None
-    is_valid = form.validate_on_submit()
+
+    outlook = Outlook(None, [])
     with refusals(form):
-        found = corrections.preview_withdrawal(visit.cluster, listed, visit.progress)
+        outlook = withdrawals.preview_withdrawal(
+            cluster, roster, listed, onward=onward, progress=visit.progress
+        )
         if is_valid:
-            corrections.withdraw(visit.cluster, listed, form.data["reason"], visit.progress)
-            return done(message, url_for("corrections.index"))
-    warnings = corrections.withdrawal_warnings(visit.cluster, listed, found or [])
+            withdrawals.withdraw(cluster, listed, form.data["reason"], onward=onward, progress=visit.progress)
+            return done(" ".join([message, *map(sentence, outlook.warnings)]), url_for("corrections.index"))
     return show(
-        "corrections/withdraw.html", form=form, it=listed, found=found, warnings=warnings, services=_services
+        "corrections/withdraw.html",
+        form=form,
+        it=listed,
+        outlook=outlook,
+        onward=onward,
+        services=_services,
+        name_of=service_label,
     )

@@ -24,7 +24,6 @@ from super_node.operations.fleet.maintenance import (
     services_of,
     window_warnings,
 )
-from super_node.operations.fleet.regrouping import changed_members
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.own_maintenance import local_ms
 from super_node.operations.plans import find_plan
@@ -119,9 +118,18 @@ def _preview(form: WindowForm, roster: Roster, window: _Window) -> tuple[list[Pr
     previews: list[Preview] = []
     warnings: list[str] = []
     if window.has_past:
-        warnings += changed_members(cluster, roster, window.group, begin_ms)
         until_ms = end_ms if window.end_s < window.now_s else None
-        previews = preview_excuse(cluster, services, begin_ms, until_ms, visit.progress)
+        outlook = preview_excuse(
+            cluster,
+            roster,
+            begin_ms,
+            until_ms,
+            follower=window.follower,
+            group=window.group,
+            progress=visit.progress,
+        )
+        previews = outlook.previews or []
+        warnings += outlook.warnings
     if window.future_s:
         warnings += window_warnings(
             roster, window.follower, window.group, window.future_s, weekly=form.weekly.data

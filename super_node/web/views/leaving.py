@@ -8,9 +8,10 @@ from wtforms import BooleanField
 from wtforms.validators import DataRequired
 
 from super_node.ledger_client import LedgerClient
+from super_node.ledger_client.follower import retire_command
 from super_node.machine.leaving import KEPT
 from super_node.operations import leaving
-from super_node.operations.fleet.forecast import NewTerms, forecast
+from super_node.operations.fleet.forecast import forecast
 from super_node.operations.fleet.roster import read_roster
 from super_node.runtime.formatting import counted
 from super_node.security.users import hash_of
@@ -48,7 +49,8 @@ def leave(owner: str) -> Response:
                 return done("The details are erased.", url)
             leaving.retire_services(cluster, services, visit.progress)
             return done(f"Retired {counted(len(services), 'service')}.", url)
-    effects = forecast(cluster, roster, dict.fromkeys(services, NewTerms(enrolled=False)), visit.progress)
+    commands = {service: [retire_command(service)] for service in services}
+    effects = forecast(cluster, roster, commands, visit.progress)
     return show(
         "leave.html", owner=details, departure=departure, form=form, kept=KEPT, roster=roster, effects=effects
     )

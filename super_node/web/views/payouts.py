@@ -17,10 +17,10 @@ from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts import approvals, downloads, runs
+from super_node.operations.payouts import approvals, changes, downloads, runs
 from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.back_pay import waiting_back_pay
-from super_node.operations.payouts.concerns import concerns, of_undoing
+from super_node.operations.payouts.concerns import of_undoing
 from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.payout_overview import read_overview
@@ -72,7 +72,8 @@ class MakeForm(Reviewed):
         if self.amounts.data != fingerprint:
             self.seen.data = None
         self.amounts.data = fingerprint
-        return self.confirms(preview.name, concerns(visit.cluster, preview, visit.progress))
+        self.review = changes.review(visit.cluster, preview, visit.progress)
+        return self.confirms(preview.name, self.review.concerns)
 
 
 class ApprovalForm(Reviewed):
@@ -280,7 +281,9 @@ def _made(description: PayoutDescription) -> Response:
     payout, books = booked(description)
     step = reviews.next_step(description, books)
     token = downloads.token_to_approve(visit.cluster, visit.settings.payouts, payout)
-    shown = concerns(visit.cluster, payout, visit.progress) if step or not payout.payments else ()
+    if step or not payout.payments:
+        form.review = changes.review(visit.cluster, payout, visit.progress)
+    shown = form.review.concerns if form.review else ()
     if form.confirms(approvals.version_of(payout, token), shown):
         with money_refusals(form):
             if token and "only_token" in request.form:

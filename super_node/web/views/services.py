@@ -18,10 +18,11 @@ from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.measurement.check_options import Option
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.ledger_client import LedgerClient
+from super_node.ledger_client.follower import retire_command, set_command
 from super_node.operations.fleet import single
 from super_node.operations.fleet.apply import warn_of_addresses
 from super_node.operations.fleet.export import owner_cells
-from super_node.operations.fleet.forecast import NewTerms, forecast
+from super_node.operations.fleet.forecast import forecast
 from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, owner_column
 from super_node.operations.fleet.pay_changes import add_previews
 from super_node.operations.fleet.planning import FleetPlan
@@ -207,7 +208,7 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
                 warn_of_addresses(plan, visit.settings)
                 if not form.is_confirmed:
                     add_previews(visit.cluster, roster, plan, visit.progress)
-                if not plan.previews:
+                if not (plan.previews or (service and plan.is_priced)):
                     return _save(plan, form.name, url_for("services.edit", follower=service_id))
                 form.previews = plan.previews
     return show(
@@ -238,7 +239,8 @@ def _preview(follower: str, *, enrolled: bool) -> Response | None:
     form.depends_on([service])
     if form.is_confirmed:
         return None
-    form.previews = forecast(visit.cluster, roster, {follower: NewTerms(enrolled=enrolled)}, visit.progress)
+    command = set_command(follower, enroll=True) if enrolled else retire_command(follower)
+    form.previews = forecast(visit.cluster, roster, {follower: [command]}, visit.progress)
     if not form.previews:
         return None
     return show("service_enrollment.html", form=form, service=service, enrolled=enrolled)

@@ -1,7 +1,7 @@
 """Decides what a payer must know. The command line and the pages only render these lists.
 
     scope.py      the payout under review, and the payouts before it
-    changes.py    what people have changed, from the journal, the plans and the audit trail
+    actions.py    what people have done, for programs; ../changes/ has the effects
     payees.py     the owners' accounts, balances and open requests
     bank.py       overpayments, and the bank's bookings that are in no balance
     amounts.py    what follows from the plan and the result
@@ -12,6 +12,7 @@ Everything is read from the ledger, so nothing depends on MongoDB. An ordinary m
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
 from datetime import date, datetime
 
 from super_node.ledger.money.payment_states import PaymentState
@@ -19,7 +20,7 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
-from super_node.operations.payouts.concerns import amounts, bank, changes, payees
+from super_node.operations.payouts.concerns import actions, amounts, bank, payees
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
 from super_node.operations.payouts.money_list import abridged
@@ -33,16 +34,16 @@ from super_node.settings import PayoutSettings
 
 
 def _in_books(scope: Scope) -> list[Concern]:
-    return [*changes.in_books(scope), *bank.in_books(scope)]
+    return [*actions.in_books(scope), *bank.in_books(scope)]
 
 
 # What is looked up, the permission that it requires, and the function.
 _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
     ("bonuses, moves, returns and the bank's bookings", "+period|page", _in_books),
-    ("the approvals of earlier payouts", "+period|page", changes.unapproved_credits),
-    ("the tokens of earlier payouts", "+period|page", changes.of_token),
-    ("changes of the plan", "+period|shares", changes.of_plan),
-    ("excuses and changes of services and owners", "+fleet|audit", changes.in_audit_trail),
+    ("the approvals of earlier payouts", "+period|page", actions.unapproved_credits),
+    ("the tokens of earlier payouts", "+period|page", actions.of_token),
+    ("changes of the plan", "+period|shares", actions.of_plan),
+    ("excuses and changes of services and owners", "+fleet|audit", actions.in_audit_trail),
     ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),
     ("the unsent payments of earlier payouts", "+period|page", payees.forgotten_payments),
     ("the current accounts", "+owner|list", payees.former_accounts),
@@ -57,7 +58,13 @@ def concerns(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -
     """Return the concerns about a preview or a complete payout. Raises ClusterError.
 
     A lookup that the user may not make becomes a concern itself. A settled payout has only its warnings."""
-    scope = Scope(cluster, payout)
+    with closing(Scope(cluster, payout)) as scope:
+        return concerns_in(scope, progress)
+
+
+def concerns_in(scope: Scope, progress: Progress) -> list[Concern]:
+    """As `concerns`, for a caller that reads more of the scope."""
+    payout = scope.payout
     all_concerns = list(amounts.warnings(payout))
     all_concerns += payees.warnings(payout.result)
     all_concerns += payout.noted
@@ -67,7 +74,7 @@ def concerns(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -
         all_concerns += amounts.corrections(payout)
         all_concerns += _look_up(scope, progress)
         is_new = payout.run.state != RunState.COMPLETE
-        about_undone = before_paying(cluster, payout.period.name, payout.name)
+        about_undone = before_paying(scope.cluster, payout.period.name, payout.name)
         all_concerns += [concern._replace(is_warning=is_new) for concern in about_undone]
 
     all_concerns += payees.due_payments(payout)

@@ -33,7 +33,7 @@ def in_books(scope: Scope) -> Iterator[Concern]:
     """Yield what reconciliations have found since the previous period's payout."""
     currency = scope.payout.plan.currency
     transactions = []
-    for transaction in scope.client.money.all_transactions(after=scope.previous_serial):
+    for transaction in scope.transactions(scope.previous_serial):
         if transaction.currency != currency:
             continue
         if transaction.action in _ACTIONS:

@@ -28,8 +28,8 @@ def corrections_in(payout: PeriodPayout, entries: Sequence[ListedAuditEntry]) ->
 
     for (_, description), parts in alike.items():
         first = parts[0]
-        services = abridged([part.follower or "" for part in parts], service_label)
-        text = f"for {services}"
+        services = [part.follower or "" for part in parts]
+        text = f"for {abridged(services, service_label)}"
         if first.new["from"] > period.begins_at:
             text += f" since {moment_label(first.new['from'])}"
         text += f", {description} by {first.user} on {moment_label(first.at)}: {first.new['reason']}"
@@ -37,7 +37,7 @@ def corrections_in(payout: PeriodPayout, entries: Sequence[ListedAuditEntry]) ->
         owners = {part.owner for part in parts if part.owner}
         if new_owner := first.new.get("values", {}).get("owner"):
             owners.add(new_owner)
-        yield Concern(ConcernCode.CORRECTION, text, sorted(owners))
+        yield Concern(ConcernCode.CORRECTION, text, sorted(owners), services=services)
 
     yield from _long_maintenance(payout)
 

@@ -172,7 +172,7 @@ def _latest_transfers(scope: Scope) -> dict[str, ListedPayment]:
 
     latest: dict[str, ListedPayment] = {}
     for payout in scope.earlier:  # `sent` may lack a payout that has come back whole
-        older = _to_same_account(scope, money.all_payments(payout=payout.name))
+        older = _to_same_account(scope, scope.payments_of(payout.name))
         latest = older | latest
         if payout is scope.previous:
             break

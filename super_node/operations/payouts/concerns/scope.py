@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cached_property
+from functools import cache, cached_property
 
-from super_node.ledger.money.book_replies import BookedPayout
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.field_types import MAX_LONG
+from super_node.ledger.money.book_replies import BookedPayout, ListedPayment, ListedTransaction
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
@@ -15,7 +17,9 @@ from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import is_in_force
 from super_node.operations.payouts.runs import payouts_before
+from super_node.operations.payouts.statement_facts import read_audit
 from super_node.runtime.asking import Asker
+from super_node.runtime.threads import free_in_steps
 
 
 class Scope:
@@ -25,6 +29,54 @@ class Scope:
         self.cluster = cluster
         self.client = LedgerClient(cluster)
         self.payout = payout
+        self.books_of = cache(self.client.money.payout)
+        self._payments: dict[str, list[ListedPayment]] = {}
+        self._transactions: list[ListedTransaction] = []
+        self._read_after = MAX_LONG
+        self._audit: list[ListedAuditEntry] = []
+        self._audit_since = MAX_LONG
+        self._audit_known_from = 0
+
+    # --- Long replies, which are read once for all lookups
+
+    def payments_of(self, payout: str) -> list[ListedPayment]:
+        """Return a payout's payments."""
+        if payout not in self._payments:
+            self._payments[payout] = self.client.money.all_payments(payout=payout)
+        return self._payments[payout]
+
+    def transactions(self, after: int) -> list[ListedTransaction]:
+        """Return the journal after a serial number."""
+        if after < self._read_after:
+            self._transactions[:0] = self.client.money.all_transactions(after, self._read_after)
+            self._read_after = after
+        return self._transactions[after - self._read_after :]
+
+    def audit(self, since: int) -> tuple[list[ListedAuditEntry], int]:
+        """Return at least the audit entries since a moment, and before when some are missing, or 0."""
+        if since < self._audit_since:
+            self._audit, self._audit_known_from = read_audit(self.cluster, since)
+            self._audit_since = since
+        return self._audit, self._audit_known_from if self._audit_known_from >= since else 0
+
+    def close(self) -> None:
+        """Free the audit entries in steps, so that a node's other threads can run."""
+        free_in_steps(self._audit)
+
+    # --- The payout
+
+    @property
+    def made_at(self) -> int:
+        """The moment after which nothing changes the amounts."""
+        recorded = self.payout.recorded
+        return recorded.complete_at if recorded and recorded.complete_at else MAX_LONG
+
+    @cached_property
+    def opened_serial(self) -> int:
+        """The serial number from which the journal does not change the amounts."""
+        name = self.payout.period.payout  # the dry run of a paid period has that payout's balances
+        books = self.payout.books or (self.books_of(name) if name else None)
+        return books.opened.serial if books else MAX_LONG
 
     @property
     def is_open(self) -> bool:
@@ -49,16 +101,22 @@ class Scope:
         """Whether an owner's books matter to the payout. A period's payout covers all owners."""
         return bool(self.payout.period.name) or owner in self.owners
 
+    # --- The payouts before it
+
     @cached_property
-    def earlier(self) -> list[PayoutDescription]:
-        """The payouts in force that were made before this one in its currency, newest first."""
+    def in_any_currency(self) -> list[PayoutDescription]:
+        """The payouts in force that were made before this one, newest first."""
         payouts = self.client.reward.all_payouts()
         own_name = self.payout.name if self.payout.recorded else self.payout.period.payout
         if own_name:
             payouts = payouts_before(payouts, own_name)
+        return list(filter(is_in_force, payouts))
 
+    @cached_property
+    def earlier(self) -> list[PayoutDescription]:
+        """Those in the payout's currency."""
         earlier = []
-        for payout in filter(is_in_force, payouts):
+        for payout in self.in_any_currency:
             totals = totals_of(payout)
             if totals and totals.currency == self.payout.plan.currency:
                 earlier.append(payout)
@@ -80,11 +138,11 @@ class Scope:
         self, payouts: list[PayoutDescription]
     ) -> Iterator[tuple[PayoutDescription, BookedPayout]]:
         for payout in payouts:
-            books = self.client.money.payout(payout.name)
-            if books and self._was_sent(books):
+            books = self.books_of(payout.name)
+            if books and self.was_sent(books):
                 yield payout, books
 
-    def _was_sent(self, books: BookedPayout) -> bool:
+    def was_sent(self, books: BookedPayout) -> bool:
         """Whether a payout was exported, or any of its payments is paid."""
         if books.exports:
             return True
@@ -92,7 +150,7 @@ class Scope:
             return books.states[PaymentState.PAID] > 0
 
         # A debit requires no approval, and one user could invent it. So it alone does not count.
-        for payment in self.client.money.all_payments(payout=books.opened.payout):
+        for payment in self.payments_of(books.opened.payout):
             if payment.state == PaymentState.PAID and payment.action != JournalAction.DEBIT:
                 return True
         return False

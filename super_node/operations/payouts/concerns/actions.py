@@ -1,5 +1,6 @@
-"""What people have changed that affects a payout, each with its author and any reason.
+"""What people have done that affects a payout, each with its author and any reason.
 
+Programs read these concerns. People get ../changes/, which needs no list of actions to be complete.
 The journal and the plans are kept for ever. The audit trail is bounded, so a gap in it is reported.
 """
 
@@ -25,11 +26,9 @@ from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import recorded_details
 from super_node.operations.payouts.lookups import frozen_plan, totals_of
 from super_node.operations.payouts.money_list import abridged
-from super_node.operations.payouts.statement_facts import read_audit
 from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, in_words
 from super_node.runtime.formatting import duration
-from super_node.runtime.threads import free_in_steps
 from super_node.runtime.wording import moment_label, owner_label, service_label
 
 _BY_HAND = (
@@ -55,7 +54,9 @@ def in_books(scope: Scope) -> Iterator[Concern]:
     last_serial = payout.books.opened.serial if payout.books else MOST
     by_hand = []
     paid_up_to: dict[str, int] = {}  # a serial number for each owner
-    for transaction in scope.client.money.all_transactions(scope.previous_serial, last_serial):
+    for transaction in scope.transactions(scope.previous_serial):
+        if transaction.serial > last_serial:
+            break
         if _is_by_hand(transaction) and transaction.currency == payout.plan.currency:
             by_hand.append(transaction)
         elif transaction.action == JournalAction.BOOK and transaction.payout in sent:
@@ -72,8 +73,9 @@ def in_books(scope: Scope) -> Iterator[Concern]:
 
 
 def _is_by_hand(transaction: ListedTransaction) -> bool:
+    """A move without a key follows from a new owner, or from a restore. changes/ adds its concern."""
     if transaction.action == JournalAction.MOVE and not transaction.key:
-        return False  # the ledger has moved a service's balance to its first owner
+        return False
     return transaction.action in _BY_HAND
 
 
@@ -116,7 +118,7 @@ def unapproved_credits(scope: Scope) -> Iterator[Concern]:
         sums = totals_of(payout)
         if sums and sums.remainder == sums.budget and journal.is_zero(sums.total):  # it has credited nothing
             continue
-        books = scope.client.money.payout(payout.name)
+        books = scope.books_of(payout.name)
         if books is None or books.approved:  # a lapsed approval still covers the amounts
             continue
 
@@ -165,12 +167,12 @@ def of_plan(scope: Scope) -> Iterator[Concern]:
     subject = f"this payout, made {_by(payout.books.opened)}," if payout.books else "this payout"
     if period_plan is None or period_plan.change is None or (plan := period_plan.plan) is None:
         if before and before != payout.plan:
-            text = f"{subject} differs from the previous one: {_difference(before, payout.plan, period.kind)}"
-            yield Concern(ConcernCode.CHANGED_PLAN, text)
+            difference = plan_difference(before, payout.plan, period.kind)
+            yield Concern(ConcernCode.CHANGED_PLAN, f"{subject} differs from the previous one: {difference}")
         return
 
     if payout.plan != plan:
-        text = f"{subject} overrides the period's plan: {_difference(plan, payout.plan, period.kind)}"
+        text = f"{subject} overrides the period's plan: {plan_difference(plan, payout.plan, period.kind)}"
         yield Concern(ConcernCode.OVERRIDDEN_PLAN, text)
     if before and before != plan:
         yield _changed_plan(period_plan.change, before, plan, period)
@@ -179,7 +181,7 @@ def of_plan(scope: Scope) -> Iterator[Concern]:
 def _changed_plan(
     change: ListedPlanChange | ListedAuditEntry, before: Plan, after: Plan, period: ListedPeriod
 ) -> Concern:
-    text = f"the plan was changed {_by(change)}: {_difference(before, after, period.kind)}"
+    text = f"the plan was changed {_by(change)}: {plan_difference(before, after, period.kind)}"
     return Concern(ConcernCode.CHANGED_PLAN, text)
 
 
@@ -192,7 +194,8 @@ def _previous_plan(scope: Scope) -> Plan | None:
     return frozen_plan(scope.preceding)
 
 
-def _difference(before: Plan, after: Plan, unit: str) -> str:
+def plan_difference(before: Plan, after: Plan, unit: str) -> str:
+    """Return what a plan has instead of another, in words."""
     if before.pool and after.pool and replace(before, pool=after.pool) == after:
         return f"the pool is {display(after.pool, after.currency)} instead of {display(before.pool)}"
     return f"{in_words(after, unit)} Before: {in_words(before, unit)}"
@@ -211,7 +214,7 @@ def in_audit_trail(scope: Scope) -> Iterator[Concern]:
         if not since or previous_at < since:
             since = previous_at
 
-    entries, known_from = read_audit(scope.cluster, since)
+    entries, known_from = scope.audit(since)
     if known_from:
         yield Concern(
             ConcernCode.UNKNOWN,
@@ -221,17 +224,13 @@ def in_audit_trail(scope: Scope) -> Iterator[Concern]:
     yield from _changed_payees(scope, entries, since=max(since, previous_at))
 
     # The other changes affect the amounts, so they count only until the payout was made.
-    made_at = MOST
-    if payout.recorded and payout.recorded.complete_at:
-        made_at = payout.recorded.complete_at
-    entries = [entry for entry in entries if since <= entry.at <= made_at]
+    entries = [entry for entry in entries if since <= entry.at <= scope.made_at]
 
     yield from corrections_in(payout, entries)
     yield from _excuses(scope, entries, previous_at)
     if scope.preceding is None:  # so `of_plan` has nothing to compare with
         yield from _replaced_plans(payout.period, entries)
     yield from _changed_services(scope, entries)
-    free_in_steps(entries)
 
 
 def _changed_payees(scope: Scope, entries: Sequence[ListedAuditEntry], since: int) -> Iterator[Concern]:
@@ -297,7 +296,7 @@ def _of_service(scope: Scope, entry: ListedAuditEntry) -> Concern | None:
             )
         case _:
             return None
-    return Concern(code, text, owners)
+    return Concern(code, text, owners, services=[entry.follower or ""])
 
 
 def _service(entry: ListedAuditEntry) -> str:
@@ -339,4 +338,5 @@ def _excuses(scope: Scope, entries: Sequence[ListedAuditEntry], previous_at: int
         )
         if all((excuse_id, part.follower) in withdrawn for part in parts):
             text += " (withdrawn later)"
-        yield Concern(ConcernCode.EXCUSE, text, sorted({part.owner for part in parts if part.owner}))
+        owners = sorted({part.owner for part in parts if part.owner})
+        yield Concern(ConcernCode.EXCUSE, text, owners, services=[part.follower or "" for part in parts])

@@ -1,0 +1,40 @@
+"""Prints the review of a payout: its changes, and its concerns."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from super_node.cli.payouts.common import print_concerns
+from super_node.operations.payouts.changes import Review
+from super_node.operations.payouts.changes.change import Change
+from super_node.pay.currency_units import display
+from super_node.runtime.formatting import counted, printable
+
+_MAX_PRINTED = 50
+
+
+def print_review(review: Review, *, is_script: bool) -> None:
+    """With --json or --csv, standard output is taken, so standard error gets all concerns instead."""
+    if is_script:
+        print_concerns(review.concerns)
+        return
+
+    if review.changes:
+        print(f"\n{review.title}, with their effects:")
+        shown = review.changes[:_MAX_PRINTED]
+        width = max(len(display(change.amount)) for change in shown)
+        for change in shown:
+            print(printable(f"  {display(change.amount):>{width}}  {change.text}"))
+    if smaller := review.changes[_MAX_PRINTED:]:
+        print(f"  and {counted(len(smaller), 'smaller change')} (see --json)")
+    if review.cancelled:
+        print(f"{counted(len(review.cancelled), 'change')} cancelled out or moved no money (see --json)")
+    print_concerns(review.warnings)
+
+
+def changes_as_json(changes: Iterable[Change]) -> list[dict[str, object]]:
+    """Return the field `changes` or `cancelled`."""
+    return [
+        {"service": change.service, "owners": change.owners, "text": change.text, "amount": change.amount}
+        for change in changes
+    ]

@@ -1,0 +1,236 @@
+"""Applies a follower's corrections to its figures of a period. Each step keeps the number of parts.
+
+    measured     as the tally has them
+    reverted     without the settings that withdrawn corrections had made from their moment on
+    corrected    with the corrections that are in force
+
+The parts keep their points, because a payout claims those. `added_points` has the difference for the pay.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from copy import copy
+from itertools import accumulate, pairwise
+from typing import Any, Literal
+
+from msgspec.structs import replace
+
+from super_node.ledger.field_types import MAX_LONG, Spans
+from super_node.ledger.measurement.uptime import overlap_ms
+from super_node.ledger.money.corrections import CorrectedValues, Correction, PayTerms
+from super_node.ledger.money.periods import Period
+from super_node.ledger.money.tally import Part, PeriodFigures
+
+Bonus = tuple[int, int]  # the moment and the points of a REWARD ADJUST
+_Term = Literal["weight", "group", "owner", "enrolled"]
+
+
+# --- Withdrawn settings
+
+
+def reverted(figures: PeriodFigures, records: Sequence[Correction]) -> PeriodFigures:
+    """Return a copy of the figures, as if no correction with a reversal had changed the follower's terms."""
+    parts = [copy(part) for part in figures.parts]
+    if any(record.reversal for record in records):
+        parts = [_reverted_part(part, records) for part in parts]
+    return replace(figures, parts=parts)
+
+
+def _reverted_part(part: Part, records: Sequence[Correction]) -> Part:
+    last_ms = part.until - 1
+    part.owner = _unwound(records, "owner", part.owner, last_ms, last_ms)
+    part.group = _unwound(records, "group", part.group, last_ms, last_ms)
+    if not _unwound(records, "enrolled", True, last_ms, last_ms):
+        return Part(part.owner, part.until, points=part.points, group=part.group)
+
+    weight = _unwound(records, "weight", part.weight, last_ms, last_ms)
+    part.add_weight_ms((weight - part.weight) * part.enrolled_ms)
+    return part
+
+
+def reverted_terms(terms: PayTerms, records: Sequence[Correction], now_ms: int) -> PayTerms:
+    """Return a follower's current terms without the settings of a correction that was just reversed."""
+    return PayTerms(
+        weight=_unwound(records, "weight", terms.weight, now_ms, now_ms),
+        group=_unwound(records, "group", terms.group, now_ms, now_ms),
+        owner=_unwound(records, "owner", terms.owner, now_ms, now_ms),
+        enrolled=_unwound(records, "enrolled", terms.enrolled, now_ms, now_ms),
+    )
+
+
+def _unwound(records: Sequence[Correction], term: _Term, value: Any, had_at: int, paid_at: int) -> Any:
+    """Return what a value would have been without the reversed corrections that have led to it.
+
+    had_at: when the follower had the value. paid_at: a moment of the time that the value is paid for."""
+    for record in reversed(records):
+        setting = getattr(record.values, term) if record.replaced else None
+        if setting in (None, 0):  # neither weight 0 nor a missing ENROLLED sets anything
+            continue
+        reversal = record.reversal
+        set_from = record.settings_from if term == "owner" else record.at
+        if had_at < set_from or (reversal and reversal.at < had_at):
+            continue
+
+        is_reversed = reversal and any(begin <= paid_at < end for begin, end in reversal.spans)
+        if value != setting or not is_reversed:
+            break
+        value = getattr(record.replaced, term)
+        had_at = record.at
+    return value
+
+
+# --- Corrections
+
+
+def corrected(measured: PeriodFigures, period: Period, records: Sequence[Correction]) -> PeriodFigures:
+    """Return a follower's figures with its corrections."""
+    figures = reverted(measured, records)
+    in_force = [record for record in records if record.corrects(period)]
+
+    # Retired time comes first, so that a corrected weight covers it whichever was entered first.
+    for correction in in_force:
+        if correction.past_weights:
+            for part, retired_ms in _covered_parts(figures, period, correction):
+                part.add_weight_ms(_weight_before(part, correction, records) * retired_ms)
+                part.maintenance_ms += retired_ms
+
+    for correction in in_force:
+        values = correction.values or CorrectedValues()
+        for part, retired_ms in _covered_parts(figures, period, correction):
+            if values.enrolled and retired_ms:
+                _enroll_without_past_weights(part, retired_ms, correction.usual_weight)
+            _set_values(part, values)
+    return figures
+
+
+def _covered_parts(figures: PeriodFigures, period: Period, correction: Correction) -> list[tuple[Part, int]]:
+    """Return the parts in a correction's time, each with the time in which the follower was retired."""
+    covered = []
+    begin = max(period.begins_at, correction.begins_at)
+    for part in figures.parts:
+        if correction.begins_at < part.until <= correction.until:
+            covered.append((part, max(0, part.until - begin - part.enrolled_ms)))
+            begin = part.until
+    return covered
+
+
+def _weight_before(part: Part, correction: Correction, records: Sequence[Correction]) -> int:
+    """Return the weight that the follower had when it was retired. Retired time is at a part's start."""
+    position = max(0, bisect_left(correction.past_weights, (part.until, 0)) - 1)
+    until, weight = correction.past_weights[position]
+    return int(_unwound(records, "weight", weight, until - 1, part.until - 1))
+
+
+def _enroll_without_past_weights(part: Part, retired_ms: int, usual_weight: int) -> None:
+    """For a correction of rules 11, or a follower that has no enrolled time on record."""
+    if part.enrolled_ms:
+        part.add_weight_ms(part.exact_weight_ms * retired_ms // part.enrolled_ms)
+    else:
+        part.add_weight_ms(usual_weight * retired_ms)
+    part.maintenance_ms += retired_ms
+
+
+def _set_values(part: Part, values: CorrectedValues) -> None:
+    if values.weight is not None:
+        part.add_weight_ms(values.weight * part.enrolled_ms - part.exact_weight_ms)
+    if values.group is not None:
+        part.group = values.group
+    if values.owner is not None:
+        part.owner = values.owner
+
+
+# --- Points
+
+
+def position_at(figures: PeriodFigures, at_ms: int) -> int:
+    """Return the position of the part that has the points of a moment in the period."""
+    ends = [part.until for part in figures.parts[:-1]]
+    return bisect_right(ends, at_ms)
+
+
+def _by_position(figures: PeriodFigures, bonuses: Iterable[Bonus]) -> Counter[int]:
+    sums = Counter[int]()
+    for at_ms, points in bonuses:
+        sums[position_at(figures, at_ms)] += points
+    return sums
+
+
+def added_points(
+    measured: PeriodFigures, figures: PeriodFigures, records: Sequence[Correction], bonuses: Sequence[Bonus]
+) -> Counter[str]:
+    """Return the points that each owner gains for the pay. figures: the result of `corrected`.
+
+    The points of turns follow the weight and the time enrolled. A bonus stays unless it is withdrawn."""
+    withdrawn = [(record.begins_at, record.points) for record in records if record.points]
+    all_bonuses = _by_position(measured, bonuses)
+    withdrawn_bonuses = _by_position(measured, [bonus for bonus in withdrawn if bonus in bonuses])
+
+    recorded = Counter[str]()
+    of_turns = Counter[str]()
+    of_bonuses = Counter[str]()
+    old_weights = Counter[str]()
+    new_weights = Counter[str]()
+    for position, old in enumerate(reverted(measured, records).parts):
+        new = figures.parts[position]
+        measured_weight = measured.parts[position].exact_weight_ms
+        recorded[new.owner] += old.points
+        of_turns[new.owner] += _scaled(
+            old.points - all_bonuses[position], measured_weight, old.exact_weight_ms
+        )
+        of_bonuses[new.owner] += all_bonuses[position] - withdrawn_bonuses[position]
+        old_weights[new.owner] += old.exact_weight_ms
+        new_weights[new.owner] += new.exact_weight_ms
+
+    added = Counter[str]()
+    for owner, points in recorded.items():
+        to_pay = _scaled(of_turns[owner], old_weights[owner], new_weights[owner]) + of_bonuses[owner]
+        added[owner] = min(max(0, to_pay) - max(0, points), MAX_LONG)
+    return added
+
+
+def _scaled(points: int, old_weight: int, new_weight: int) -> int:
+    return points * new_weight // old_weight if old_weight > 0 else points
+
+
+# --- Dividing a part
+
+
+def divided(
+    part: Part, begin: int, at_ms: int, down: Spans, excused: Spans, bonuses: Sequence[Bonus]
+) -> tuple[Part, Part]:
+    """Divide a part that starts at `begin`. Its downtime, excused time and bonuses go to their own side.
+
+    The ledger does not keep when the other figures arose, so they are divided in proportion."""
+
+    def after(spans: Spans, total_ms: int, room_before_ms: int) -> int:
+        known_ms = overlap_ms(spans, part.until) - overlap_ms(spans, at_ms)
+        return min(max(known_ms, total_ms - room_before_ms), total_ms)
+
+    late = Part(part.owner, part.until, group=part.group)
+    early_ms = at_ms - begin
+    late.down_ms = after(down, part.down_ms, early_ms)
+    early_down_ms = part.down_ms - late.down_ms
+    late.excused_ms = after(excused, part.excused_ms, early_ms - early_down_ms)
+
+    points_of_turns = part.points - sum(points for _, points in bonuses)
+    announced_ms = part.maintenance_ms - part.excused_ms
+    late.up_ms, late_announced_ms, late.unmeasured_ms, late.points = _in_proportion(
+        (part.up_ms, announced_ms, part.unmeasured_ms, points_of_turns),
+        share=part.until - at_ms - late.down_ms - late.excused_ms,
+        whole=part.until - begin - part.down_ms - part.excused_ms,
+    )
+    late.points += sum(points for given_at, points in bonuses if given_at >= at_ms)
+    late.maintenance_ms = late_announced_ms + late.excused_ms
+    late.add_weight_ms(part.exact_weight_ms * late.enrolled_ms // (part.enrolled_ms or 1))
+
+    early = replace(part.plus(late, sign=-1), until=at_ms)
+    return early, late
+
+
+def _in_proportion(amounts: Sequence[int], share: int, whole: int) -> list[int]:
+    """Return share ÷ whole of each amount. The running sum is rounded, so that no millisecond is lost."""
+    sums = (total * share // (whole or 1) for total in accumulate(amounts, initial=0))
+    return [second - first for first, second in pairwise(sums)]

@@ -1,0 +1,163 @@
+"""Shows what commands would do to the pay, by running them in a sandbox (ledger/sandbox.py)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import Annotated
+
+from msgspec import Meta
+
+from super_node.commands import READ, Error, Reach, RefusedError, Words, lookup
+from super_node.ledger import arguments, timekeeping
+from super_node.ledger.handlers import handler
+from super_node.ledger.measurement import counting
+from super_node.ledger.money.booking import heir_of, require_books
+from super_node.ledger.money.correction_commands import pay_terms
+from super_node.ledger.money.correction_replies import (
+    MAX_PREVIEWED,
+    MAX_PREVIEWED_SHARES,
+    BalanceChange,
+    PreviewedChange,
+    PreviewedShares,
+)
+from super_node.ledger.money.payments import Share
+from super_node.ledger.money.period_commands import ReadablePeriod, readable_period
+from super_node.ledger.money.periods import Period
+from super_node.ledger.money.shares import PeriodReader
+from super_node.ledger.sandbox import Sandbox
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
+
+_Command = Annotated[list[str], Meta(min_length=2, max_length=16)]
+_Commands = Annotated[list[_Command], Meta(max_length=3 * MAX_PREVIEWED)]
+_Followers = Annotated[list[str], Meta(max_length=MAX_PREVIEWED)]
+_Periods = Annotated[list[str], Meta(max_length=MAX_PREVIEWED_SHARES)]
+_Corrections = Annotated[list[_Command], Meta(max_length=MAX_PREVIEWED)]
+
+_read = partial(handler, kind=READ, as_json=True, slow=True, nested=False)
+
+
+class _Comparison:
+    """Some followers without and with some commands. The constructor raises RefusedError."""
+
+    def __init__(
+        self, ledger: Ledger, context: Context, names: Sequence[str], commands: Sequence[Words]
+    ) -> None:
+        self._names = names
+        self._rules = context.rules
+        self.before = Sandbox(ledger, names)
+        self.after = Sandbox(ledger, names)
+        for command in commands:
+            self.after.run(context, command)
+
+        # A command may count the time since a follower's last turn, which is no effect of that command.
+        for follower in self.before.ledger.followers.in_order:
+            until = ledger.timesheet_of(self.after.ledger.known(follower.id)).until
+            if until > ledger.timesheet_of(follower).until:
+                timekeeping.pass_boundaries(self.before.ledger, context, follower)
+                counting.note_gap(self.before.ledger, context)
+                timekeeping.count_until(self.before.ledger, context, follower, until)
+
+    def shares(self, period: Period) -> list[tuple[list[Share], list[Share]]]:
+        """Return each follower's shares before and after."""
+        return list(zip(self._shares(self.before, period), self._shares(self.after, period), strict=True))
+
+    def _shares(self, sandbox: Sandbox, period: Period) -> Iterator[list[Share]]:
+        reader = PeriodReader(sandbox.ledger, period, self._rules)
+        for follower in map(sandbox.follower, self._names):
+            yield reader.shares(follower, reader.measured(follower), full=True) if follower else []
+
+
+@_read(
+    "PERIOD PREVIEW periods followers commands",
+    group="rewards",
+    reach=Reach.EVERYTHING,
+    rules=Rules.PERIOD_PREVIEWS,
+    granted_with="period|shares",
+    help="Returns how commands would change some followers' shares, terms and balances, as JSON",
+)
+def preview_change(
+    ledger: Ledger,
+    context: Context,
+    period_names: Annotated[_Periods, arguments.json_named("periods", _Periods)],
+    followers: Annotated[_Followers, arguments.json_named("followers", _Followers)],
+    commands: Annotated[_Commands, arguments.json_named("commands", _Commands)],
+) -> PreviewedChange:
+    require_books(context)
+    if context.actor.owner:
+        raise RefusedError("NOPERM an owner's login cannot preview changes")
+    if len(period_names) * len(followers) > MAX_PREVIEWED_SHARES:
+        raise RefusedError(f"ERR periods × followers exceeds {MAX_PREVIEWED_SHARES}: name fewer followers")
+
+    periods = [readable_period(ledger, context, name.encode()) for name in period_names]
+    names = list(dict.fromkeys(followers))
+    comparison = _Comparison(ledger, context, names, [_encoded(command) for command in commands])
+    after = comparison.after.ledger
+    change = PreviewedChange(
+        at=context.at_ms, policy=ledger.policy_in_force(), periods={}, terms={}, heirs={}, balances=[]
+    )
+
+    for period in periods:
+        for old_shares, new_shares in comparison.shares(period):
+            if old_shares != new_shares:
+                shares = change.periods.setdefault(period.name, PreviewedShares([], []))
+                shares.before.extend(old_shares)
+                shares.after.extend(new_shares)
+
+    for follower in after.followers.in_order:
+        old = ledger.followers.by_id.get(follower.id)
+        terms = pay_terms(after, follower)
+        if old is None or terms != pay_terms(ledger, old):
+            change.terms[follower.id] = terms
+        if old is not None and heir_of(ledger, follower.id) != heir_of(after, follower.id):
+            change.heirs[follower.id] = (heir_of(ledger, follower.id), heir_of(after, follower.id))
+
+    for transaction in after.books.journal[len(ledger.books.journal) :]:
+        for entry in transaction.entries():
+            change.balances.append(BalanceChange(entry.owner, transaction.currency, entry.signed_amount))
+    return change
+
+
+def _encoded(command: Sequence[str]) -> Words:
+    return [text.encode() for text in command]
+
+
+@_read(
+    "FLEET PREVIEW period commands",
+    group="fleet",
+    admin=True,
+    rules=Rules.DRAFT_PERIODS,
+    granted_with="period|page",
+    help="Returns followers' shares before and after corrections, excuses or withdrawals, as JSON",
+)
+def preview_corrections(
+    ledger: Ledger,
+    context: Context,
+    period: ReadablePeriod,
+    commands: Annotated[_Corrections, arguments.json_named("commands", _Corrections)],
+) -> PreviewedShares:
+    """Each command is previewed by itself."""
+    shares = PreviewedShares([], [])
+    for command in map(_encoded, commands):
+        name = _follower_in(command)
+        if command[1].upper() == b"EXCUSE":  # its id is ignored, and may be taken
+            command[2] = b"preview of entry %d" % context.index
+        for before, after in _Comparison(ledger, context, [name], [command]).shares(period):
+            shares.before.extend(before)
+            shares.after.extend(after)
+    return shares
+
+
+def _follower_in(command: Words) -> str:
+    description = lookup(command)
+    name = b"" if isinstance(description, Error) else description.name
+    if name in (b"FLEET CORRECT", b"FLEET WITHDRAW"):
+        return arguments.follower_id(command[3])
+    if name != b"FLEET EXCUSE":
+        raise RefusedError("ERR FLEET PREVIEW takes FLEET CORRECT, FLEET EXCUSE and FLEET WITHDRAW")
+
+    options = arguments.options(command[6:], ("follower", "group"))
+    if "follower" not in options:
+        raise RefusedError("ERR FLEET PREVIEW takes an excuse for one follower: add FOLLOWER name")
+    return arguments.follower_id(options["follower"])

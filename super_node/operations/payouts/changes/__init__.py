@@ -1,0 +1,113 @@
+"""The review of a payout: what differs from the previous payout, largest effect first, and the concerns.
+
+    baseline.py               the previous payout
+    services.py               each service's inputs on both sides, and the price of a difference
+    service_differences.py    weight, group, owner, enrollment, excused time, maintenance and points
+    plan.py, accounts.py      the plan, and where the money goes
+    balances.py               every movement of a balance
+    trail.py                  who has caused a difference, when and why
+
+The rows follow from the figures and the books, so they cover any command that has changed those.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from super_node.ledger.money.journal import exact
+from super_node.operations.payouts.changes.accounts import of_accounts
+from super_node.operations.payouts.changes.balances import of_balances
+from super_node.operations.payouts.changes.baseline import Baseline
+from super_node.operations.payouts.changes.change import Change
+from super_node.operations.payouts.changes.plan import of_plan
+from super_node.operations.payouts.changes.services import of_services
+from super_node.operations.payouts.concern import Concern, ConcernCode
+from super_node.operations.payouts.concerns import concerns_in
+from super_node.operations.payouts.concerns.scope import Scope
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.pay.compute import PlanError
+from super_node.pay.currency_units import display
+from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
+from super_node.runtime.progress import Progress, quiet
+
+# Short maintenance is a change, but has never been a concern.
+_OF_SERVICES = {
+    ConcernCode.WEIGHT,
+    ConcernCode.GROUP,
+    ConcernCode.TRANSFER,
+    ConcernCode.ENROLLMENT,
+    ConcernCode.EXCUSE,
+    ConcernCode.POINTS,
+}
+
+
+class Review(NamedTuple):
+    """All that a maker or an approver is shown. compared_with: the previous period; "" for the enrollment.
+
+    is_complete: the user may read all that the comparison needs."""
+
+    concerns: list[Concern]
+    changes: list[Change]
+    cancelled: list[Change]
+    compared_with: str
+    is_complete: bool
+
+    @property
+    def warnings(self) -> list[Concern]:
+        """The concerns that people read besides the changes."""
+        if not self.is_complete:
+            return self.concerns
+        return [concern for concern in self.concerns if not concern.is_action]
+
+    @property
+    def title(self) -> str:
+        """The heading of the changes."""
+        return f"Changes since {self.compared_with or 'the enrollment'}"
+
+
+def review(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -> Review:
+    """Review a preview or a complete payout. Raises ClusterError."""
+    scope = Scope(cluster, payout)
+    baseline = Baseline(scope)
+    rows: list[Change] = []
+    cancelled: list[Change] = []
+    compared_with = ""
+    is_complete = True
+
+    has_inputs = not (payout.recorded and payout.recorded.is_from_list)
+    comparisons = [of_services, of_plan, of_accounts, of_balances] if has_inputs else []
+    for done, compare in enumerate(comparisons):
+        progress("comparing with the previous payout", done, len(comparisons))
+        try:
+            changes = compare(baseline)
+            compared_with = baseline.previous.period if baseline.previous else ""
+        except (NoPermissionError, OldRulesError, PlanError):
+            is_complete = False
+        else:
+            rows += changes.rows
+            cancelled += changes.cancelled
+    rows.sort(key=lambda row: abs(exact(row.amount)), reverse=True)
+
+    concerns = concerns_in(scope, progress)
+    if scope.is_open:
+        concerns += _missing_concerns(concerns, rows)
+        if not is_complete and not any(concern.code == ConcernCode.UNKNOWN for concern in concerns):
+            text = "some changes are not compared: that requires +period|page, and 0.12.0 on this node"
+            concerns.append(Concern(ConcernCode.UNKNOWN, text))
+    scope.close()
+    return Review(concerns, rows, cancelled, compared_with, is_complete and has_inputs)
+
+
+def _missing_concerns(concerns: Sequence[Concern], rows: Sequence[Change]) -> list[Concern]:
+    """Return the rows that no concern has, for programs that read only the concerns."""
+    covered = {(concern.code, service) for concern in concerns for service in concern.services}
+    moves = {tuple(concern.owners) for concern in concerns if concern.code == ConcernCode.MOVE}
+    missing = []
+    for row in rows:
+        is_covered = (row.code, row.service) in covered or (ConcernCode.CORRECTION, row.service) in covered
+        if row.service and row.code in _OF_SERVICES and not is_covered:
+            missing.append(Concern(row.code, row.text, row.owners, services=[row.service]))
+        elif row.code == ConcernCode.MOVE and tuple(row.owners) not in moves:
+            missing.append(Concern(row.code, f"{display(row.amount)} of {row.text}", row.owners))
+    return missing

@@ -1,0 +1,67 @@
+"""A change is one difference between a payout and the previous one, with its effect in money."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from super_node.operations.payouts.concern import ConcernCode
+from super_node.runtime.wording import moment_label, service_label
+
+_MAX_AUTHORS = 3
+
+
+class Author(NamedTuple):
+    """Who has caused a change, when and why. record_id: of a correction or an excuse that can undo it."""
+
+    user: str
+    at: int
+    reason: str = ""
+    record_id: str = ""
+
+    @property
+    def text(self) -> str:
+        """As in "by olaf on 2027-01-18 09:00 UTC: a typo"."""
+        text = f"on {moment_label(self.at)}"
+        if self.user:
+            text = f"by {self.user} {text}"
+        return f"{text}: {self.reason}" if self.reason else text
+
+
+class Change(NamedTuple):
+    """One row of the review.
+
+    amount: what its owners get more by this difference alone; for a transfer or an account, what goes
+    elsewhere. serial: of a bonus, a deduction or a move that can be undone."""
+
+    code: ConcernCode
+    what: str
+    amount: str
+    owners: Sequence[str] = ()
+    service: str | None = None
+    authors: Sequence[Author] = ()
+    serial: int = 0
+
+    @property
+    def subject(self) -> str:
+        """What differs, with the name of any service."""
+        return f"{service_label(self.service)}: {self.what}" if self.service else self.what
+
+    @property
+    def latest_authors(self) -> Sequence[Author]:
+        """The authors that a row has room for."""
+        return self.authors[-_MAX_AUTHORS:]
+
+    @property
+    def text(self) -> str:
+        """The subject and the authors."""
+        if not self.authors:
+            return self.subject
+        return f"{self.subject} ({'; '.join(author.text for author in self.latest_authors)})"
+
+
+class Changes(NamedTuple):
+    """cancelled: what people have changed without leaving a difference, such as a corrected mistake."""
+
+    rows: list[Change]
+    cancelled: list[Change]

@@ -1,0 +1,95 @@
+"""Compares a payout's plan with that of the previous payout."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from super_node.ledger.money.journal import as_decimal, exact
+from super_node.ledger.money.payments import Share
+from super_node.ledger.money.periods import PeriodState
+from super_node.ledger.money.plans import Plan, read_plan
+from super_node.operations.payouts.changes.baseline import Baseline
+from super_node.operations.payouts.changes.change import Author, Change, Changes
+from super_node.operations.payouts.concern import ConcernCode
+from super_node.operations.payouts.concerns.actions import plan_difference
+from super_node.operations.payouts.lookups import frozen_plan
+from super_node.operations.payouts.recompute import payees_of
+from super_node.operations.payouts.settlement import Settlement
+from super_node.pay.back_pay import fitted_to
+from super_node.pay.compute import PlanError, compute
+
+
+def of_plan(baseline: Baseline) -> Changes:
+    """Return a row if the plan differs from the previous payout's, or else from the period's own."""
+    payout = baseline.payout
+    period = payout.period
+    if not period.until:
+        return Changes([], [])
+
+    period_plan = baseline.scope.client.plan.show(period.name)
+    own = period_plan.plan if period_plan else None
+    previous = _previous_plan(baseline)
+    before = previous if previous and previous != payout.plan else own
+    if before is None or before == payout.plan:
+        return Changes([], [])
+
+    authors = []
+    change = period_plan.change if period_plan else None
+    if change and own != before:
+        authors.append(Author(change.user, change.at))
+    if payout.books and own != payout.plan:
+        authors.append(Author(payout.books.opened.user, payout.books.opened.at, "for this payout only"))
+
+    gains = _gains(baseline, before)
+    won = sum(units for units in gains.values() if units > 0)
+    lost = sum(gains.values()) - won
+    row = Change(
+        code=ConcernCode.CHANGED_PLAN,
+        what=f"plan: {plan_difference(before, payout.plan, period.kind)}",
+        amount=as_decimal(max(won, lost, key=abs), payout.plan.decimals),
+        owners=sorted(owner for owner, units in gains.items() if units),
+        authors=authors,
+    )
+    return Changes([row], [])
+
+
+def _previous_plan(baseline: Baseline) -> Plan | None:
+    """Without a previous payout, return the first plan that was replaced for this period."""
+    previous = baseline.previous
+    if previous and not previous.is_from_list:
+        return frozen_plan(previous)
+    if previous:
+        period_plan = baseline.scope.client.plan.show(previous.period)
+        return period_plan.plan if period_plan else None
+
+    for entry in baseline.trail.plans:
+        period = baseline.periods.get(entry.new["period"])
+        is_for_payout = period is not None and period.begins_at <= baseline.payout.period.begins_at
+        if is_for_payout and entry.old and (plan := read_plan(entry.old["plan"] or "")):
+            return plan
+    return None
+
+
+def _gains(baseline: Baseline, before: Plan) -> Mapping[str, int]:
+    """Return what each owner earns more than under the other plan, or else is paid more, as after a new
+    minimum. All of it is new if that plan does not fit, as in another currency."""
+    payout = baseline.payout
+    result = payout.result
+    earned = Counter({payment.owner: exact(payment.earned) for payment in result.payments})
+    paid = Counter({payment.owner: exact(payment.amount) for payment in result.payments})
+    if before.currency != payout.plan.currency:
+        return earned
+
+    shares: Sequence[Share] = result.lines
+    lacks_groups = before.by_group().keys() - payout.plan.by_group().keys()
+    if lacks_groups and payout.period.state != PeriodState.EXPIRED:
+        shares = Settlement(baseline.scope.cluster, payout.period).shares()
+
+    with suppress(PlanError):
+        back_pay = fitted_to(before, result.back_pay)
+        for payment in compute(before, payout.period.length_ms, shares, payees_of(result), back_pay).payments:
+            earned[payment.owner] -= exact(payment.earned)
+            paid[payment.owner] -= exact(payment.amount)
+    return earned if any(earned.values()) else paid

@@ -1,0 +1,260 @@
+"""Compares one service's inputs with those in its baseline.
+
+A change within a period has part of its effect in the next period. That rest is a difference too, unless the
+previous payout had nine tenths of the change already.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from fractions import Fraction
+from operator import attrgetter
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.money.correction_replies import EditedFollower
+from super_node.ledger.money.payments import Share
+from super_node.ledger.money.plans import Plan
+from super_node.operations.payouts.changes.change import Author
+from super_node.operations.payouts.changes.inputs import (
+    Inputs,
+    joined,
+    scaled,
+    with_points,
+    with_weight,
+    without_excuses,
+)
+from super_node.operations.payouts.changes.trail import EntriesByCode, authors_of
+from super_node.operations.payouts.concern import ConcernCode
+from super_node.runtime.formatting import duration
+from super_node.runtime.wording import owner_label
+
+_LONG_MAINTENANCE = Fraction(1, 10)  # of the time enrolled; it is listed even if it is as before
+_MORE_MAINTENANCE = Fraction(3, 2)  # a month can have five weekly windows instead of four
+
+
+def is_mostly(part: Fraction | int, whole: Fraction | int) -> bool:
+    """Whether a part is at least nine tenths of the whole."""
+    return 10 * part >= 9 * whole
+
+
+class Difference(NamedTuple):
+    """instead: the service's shares without this difference."""
+
+    code: ConcernCode
+    what: str
+    instead: Sequence[Share]
+    authors: Sequence[Author]
+
+
+class Comparison(NamedTuple):
+    """entries: those that concern the payout's period. earlier: those of the previous period."""
+
+    plan: Plan
+    now: Inputs
+    before: Inputs
+    entries: EntriesByCode
+    earlier: EntriesByCode
+    added: ListedAuditEntry | None
+    edited: EditedFollower | None
+
+    def differences(self) -> Iterator[Difference]:
+        """Yield each input that differs."""
+        yield from self._enrollment()
+        if self.now.enrolled_ms and self.before.enrolled_ms:
+            yield from self._weight()
+            yield from self._group()
+            yield from self._owner()
+        yield from self._removal()
+        yield from self._excused()
+        yield from self._maintenance()
+        if self.plan.basis == "points":
+            yield from self._points()
+
+    def _difference(self, code: ConcernCode, what: str, instead: Sequence[Share]) -> Difference:
+        return Difference(code, what, instead, authors_of(self.entries[code] or self.earlier[code]))
+
+    def _enrollment(self) -> Iterator[Difference]:
+        code = ConcernCode.ENROLLMENT
+        now = self.now.enrolled
+        before = self.before.enrolled
+        if not (self.now.weight or self.before.weight):  # as after a wrong addition that was corrected
+            return
+        is_known = not self.entries[code] and is_mostly(1 - abs(now - before), 1)
+        if now in (0, 1) and (now == before or is_known):
+            return
+
+        entries = self.entries[code] or self.earlier[code]
+        if self.added and not entries:
+            entries = [self.added]
+        what = f"enrolled for {_percent(now)} of the period, was {_percent(before)}"
+        if not before:
+            what = f"enrolled with weight {_weight(self.now.weight)}, for {_percent(now)} of the period"
+            weights = self.earlier[ConcernCode.WEIGHT] + self.entries[ConcernCode.WEIGHT]
+            entries = sorted(weights + entries, key=attrgetter("serial"))
+        elif not now:
+            what = f"not enrolled, was enrolled for {_percent(before)} of the period"
+
+        if now:
+            instead = [self._with_time(share, before / now) for share in self.now.shares]
+        else:
+            lengths = Fraction(self.now.whole_ms, self.before.whole_ms)
+            instead = [*self.now.shares, *(scaled(share, lengths) for share in self.before.shares)]
+        yield Difference(code, what, instead, authors_of(entries))
+
+    def _bonus(self, share: Share) -> int:
+        adjustments = self.edited.adjustments if self.edited else []
+        return sum(adjusted.record.points for adjusted in adjustments if adjusted.owner == share.owner)
+
+    def _with_time(self, share: Share, factor: Fraction) -> Share:
+        bonus = self._bonus(share)
+        return with_points(scaled(share, factor), int((share.points_to_pay - bonus) * factor) + bonus)
+
+    def _weight(self) -> Iterator[Difference]:
+        code = ConcernCode.WEIGHT
+        now = self.now.weight
+        before = self.before.weight
+        steps = [abs(now - entry.old) for entry in self.earlier[code] if entry.action == AuditAction.WEIGHT]
+        whole_change = 0 if self.entries[code] else max(steps, default=0)
+        is_steady = now.denominator == 1 and all(
+            share.weight_ms == now * share.enrolled_ms for share in self.now.timed
+        )
+        if is_steady and is_mostly(whole_change - abs(now - before), whole_change):
+            return
+
+        what = f"weight {_weight(now)}, was {_weight(before)}"
+        typed = [entry.new for entry in self.entries[code] if entry.action == AuditAction.WEIGHT]
+        if typed and typed[-1] != now and not self.edited:
+            what = f"weight {typed[-1]:,}, was {_weight(before)}; {_number(now)} on average in this period"
+        instead = [with_weight(share, before, self._bonus(share)) for share in self.now.shares]
+        yield self._difference(code, what, instead)
+
+    def _group(self) -> Iterator[Difference]:
+        """Only a group with a budget affects the pay."""
+        budgets = self.plan.by_group()
+        now = {share.group for share in self.now.timed}
+        before = {share.group if share.group in budgets else "" for share in self.before.timed}
+        if now == before or (now <= before and not self.entries[ConcernCode.GROUP]):
+            return
+
+        old_group = min(before - now or before)
+        what = f"paid from {' and '.join(map(_budget, sorted(now)))}, was {_budget(old_group)}"
+        yield self._difference(
+            ConcernCode.GROUP, what, [replace(share, group=old_group) for share in self.now.shares]
+        )
+
+    def _owner(self) -> Iterator[Difference]:
+        code = ConcernCode.TRANSFER
+        now = self.now.owners
+        before = self.before.owners
+        if len(now) == 1:
+            (owner,) = now
+            if now == before or (not self.entries[code] and is_mostly(before.get(owner, 0), 1)):
+                return
+
+        whole = joined(self.now.shares)
+        instead = [replace(scaled(whole, part), owner=owner) for owner, part in before.items()]
+        yield self._difference(code, f"owned by {_owners(now)}, was {_owners(before)}", instead)
+
+    def _removal(self) -> Iterator[Difference]:
+        """A service that an admin has removed stays enrolled, and counts as down."""
+        removals = [
+            entry for entry in self.entries[ConcernCode.ENROLLMENT] if entry.action == AuditAction.REMOVE
+        ]
+        if removals and (down_ms := self.now.total("down_ms")):
+            instead = [
+                replace(share, up_ms=share.up_ms + share.down_ms, down_ms=0) for share in self.now.shares
+            ]
+            yield Difference(
+                ConcernCode.ENROLLMENT,
+                f"removed, and down for {_duration(down_ms)}",
+                instead,
+                authors_of(removals),
+            )
+
+    def _excused(self) -> Iterator[Difference]:
+        code = ConcernCode.EXCUSE
+        if excused_ms := self.now.total("excused_ms"):
+            instead = [without_excuses(share) for share in self.now.shares]
+            yield Difference(
+                code, f"{_duration(excused_ms)} of downtime excused", instead, authors_of(self.entries[code])
+            )
+
+    def _maintenance(self) -> Iterator[Difference]:
+        """Nobody knows whether the service was up, so the effect is the pay for that time."""
+        code = ConcernCode.MAINTENANCE
+        announced_ms = self.now.announced_ms
+        if self.edited and self.now.total("up_ms"):  # a corrected retirement counts as the enrollment
+            announced_ms = min(announced_ms, Inputs(self.edited.measured, 0).announced_ms)
+        if not announced_ms:
+            return
+
+        part = Fraction(announced_ms, self.now.enrolled_ms)
+        usual = Fraction(self.before.announced_ms, self.before.enrolled_ms or 1)
+        if not self.entries[code] and part <= _MORE_MAINTENANCE * usual and part < _LONG_MAINTENANCE:
+            return
+
+        factor = 1 - part
+        if self.plan.basis == "points" and factor:  # that time has earned no points
+            factor = 1 / factor
+        instead = [self._with_time(share, factor) for share in self.now.shares]
+        what = f"{_duration(announced_ms)} of maintenance, which is {_percent(part)} of its time"
+        yield Difference(
+            code, what, instead, authors_of(self.entries[code] or self.entries[ConcernCode.ENROLLMENT])
+        )
+
+    def _points(self) -> Iterator[Difference]:
+        shares = self.now.shares
+        if self.edited and any(self._bonus(share) for share in shares):
+            records = [adjusted.record for adjusted in self.edited.adjustments]
+            users = {entry.new["id"]: entry.user for entry in self.entries[ConcernCode.POINTS]}
+            authors = [
+                Author(users.get(record.id, ""), record.at, record.reason, record.id) for record in records
+            ]
+            # A deduction may exceed the points, of which none below zero are paid.
+            instead = [
+                with_points(share, share.points_to_pay + min(0, share.points) - self._bonus(share))
+                for share in shares
+            ]
+            what = f"{sum(record.points for record in records):+,} points by adjustment"
+            yield Difference(ConcernCode.POINTS, what, instead, authors)
+
+        claimed = sum(max(0, share.points - share.payable_points) for share in shares)
+        if claimed:
+            instead = [replace(share, payable_points=max(0, share.points)) for share in shares]
+            yield Difference(
+                ConcernCode.CLAIMED_POINTS, f"{claimed:,} points were claimed before", instead, ()
+            )
+
+
+def _number(value: Fraction) -> str:
+    return f"{value.numerator:,}" if value.denominator == 1 else f"{float(value):,.2f}"
+
+
+def _weight(weight: Fraction) -> str:
+    return _number(weight) if weight.denominator == 1 else f"{_number(weight)} on average"
+
+
+def _percent(part: Fraction) -> str:
+    if 0 < 100 * part < 1:
+        return "less than 1%"
+    return f"{int(100 * part)}%"
+
+
+def _duration(length_ms: int) -> str:
+    return duration(str(length_ms / 1000))
+
+
+def _budget(group: str) -> str:
+    return f"the budget of group {group}" if group else "the general budget"
+
+
+def _owners(parts: Mapping[str, Fraction]) -> str:
+    names = []
+    for owner, part in parts.items():
+        name = owner_label(owner) if owner else "nobody"
+        names.append(name if part == 1 else f"{name} for {_percent(part)}")
+    return " and ".join(names)

@@ -1,0 +1,274 @@
+"""Finds each service's inputs in this payout and in its baseline. service_differences.py compares them."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from fractions import Fraction
+from functools import cached_property
+from operator import attrgetter
+
+from msgspec.structs import replace
+
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.money.correction_replies import EditedFollower
+from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.payments import BackPay, Line, Share
+from super_node.ledger.money.periods import PeriodState
+from super_node.operations.payouts.changes.baseline import Baseline
+from super_node.operations.payouts.changes.change import Change, Changes
+from super_node.operations.payouts.changes.inputs import Inputs, always_up, joined, with_weight
+from super_node.operations.payouts.changes.service_differences import Comparison, Difference, is_mostly
+from super_node.operations.payouts.changes.trail import EntriesByCode, authors_of
+from super_node.operations.payouts.concern import ConcernCode
+from super_node.operations.payouts.settlement import Settlement
+from super_node.pay.currency_units import display, signed_money
+from super_node.pay.what_if import WhatIf
+
+_NOUNS = {
+    ConcernCode.WEIGHT: "weight",
+    ConcernCode.GROUP: "group",
+    ConcernCode.TRANSFER: "owner",
+    ConcernCode.ENROLLMENT: "enrollment",
+    ConcernCode.EXCUSE: "excused time",
+    ConcernCode.POINTS: "points",
+}
+
+
+def of_services(baseline: Baseline) -> Changes:
+    """Return the differences in the services' inputs, and the back pay."""
+    changes = Changes(list(_back_pay(baseline)), [])
+    payout = baseline.payout
+    if not payout.period.until:  # it pays only what is owed
+        return changes
+
+    fleet = _Fleet(baseline)
+    for service in fleet.candidates():
+        comparison = fleet.comparison(service)
+        differences = list(comparison.differences())
+        changes.rows.extend(fleet.priced(service, comparison, difference) for difference in differences)
+
+        unexplained = comparison.entries.keys() - {difference.code for difference in differences}
+        codes = [code for code in _NOUNS if code in unexplained and comparison.entries[code]]
+        if codes:
+            entries = sorted(
+                (entry for code in codes for entry in comparison.entries[code]), key=attrgetter("serial")
+            )
+            what = f"{', '.join(_NOUNS[code] for code in codes)} changed"
+            zero = signed_money(0, payout.plan.decimals)
+            changes.cancelled.append(
+                Change(codes[0], what, zero, _owners(comparison.now.shares), service, authors_of(entries))
+            )
+    return changes
+
+
+def _back_pay(baseline: Baseline) -> Iterator[Change]:
+    for row in baseline.payout.result.back_pay:
+        period = baseline.periods.get(row.period)
+        entries = baseline.trail.of_period(row.follower, period, 0)[ConcernCode.EXCUSE] if period else []
+        what = f"back pay for {row.period}"
+        yield Change(
+            ConcernCode.BACK_PAY, what, row.amount, _owners([row]), row.follower, authors_of(entries)
+        )
+
+
+def _owners(rows: Iterable[Share | BackPay]) -> list[str]:
+    return sorted({row.owner for row in rows if row.owner})
+
+
+def _by_service(shares: Iterable[Share]) -> dict[str, list[Share]]:
+    by_service: dict[str, list[Share]] = defaultdict(list)
+    for share in shares:
+        by_service[share.follower].append(share)
+    return by_service
+
+
+def _longest_ms(by_service: Mapping[str, list[Share]]) -> int:
+    return max((sum(share.enrolled_ms for share in shares) for shares in by_service.values()), default=0)
+
+
+class _Fleet:
+    """All services of the payout and of its baseline."""
+
+    def __init__(self, baseline: Baseline) -> None:
+        self._baseline = baseline
+        self._trail = baseline.trail
+        self._plan = baseline.payout.plan
+        self._period = period = baseline.payout.period
+        self._now = _by_service(baseline.payout.result.lines)
+        self._before = _by_service(baseline.previous_shares or ())
+        self._previous = None if baseline.previous_shares is None else baseline.previous_period
+
+        self._edits: dict[str, EditedFollower] = {}
+        if period.state != PeriodState.EXPIRED:
+            self._edits = {
+                edit.follower: edit for edit in baseline.scope.client.period.all_edits(period.name)
+            }
+
+        self._is_running = period.state in (PeriodState.RUNNING, PeriodState.CLOSING)
+        self._whole_ms = _longest_ms(self._now) if self._is_running else period.until - period.begins_at
+        self._whole_before_ms = self._previous.until - self._previous.begins_at if self._previous else 0
+        if len(baseline.of_earlier_periods) == 1:  # the fleet may have been enrolled during its first period
+            self._whole_before_ms = _longest_ms(self._before)
+
+    def candidates(self) -> list[str]:
+        """Return the services that may differ. Leaving out the others makes a large review quick."""
+        services = dict.fromkeys([*self._now, *self._before, *self._trail.by_service])
+        return [service for service in services if not self._is_plainly_the_same(service)]
+
+    def _is_plainly_the_same(self, service: str) -> bool:
+        lines = self._now.get(service, ())
+        if len(lines) != 1 or service in self._edits or service in self._trail.by_service:
+            return False
+        line = lines[0]
+        enrolled_ms = line.enrolled_ms
+        if (
+            not enrolled_ms
+            or line.maintenance_ms
+            or line.weight_ms % enrolled_ms
+            or line.payable_points < line.points
+        ):
+            return False
+        if self._previous is None:
+            return not self._is_new(service) and (
+                self._is_running or enrolled_ms >= self._since_added_ms(service)
+            )
+
+        before = self._before.get(service, ())
+        if len(before) != 1 or not (self._is_running or enrolled_ms == self._whole_ms):
+            return False
+        old = before[0]
+        return (
+            (old.owner, old.group) == (line.owner, line.group)
+            and old.weight_ms * enrolled_ms == line.weight_ms * old.enrolled_ms
+            and is_mostly(old.enrolled_ms, self._whole_before_ms)
+            and not (self._is_new(service) and _earns_nothing(before))
+        )
+
+    def _is_new(self, service: str) -> bool:
+        """Whether a service was added after the first paid period."""
+        added = self._trail.added.get(service)
+        payouts = self._baseline.of_earlier_periods
+        return bool(added and payouts and added.at >= self._baseline.periods[payouts[-1].period].until)
+
+    def _since_added_ms(self, service: str) -> int:
+        """Return the period's time since a service was added; 0 if that moment is not known."""
+        added = self._trail.added.get(service)
+        return self._whole_ms - max(0, added.at - self._period.begins_at) if added else 0
+
+    def comparison(self, service: str) -> Comparison:
+        """Return a service's inputs on both sides, with their audit entries."""
+        lines = self._now.get(service, [])
+        previous = self._previous
+        entries = self._trail.of_period(service, self._period, previous.until if previous else 0)
+        earlier: EntriesByCode = defaultdict(list)
+        if previous:
+            earlier = self._trail.of_period(service, previous, previous.begins_at)
+        if any(line.maintenance_ms > line.excused_ms for line in lines):
+            entries[ConcernCode.MAINTENANCE] += self._windows(service)
+
+        now = Inputs(lines, self._whole_ms)
+        is_known_to_be_whole = not entries[ConcernCode.ENROLLMENT] and not self._is_new(service)
+        if self._is_running and is_known_to_be_whole:  # each service is counted up to its own last turn
+            now = Inputs(lines, now.enrolled_ms)
+
+        before = Inputs(self._before.get(service, []), self._whole_before_ms)
+        if previous is None:
+            now, before = self._since_enrollment(service, now, entries)
+        elif _earns_nothing(before.shares) and not _earns_nothing(lines):
+            # The previous review could show no effect, so its changes count again.
+            shares = [] if self._is_new(service) else [_rewound(share, earlier) for share in before.shares]
+            before = Inputs(shares, self._whole_before_ms)
+
+        added = self._trail.added.get(service)
+        return Comparison(self._plan, now, before, entries, earlier, added, self._edits.get(service))
+
+    def _since_enrollment(self, service: str, now: Inputs, entries: EntriesByCode) -> tuple[Inputs, Inputs]:
+        """Return a service's inputs in its time since it was added, and the inputs that it was added with."""
+        if self._is_new(service):
+            return now, Inputs([], 0)
+
+        edited = self._edits.get(service)
+        measured = edited.measured[::-1] if edited and edited.measured else now.shares
+        has_left = bool(entries[ConcernCode.ENROLLMENT])
+        whole_ms = self._since_added_ms(service) or (self._whole_ms if has_left else now.enrolled_ms)
+        if self._is_running and not has_left:
+            whole_ms = now.enrolled_ms
+        now = Inputs(now.shares, max(whole_ms, now.enrolled_ms))
+        if not measured:
+            return now, Inputs([], 0)
+
+        share = _rewound(joined(measured), entries)
+        share = replace(share, up_ms=share.up_ms + share.maintenance_ms, maintenance_ms=0, excused_ms=0)
+        return now, Inputs([share], share.enrolled_ms)
+
+    def _windows(self, service: str) -> list[ListedAuditEntry]:
+        """Return the announcements of the admins' windows for a service that began in the period."""
+        entries = []
+        for entry in self._trail.windows:
+            window = entry.new
+            is_in_period = self._period.begins_at <= window["from"] < self._period.until
+            if not is_in_period or window.get("follower", service) != service:
+                continue
+            if not window["group"] or window["group"] == self._groups.get(service):
+                entries.append(entry)
+        return entries
+
+    @cached_property
+    def _groups(self) -> dict[str, str]:
+        """The services' groups, of which a line has only those with a budget."""
+        if self._period.state == PeriodState.EXPIRED:
+            return {}
+        shares = Settlement(self._baseline.scope.cluster, self._period).shares()
+        return {share.follower: share.group for share in shares}
+
+    @cached_property
+    def _what_if(self) -> WhatIf:
+        return WhatIf(self._plan, self._period.length_ms, self._baseline.payout.result)
+
+    def priced(self, service: str, comparison: Comparison, difference: Difference) -> Change:
+        """Return a difference with its effect on the amounts of the service's owners."""
+        plan = self._plan
+        lines = comparison.now.shares
+        instead = difference.instead
+        what = difference.what
+        units = _effect(difference, self._what_if.gains(lines, instead))
+
+        if not units and (uncapped := _effect(difference, self._what_if.gains(lines, instead, capped=False))):
+            what += f"; {display(signed_money(uncapped, plan.decimals), plan.currency)} without the cap"
+        elif not units and _earns_nothing(lines) and difference.code == ConcernCode.WEIGHT:
+            with_new = self._what_if.gains(lines, [always_up(line) for line in lines])
+            with_old = self._what_if.gains(lines, [always_up(share) for share in instead])
+            if if_up := sum(with_old.values()) - sum(with_new.values()):
+                what += f"; {display(signed_money(if_up, plan.decimals), plan.currency)} if it were up"
+
+        owners = _owners([*lines, *instead])
+        return Change(
+            difference.code, what, signed_money(units, plan.decimals), owners, service, difference.authors
+        )
+
+
+def _effect(difference: Difference, gains: Mapping[str, int]) -> int:
+    """A transfer's gains and losses would cancel, so its effect is the larger side."""
+    if difference.code != ConcernCode.TRANSFER:
+        return sum(gains.values())
+    won = sum(units for units in gains.values() if units > 0)
+    return max(won, won - sum(gains.values()))
+
+
+def _earns_nothing(shares: Sequence[Share]) -> bool:
+    return all(isinstance(share, Line) and is_zero(share.amount) for share in shares)
+
+
+def _rewound(share: Share, entries: EntriesByCode) -> Share:
+    """Return a share with the weight, the group and the owner from before these entries."""
+    for code in (ConcernCode.WEIGHT, ConcernCode.GROUP, ConcernCode.TRANSFER):
+        for entry in reversed(entries[code]):
+            if entry.action == AuditAction.WEIGHT:
+                share = with_weight(share, Fraction(entry.old))
+            elif entry.action == AuditAction.GROUP:
+                share = replace(share, group=entry.old or "")
+            elif entry.action == AuditAction.OWNER:
+                share = replace(share, owner=entry.old or "")
+    return share

@@ -1,0 +1,114 @@
+"""Finds who has caused a difference, when and why. A difference is a row with or without such an entry."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.operations.payouts.changes.change import Author
+from super_node.operations.payouts.concern import ConcernCode
+
+# The input of a service that an action changes, and that a value of a correction changes.
+_CODE_OF_ACTION = {
+    AuditAction.WEIGHT: ConcernCode.WEIGHT,
+    AuditAction.GROUP: ConcernCode.GROUP,
+    AuditAction.OWNER: ConcernCode.TRANSFER,
+    AuditAction.RETIRE: ConcernCode.ENROLLMENT,
+    AuditAction.ENROLL: ConcernCode.ENROLLMENT,
+    AuditAction.REMOVE: ConcernCode.ENROLLMENT,
+    AuditAction.POINTS_ADJUST: ConcernCode.POINTS,
+    AuditAction.EXCUSE: ConcernCode.EXCUSE,
+    AuditAction.MAINTENANCE: ConcernCode.MAINTENANCE,
+}
+_CODE_OF_VALUE = {
+    "weight": ConcernCode.WEIGHT,
+    "group": ConcernCode.GROUP,
+    "owner": ConcernCode.TRANSFER,
+    "enrolled": ConcernCode.ENROLLMENT,
+}
+_OF_SERVICES = {*_CODE_OF_ACTION, AuditAction.CORRECT, AuditAction.WITHDRAW}
+_CAN_BE_WITHDRAWN = (AuditAction.CORRECT, AuditAction.EXCUSE, AuditAction.POINTS_ADJUST)
+
+EntriesByCode = dict[ConcernCode, list[ListedAuditEntry]]
+
+
+class Trail:
+    """The audit entries since a moment. Only an account can change after the payout was made."""
+
+    def __init__(self, entries: Iterable[ListedAuditEntry], since: int, made_at: int) -> None:
+        self.by_service: dict[str, list[ListedAuditEntry]] = defaultdict(list)
+        self.by_owner: dict[str, list[ListedAuditEntry]] = defaultdict(list)
+        self.added: dict[str, ListedAuditEntry] = {}
+        self.plans: list[ListedAuditEntry] = []
+        self.windows: list[ListedAuditEntry] = []
+        self._excuses: dict[str, ListedAuditEntry] = {}
+
+        for entry in entries:
+            if entry.at < since:
+                continue
+            if entry.action in (AuditAction.OWNER_ACCOUNT, AuditAction.OWNER_HOLDER):
+                self.by_owner[entry.owner or ""].append(entry)
+            elif entry.at <= made_at:
+                self._add(entry)
+
+    def _add(self, entry: ListedAuditEntry) -> None:
+        if entry.action == AuditAction.ADD:
+            self.added[entry.follower or ""] = entry
+        elif entry.action in _OF_SERVICES:
+            self.by_service[entry.follower or ""].append(entry)
+        elif entry.action == AuditAction.EXCUSE_BEGIN:
+            self._excuses[entry.new["id"]] = entry
+        elif entry.action == AuditAction.PLAN:
+            self.plans.append(entry)
+        elif entry.action == AuditAction.WINDOW and entry.new:
+            self.windows.append(entry)
+
+    def of_period(self, service: str, period: ListedPeriod, since: int) -> EntriesByCode:
+        """Return the entries that have changed a service's inputs in a period, oldest first.
+
+        since: from when a change of its terms counts, which may be before the period."""
+        by_code: EntriesByCode = defaultdict(list)
+        codes_by_id: dict[str, list[ConcernCode]] = {}
+        for entry in self.by_service.get(service, ()):
+            if entry.action == AuditAction.WITHDRAW:
+                codes = codes_by_id.get(entry.new["id"], [])
+            elif entry.action == AuditAction.CORRECT:
+                codes = [_CODE_OF_VALUE[name] for name in entry.new["values"]]
+            else:
+                codes = [_CODE_OF_ACTION[entry.action]]
+            if entry.action in _CAN_BE_WITHDRAWN:
+                codes_by_id[entry.new["id"]] = codes
+
+            if self._concerns(entry, period, since):
+                for code in codes:
+                    by_code[code].append(entry)
+        return by_code
+
+    def _concerns(self, entry: ListedAuditEntry, period: ListedPeriod, since: int) -> bool:
+        match entry.action:
+            case AuditAction.CORRECT | AuditAction.WITHDRAW | AuditAction.MAINTENANCE:
+                return entry.new is not None and entry.concerns(period)
+            case AuditAction.EXCUSE:
+                excuse = self._excuses.get(entry.new["id"])
+                return excuse is not None and excuse.concerns(period)
+            case AuditAction.POINTS_ADJUST:
+                return period.begins_at <= entry.at < period.until
+            case AuditAction.OWNER if not entry.old:  # a first owner also gets the time before
+                return since <= entry.at
+        return since <= entry.at < period.until
+
+
+def authors_of(entries: Sequence[ListedAuditEntry]) -> list[Author]:
+    """Return the authors of some entries. A correction's own changes of the terms are left out."""
+    withdrawn = {entry.new["id"] for entry in entries if entry.action == AuditAction.WITHDRAW}
+    authors = {}
+    for entry in entries:
+        details = entry.new if isinstance(entry.new, dict) else {}
+        is_in_force = entry.action in _CAN_BE_WITHDRAWN and details["id"] not in withdrawn
+        author = Author(entry.user, entry.at, details.get("reason", ""), details["id"] if is_in_force else "")
+        if author.reason or (entry.user, entry.at) not in authors:
+            authors[entry.user, entry.at] = author
+    return list(authors.values())

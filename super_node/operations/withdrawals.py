@@ -1,0 +1,284 @@
+"""Lists and withdraws corrections, excuses and adjustments of points.
+
+Repeating an interrupted withdrawal finishes it. All functions that take a cluster raise ClusterError.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from itertools import chain
+from typing import NamedTuple
+
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.field_types import LAST_MS, Spans
+from super_node.ledger.measurement.uptime import without
+from super_node.ledger.money.correction_replies import FollowerCorrection
+from super_node.ledger.money.corrections import CorrectedValues, Correction, WithdrawnKind
+from super_node.ledger_client import LedgerClient
+from super_node.ledger_client.fleet import revert_command, withdraw_command
+from super_node.ledger_client.section import CommandWords
+from super_node.operations.corrections import Outlook, abbreviated, preview_commands, send, unpaid_periods
+from super_node.operations.fleet.maintenance import has_window
+from super_node.operations.fleet.roster import NotFoundError, Roster
+from super_node.operations.payouts.money_list import abridged
+from super_node.operations.payouts.statement_facts import read_audit
+from super_node.runtime.asking import Asker, BatchAsker, NoPermissionError, OldRulesError
+from super_node.runtime.formatting import duration
+from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.threads import free_in_steps
+from super_node.runtime.wording import moment_label, owner_label, service_label, worded
+
+
+class ExcuseOrCorrection(NamedTuple):
+    """A correction, an excuse or an adjustment of points, with its record for each service.
+
+    final: by service, the time that a payout includes."""
+
+    records: dict[str, Correction]
+    final: dict[str, Spans]
+    can_be_withdrawn: bool
+
+    @property
+    def first(self) -> Correction:
+        """A record for the id, the user, the reason and the withdrawal."""
+        return next(iter(self.records.values()))
+
+    @property
+    def span(self) -> tuple[int, int]:
+        """The time that it concerns."""
+        records = self.records.values()
+        return min(record.begins_at for record in records), max(record.until for record in records)
+
+    @property
+    def is_excuse(self) -> bool:
+        """Whether it is an excuse, and not a correction."""
+        return bool(self.first.outages)
+
+    @property
+    def kind(self) -> WithdrawnKind:
+        """What it is."""
+        if self.first.points:
+            return WithdrawnKind.ADJUSTMENT
+        return WithdrawnKind.EXCUSE if self.is_excuse else WithdrawnKind.CORRECTION
+
+    @property
+    def has_settings(self) -> bool:
+        """Whether it has set values from its moment on that a withdrawal can reset."""
+        return any(record.replaced for record in self.records.values())
+
+    @property
+    def keeps_settings(self) -> bool:
+        """Whether any of those values was not reset."""
+        return any(record.replaced and not record.reversal for record in self.records.values())
+
+    @property
+    def what(self) -> str:
+        """What it does, in words."""
+        if self.is_excuse:
+            excused_ms = 0
+            for record in self.records.values():
+                excused_ms += sum(end - begin for begin, end, _ in record.outages)
+            return f"{duration(str(excused_ms / 1000))} of downtime excused"
+
+        services_by_text: dict[str, list[str]] = {}
+        for service, record in self.records.items():
+            text = record.values.in_words(owner_label) if record.values else f"{record.points:+,} points"
+            services_by_text.setdefault(text, []).append(service)
+
+        if len(services_by_text) == 1:
+            return next(iter(services_by_text))
+        return abbreviated(
+            [f"{abridged(services, service_label)}: {text}" for text, services in services_by_text.items()]
+        )
+
+    def commands(self, reason: str, *, onward: bool) -> dict[str, list[CommandWords]]:
+        """Return the commands that withdraw it, by service. onward: also reset its settings."""
+        by_service: dict[str, list[CommandWords]] = {}
+        for service, record in self.records.items():
+            commands = []
+            if record.in_force != self.final.get(service, ()):
+                commands.append(withdraw_command(record.id, service, reason))
+            if record.reversal or (onward and record.replaced):
+                commands.append(revert_command(record.id, service, reason))
+            if commands:
+                by_service[service] = commands
+        return by_service
+
+
+def _combined(rows: Sequence[FollowerCorrection]) -> ExcuseOrCorrection:
+    return ExcuseOrCorrection(
+        records={row.follower: row.record for row in rows},
+        final={row.follower: row.final for row in rows if row.final},
+        can_be_withdrawn=any(row.can_be_withdrawn for row in rows),
+    )
+
+
+def list_corrections(cluster: Asker) -> list[ExcuseOrCorrection]:
+    """Return the corrections and excuses that no payout includes yet, newest first."""
+    groups: dict[tuple[str, bool], list[FollowerCorrection]] = defaultdict(list)
+    for row in LedgerClient(cluster).fleet.all_corrections():
+        groups[row.record.id, row.can_be_withdrawn].append(row)
+    return sorted(map(_combined, groups.values()), key=lambda listed: -listed.first.at)
+
+
+def find_correction(cluster: Asker, record_id: str, services: Collection[str] = ()) -> ExcuseOrCorrection:
+    """Return a correction or an excuse, or else an adjustment of points. services: by default all of its."""
+    fleet = LedgerClient(cluster).fleet
+    rows = [row for row in fleet.all_corrections() if row.record.id == record_id]
+    if all(row.final is not None for row in rows):  # otherwise the cluster has older rules
+        with suppress(OldRulesError, NoPermissionError):
+            adjustments = _unpaid_adjustments(cluster, record_id)
+            rows = list(fleet.all_corrections(record_id)) if record_id else []
+            if all(row.record.points for row in rows):
+                rows += adjustments
+
+    if services:
+        rows = [row for row in rows if row.follower in services]
+    if not rows:
+        raise NotFoundError(
+            f"there is no excuse or correction {record_id!r}, or a payout already includes it"
+        )
+    return _combined(rows)
+
+
+def _unpaid_adjustments(cluster: Asker, record_id: str) -> list[FollowerCorrection]:
+    rows = []
+    for period in unpaid_periods(cluster):
+        for edited in LedgerClient(cluster).period.all_edits(period.name):
+            records = [adjusted.record for adjusted in edited.adjustments if adjusted.record.id == record_id]
+            rows += [FollowerCorrection(edited.follower, record, final=()) for record in records]
+    return rows
+
+
+def withdraw(
+    cluster: BatchAsker,
+    listed: ExcuseOrCorrection,
+    reason: str,
+    *,
+    onward: bool = False,
+    progress: Progress = quiet,
+) -> None:
+    """Withdraw all that no payout includes, and end the maintenance that continues an excuse."""
+    if _continues_as_window(cluster, listed):
+        LedgerClient(cluster).fleet.cancel(listed.first.id)
+    send(cluster, list(chain.from_iterable(listed.commands(reason, onward=onward).values())), progress)
+
+
+def _continues_as_window(cluster: Asker, listed: ExcuseOrCorrection) -> bool:
+    """Whether the excuse has a window, and no other service keeps the excuse."""
+    if not (listed.is_excuse and has_window(cluster, listed.first.id)):
+        return False
+    whole = find_correction(cluster, listed.first.id)
+    return whole.commands("", onward=False).keys() <= listed.records.keys()
+
+
+def preview_withdrawal(
+    cluster: Asker,
+    roster: Roster,
+    listed: ExcuseOrCorrection,
+    *,
+    onward: bool = False,
+    progress: Progress = quiet,
+) -> Outlook:
+    """Return who gains and loses by a withdrawal. The warnings name all that stays."""
+    commands = listed.commands("preview", onward=onward)
+    warnings = _paid_parts(cluster, listed, onward=onward)
+    if not commands and not any(record.withdrawal for record in listed.records.values()):
+        raise NotFoundError(f"a payout already includes {listed.first.id!r}: {'; '.join(warnings)}")
+
+    if _continues_as_window(cluster, listed):
+        warnings.append(
+            "the maintenance that was planned with this excuse ends too. Its time so far stays maintenance"
+        )
+    if listed.kind == WithdrawnKind.ADJUSTMENT:
+        warnings.append("the points stay in the balance, but the period's payout pays no money for them")
+    warnings += _remaining_settings(roster, listed, onward=onward)
+    if onward and listed.keeps_settings:
+        warnings += _repeated_settings(cluster, listed)
+
+    outlook = preview_commands(cluster, roster, commands, listed.span if listed.is_excuse else None, progress)
+    return Outlook(outlook.previews, outlook.warnings + warnings)
+
+
+def _paid_parts(cluster: Asker, listed: ExcuseOrCorrection, *, onward: bool) -> list[str]:
+    """Return a warning for each period in which a payout keeps some of it in force."""
+    warnings = []
+    for period in reversed(LedgerClient(cluster).period.all_periods()):
+        if period.payout is None:
+            continue
+        services = []
+        for service, record in listed.records.items():
+            spans = list(listed.final.get(service, ()))
+            if onward and record.replaced:
+                spans += without([(record.at, LAST_MS)], record.reversal.spans if record.reversal else ())
+            if any(begin < period.until and period.begins_at < end for begin, end in spans):
+                services.append(service)
+        if services:
+            payout = f"payout {period.payout}" + (" or its back pay" if listed.is_excuse else "")
+            warnings.append(
+                f"in {period.name} it stays for {abridged(services, service_label)}, because {payout} "
+                "includes it. If that money is not sent, undo its payout and withdraw again"
+            )
+    return warnings
+
+
+def _remaining_settings(roster: Roster, listed: ExcuseOrCorrection, *, onward: bool) -> list[str]:
+    """Return a warning about the values that the correction has set from then on, and that still hold."""
+    settings = []
+    for service_id, record in listed.records.items():
+        service = roster.followers.get(service_id)
+        is_reset = record.reversal or (onward and record.replaced)
+        if record.values and service and record.until == record.at and not is_reset:
+            text = _still_in_force(record.values, service).in_words(owner_label)
+            if text:
+                settings.append(f"{service.name}: {text}")
+    if not settings:
+        return []
+
+    fix = "To change them, enter a new correction"
+    if listed.has_settings:
+        fix = "To undo them too, " + worded("withdraw it with --onward", page="choose “Undo them too”")
+    since = moment_label(listed.first.at)
+    return [f"these settings stay, and are paid from {since} on: {abbreviated(settings)}. {fix}"]
+
+
+def _still_in_force(values: CorrectedValues, service: ListedFollower) -> CorrectedValues:
+    """Return those of a correction's values that the service has now."""
+    return CorrectedValues(
+        weight=values.weight if values.weight == service.weight else None,
+        group=values.group if values.group == service.group else None,
+        owner=values.owner if values.owner == service.owner else None,
+        enrolled=values.enrolled and not service.retired,
+    )
+
+
+def _repeated_settings(cluster: Asker, listed: ExcuseOrCorrection) -> list[str]:
+    """Return a warning if somebody has set a corrected value again. The ledger cannot tell the two apart."""
+    entries, _ = read_audit(cluster, listed.first.at)
+    by_correction = {
+        entry.at for entry in entries if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW)
+    }
+    repeated = []
+    for entry in entries:
+        record = listed.records.get(entry.follower or "")
+        if record is None or record.values is None or entry.at <= record.at or entry.at in by_correction:
+            continue
+        values = record.values
+        settings = {
+            AuditAction.WEIGHT: values.weight,
+            AuditAction.GROUP: values.group,
+            AuditAction.OWNER: values.owner,
+        }
+        is_enrolled_again = values.enrolled and entry.action == AuditAction.ENROLL
+        if is_enrolled_again or settings.get(entry.action) == (entry.new or ""):
+            repeated.append(
+                f"{service_label(entry.follower or '')} by {entry.user} on {moment_label(entry.at)}"
+            )
+    free_in_steps(entries)
+
+    if not repeated:
+        return []
+    return [f"this also undoes later changes to the same values: {abbreviated(repeated)}"]

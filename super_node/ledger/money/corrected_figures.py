@@ -10,10 +10,12 @@ The parts keep their points, because a payout claims those. `added_points` has t
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from copy import copy
+from fractions import Fraction
 from itertools import accumulate, pairwise
+from math import floor
 from typing import Any, Literal
 
 from msgspec.structs import replace
@@ -72,6 +74,8 @@ def _unwound(records: Sequence[Correction], term: _Term, value: Any, had_at: int
         reversal = record.reversal
         set_from = record.settings_from if term == "owner" else record.at
         if had_at < set_from or (reversal and reversal.at < had_at):
+            continue
+        if reversal and reversal.at == had_at and value != setting:  # it was reset in the same millisecond
             continue
 
         is_reversed = reversal and any(begin <= paid_at < end for begin, end in reversal.spans)
@@ -169,7 +173,7 @@ def added_points(
     withdrawn_bonuses = _by_position(measured, [bonus for bonus in withdrawn if bonus in bonuses])
 
     recorded = Counter[str]()
-    of_turns = Counter[str]()
+    of_turns: dict[str, Fraction | int] = defaultdict(int)  # exact, so that divided parts lose no point
     of_bonuses = Counter[str]()
     old_weights = Counter[str]()
     new_weights = Counter[str]()
@@ -187,12 +191,14 @@ def added_points(
     added = Counter[str]()
     for owner, points in recorded.items():
         to_pay = _scaled(of_turns[owner], old_weights[owner], new_weights[owner]) + of_bonuses[owner]
-        added[owner] = min(max(0, to_pay) - max(0, points), MAX_LONG)
+        added[owner] = min(max(0, floor(to_pay)) - max(0, points), MAX_LONG)
     return added
 
 
-def _scaled(points: int, old_weight: int, new_weight: int) -> int:
-    return points * new_weight // old_weight if old_weight > 0 else points
+def _scaled(points: Fraction | int, old_weight: int, new_weight: int) -> Fraction | int:
+    if old_weight in (0, new_weight):
+        return points
+    return points * Fraction(new_weight, old_weight)
 
 
 # --- Dividing a part

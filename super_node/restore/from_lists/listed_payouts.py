@@ -41,6 +41,7 @@ class MoneyPayoutList(NamedTuple):
     unpaid: Mapping[str, str] = {}  # the state of each payment that is due or returned, by owner
     openings: Mapping[str, int] | None = None  # only JSON: each balance before the payout, as journal.exact
     carried_in: str | None = None  # only xlsx: the sum of those balances that are above zero
+    withheld: int | None = None  # only xlsx: the sum that has repaid debts, as journal.exact
     precedes_export: bool = False  # it does not show that anything was sent
 
     @property
@@ -268,21 +269,33 @@ def _openings(ledger: Ledger, listed: MoneyPayoutList) -> Mapping[str, int]:
 
 
 def _without_opening(ledger: Ledger, listed: MoneyPayoutList, decimals: int) -> set[str]:
-    """Return the owners whose listed amount may contain a return that the books lack."""
-    if not listed.period or listed.openings is not None:
-        return set()
-    books = ledger.books
-    currency = listed.totals.currency
-    listed_owners = {payment.owner for payment in listed.payments}
-    owed = sum(rounded_down(max(0, books.owed(owner, currency)), decimals) for owner in listed_owners)
-    if listed.carried_in is not None and rounded_down(exact(listed.carried_in), decimals) == owed:
+    """Return the owners whose listed amount may reflect a return or a debit that the books lack."""
+    if not listed.period or listed.openings is not None or _has_same_sums(ledger, listed, decimals):
         return set()
 
-    may_have_return = set()
-    for payment in books.payments:
-        if payment.changed.currency == currency and not payment.state.is_owed_again:
-            may_have_return.add(payment.owner)
-    return listed_owners & may_have_return
+    # The bank can still debit a payment that was rejected or cancelled, so the state does not matter.
+    currency = listed.totals.currency
+    with_payment = {
+        payment.owner for payment in ledger.books.payments if payment.changed.currency == currency
+    }
+    return with_payment.intersection(payment.owner for payment in listed.payments)
+
+
+def _has_same_sums(ledger: Ledger, listed: MoneyPayoutList, decimals: int) -> bool:
+    """Whether the list and the books agree on what the owners were owed, and on their debts."""
+    if listed.carried_in is None or listed.withheld is None:
+        return False
+
+    owed = 0
+    debts = 0
+    for payment in listed.payments:
+        balance = rounded_down(ledger.books.owed(payment.owner, listed.totals.currency), decimals)
+        owed += max(balance, 0)
+        debts += max(-balance, 0)
+
+    remaining_debts = sum(exact(payment.debt) for payment in listed.payments)
+    listed_debts = rounded_down(listed.withheld + remaining_debts, decimals)
+    return owed == rounded_down(exact(listed.carried_in), decimals) and debts == listed_debts
 
 
 def _with_newer_accounts(ledger: Ledger, context: Context, listed: MoneyPayoutList) -> list[Payment]:

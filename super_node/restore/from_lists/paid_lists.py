@@ -12,7 +12,7 @@ from __future__ import annotations
 import logging
 import re
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from fractions import Fraction
 from pathlib import Path
 from typing import NamedTuple
@@ -105,9 +105,8 @@ def _read(
         name_in_file, table = _table(path, content)
 
     if "period" in table.columns:
-        carried_in = _PLAIN.fullmatch(table.notes.get("carried_in", ""))
         listed = _period_list(table, name, reference)
-        return listed._replace(openings=openings, carried_in=carried_in[0] if carried_in else None)
+        return _with_sums(listed._replace(openings=openings), table.notes)
 
     if not (name or name_in_file):
         raise PaidListError(f"does not contain the payout's name: use --paid NAME={path}")
@@ -308,6 +307,18 @@ def _period_list(table: Table, name: str, reference: ListReference) -> MoneyPayo
     return _with_states(
         MoneyPayoutList(_payout(name, name_in_file), period, plan, payments, totals, serial), rows
     )
+
+
+def _with_sums(listed: MoneyPayoutList, notes: Mapping[str, str]) -> MoneyPayoutList:
+    """Add what the second sheet of an xlsx file shows of the balances before the payout."""
+    try:
+        sums = msgspec.convert({name: notes.get(name) for name in Sums.__struct_fields__}, Sums)
+    except msgspec.ValidationError:
+        return listed
+
+    available = exact(sums.budget) + exact(sums.carried_in)
+    used = exact(sums.total) + exact(sums.carried) + exact(sums.remainder)
+    return listed._replace(carried_in=sums.carried_in, withheld=available - used)
 
 
 def _is_total(row: Row) -> bool:

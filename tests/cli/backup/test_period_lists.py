@@ -244,6 +244,43 @@ def test_a_list_that_may_hide_a_return_names_the_owner_until_their_next_payment(
     assert other_doubts(restored) == expected
 
 
+@pytest.mark.parametrize("suffix", ["json", "csv", "xlsx"])
+@pytest.mark.parametrize("pool", ["6000", "300", "0.01"], ids=["repaid", "partly repaid", "not repaid"])
+@pytest.mark.parametrize("was_rejected", [False, True])
+def test_a_debit_that_a_list_reflects_is_not_deducted_again(
+    tmp_path: Path, suffix: str, pool: str, was_rejected: bool
+) -> None:
+    lost = Book(14)
+    restored = Book(14)
+    for book in (lost, restored):
+        book.payout("nov", "--period", "2026-11")
+        book.payout("nov", "--paid")
+        payment_id = book.ledger.books.payments[0].id
+        if was_rejected:
+            reconcile(book, replies.status_report("", replies.listed(payment_id, "RJCT")))
+    debit = replies.entry("DBIT", replies.at("NtryDtls", replies.transfer(payment_id)), amount="1000.10")
+    statement = replies.statement(debit, debit)
+    reconcile(lost, statement)
+
+    restored.restore(lost.write(tmp_path / f"dec.{suffix}", "dec", "--period", "2026-12", "--pool", pool))
+    reconcile(restored, statement)
+
+    assert restored.ledger.books.owed("ann", "EUR") == lost.ledger.books.owed("ann", "EUR")
+    assert [owners for _, owners in other_doubts(restored)] == [["ann"]]
+
+
+@pytest.mark.parametrize("deduction", ["-5.00", "-1500.00"])
+def test_a_debt_that_the_backup_has_is_no_doubt(tmp_path: Path, deduction: str) -> None:
+    lost = Book(14)
+    restored = Book(14)
+    for book in (lost, restored):
+        book.payout("nov", "--period", "2026-11")
+        book.payout("nov", "--paid")
+        book.do("MONEY ADJUST", "ann", deduction, "EUR", "why", "id")
+    restored.restore(lost.write(tmp_path / "dec.xlsx", "dec", "--period", "2026-12"))
+    assert other_doubts(restored) == []
+
+
 def other_doubts(book: Book, *payout: str) -> list[tuple[str, list[str]]]:
     """Return the doubts apart from the one that every list from before the export causes."""
     return [each for each in LedgerClient(book).money.all_doubts(*payout) if each.kind != "maybe unsent"]

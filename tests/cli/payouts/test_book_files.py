@@ -38,9 +38,11 @@ def years(office: Office) -> tuple[str, str]:
     return str(year), str(year + 1)
 
 
+@pytest.mark.parametrize("token", ["USD1", "1INCH", "USDC.e", "W-ETH"])
 def test_hledger_gives_our_balances_with_the_rules_in_the_guide(
-    office: Office, years: tuple[str, str]
+    office: Office, years: tuple[str, str], token: str
 ) -> None:
+    office.cluster.ok("MONEY", "ADJUST", "bob", "250.00", token, "a token", "token")
     command = [require_tool("hledger"), "-f", "year.csv", "balance", "-O", "csv", "--layout=bare"]
     guide = (ROOT / "docs/guides/payment-files.md").read_text()
     Path("year.csv.rules").write_text(re.findall(r"(?s)```text\n(skip 1.*?)```", guide)[0])
@@ -50,7 +52,7 @@ def test_hledger_gives_our_balances_with_the_rules_in_the_guide(
         for row in csv.DictReader(subprocess.check_output(command, text=True).splitlines()):
             theirs[*row["account"].split(":"), row["commodity"]] = Decimal(row["balance"])
         ours = shown(office, "money", "balances", "--year", year)["owners"]
-        assert len(ours) == 3
+        assert len(ours) == (3 if year == years[0] else 4)
         for each in ours:
             who = each["owner"], each["currency"]
             assert [Decimal(each[name]) for name in ("opening", "credited", "paid", "closing")] == [

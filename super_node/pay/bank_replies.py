@@ -23,6 +23,8 @@ from xml.parsers import expat
 
 import msgspec
 
+from super_node.pay.bank_encodings import repair
+
 _MB = 1024 * 1024
 MAX_BYTES = 400 * _MB  # a transfer with all details takes up to 4 kB in an indented statement
 _MAX_RECORDS = 1_000_000  # a transfer takes up to three
@@ -187,13 +189,12 @@ def parse(content: bytes) -> BankReply:
     if not content:
         raise BankReplyError(f"is empty: {_DOWNLOAD}")
 
-    head = content[:1000]
-    first_byte = head.lstrip(b"\xef\xbb\xbf\xff\xfe\0 \t\r\n")[:1]  # after a byte order mark and white space
-    if first_byte != b"<":
-        file_format = "MT940 or MT942" if re.search(rb"(?m)^:20:", head) else "not XML"
+    xml = repair(content)
+    if not xml.content.startswith(b"<"):
+        file_format = "MT940 or MT942" if re.search(rb"(?m)^:20:", xml.content[:1000]) else "not XML"
         raise BankReplyError(f"is {file_format}: {_DOWNLOAD}")
 
-    return _Reader().read(content)
+    return _Reader().read(xml.content, xml.encoding)
 
 
 # --- XML ---
@@ -244,8 +245,8 @@ class _Reader:
         self._record_count = self._outside_count = 0
         self._ended: Counter[str] = Counter()  # records, by tag
 
-    def read(self, content: bytes) -> BankReply:
-        parser = expat.ParserCreate(intern=None)
+    def read(self, content: bytes, encoding: str | None) -> BankReply:
+        parser = expat.ParserCreate(encoding, intern=None)
         parser.buffer_text = True
         parser.StartDoctypeDeclHandler = _refuse_dtd  # entities can be declared only in a DTD
         parser.StartElementHandler = self._start

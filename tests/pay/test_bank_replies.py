@@ -323,6 +323,36 @@ def test_a_booking_has_its_reference_and_an_id_from_a_wrapped_text() -> None:
     assert (report.reference, report.mentioned) == ("B1", "-7BF3E854918A31B5")
 
 
+def declared(encoding: str) -> str:
+    return f'<?xml version="1.0" encoding="{encoding}"?>\n{DEBIT.decode()}'
+
+
+@pytest.mark.parametrize("declaration", ["UTF-8", "utf8", "US-ASCII", "UTF-16"])
+@pytest.mark.parametrize("encoding", ["iso-8859-15", "cp1252", "utf-8"])
+def test_a_text_may_have_another_encoding_than_its_file(declaration: str, encoding: str) -> None:
+    content = declared(declaration).encode().replace(b"Zo", "3 € für Zo".encode(encoding))
+    assert only(content) == replace(DEBITED, name="3 € für Zoë")
+
+
+def test_a_repair_keeps_a_character_that_spans_two_chunks() -> None:
+    content = DEBIT.replace(b"Payer", b"P\xe4yer")
+    padding = b" " * ((1 << 20) - 1 - content.index("ë".encode()))
+    assert only(content.replace(b"<Ntry>", padding + b"<Ntry>")) == DEBITED
+
+
+def test_a_stray_byte_in_an_amount_is_refused() -> None:
+    with pytest.raises(BankReplyError, match="invalid amount"):
+        parse(DEBIT.replace(b"30.00", b"3\xb0.00"))
+
+
+@pytest.mark.parametrize("encoding", ["UTF-8", "UTF-16LE", "UTF-16BE", "ISO-8859-2"])
+@pytest.mark.parametrize("before", ["\n", "\ufeff\r\n \t", "\n\ufeff", "\ufeff\ufeff"])
+def test_space_around_the_xml_is_skipped(encoding: str, before: str) -> None:
+    content = f"{before}{declared(encoding)}\r\n\x1a".encode(encoding, "ignore")
+    assert only(content) == DEBITED
+    assert bank_archives.read_replies(zipped({"1.xml": content})) == [parse(DEBIT)]
+
+
 def test_an_archive_is_read_without_its_extras() -> None:
     files = {"may/": b"", "may/1.xml": DEBIT, "may/2": DEBIT, "may.PDF": b"%PDF", "__MACOSX/._1.xml": b"\0"}
     assert bank_archives.read_replies(zipped(files)) == [parse(DEBIT)] * 2

@@ -59,6 +59,8 @@ def bank_reply(data: bytes) -> None:
 
 def _bank_seeds() -> Iterator[bytes]:
     yield bank.DEBIT
+    yield b"\n" + bank.declared("UTF-8").encode("iso-8859-15")
+    yield bank.declared("UTF-16").encode("utf-16")
     details = bank.at("NtryDtls", bank.at("Btch/NbOfTxs", "2"), bank.transfer("a", bank.CLOSED))
     yield bank.statement(bank.entry("CRDT", bank.code("RRTN"), details))
     rejected = bank.listed("a", "RJCT", bank.why("AC04", "x"))

@@ -238,6 +238,7 @@ outputs:
       | An overpayment comes back without its id | `money return` returns one overpayment for each new reason, and only then the payment |
       | Release 0.10.0 has reconciled the payment | The same booking is known, and the payment keeps its year. A later debit is listed until you read the earlier statement again |
       | A UTF-8 file has bytes of another encoding, or begins with a blank line | It is read. Such bytes count as ISO 8859-15, or else as Windows-1252 |
+      | A booking has no status, or a proprietary status | It is listed with the `outcome` `unknown`, and is not stored |
       | A zip archive has an unreadable file | Nothing is recorded. PDF files are skipped |
 
       The next payout's review repeats overpayments, and the listed bookings that name a payment or a file.

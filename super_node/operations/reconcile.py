@@ -36,6 +36,10 @@ from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
 
 _LINES_A_PAGE = 100  # each becomes a transaction, and a command must not block the worker
+_NO_STATUS = (
+    "the booking has no standard status, so it may not be final: ask the bank for a statement with statuses, "
+    "or settle its payment by hand"
+)
 _ACTIONS = {
     BankOutcome.DEBITED: JournalAction.DEBIT,
     BankOutcome.REJECTED: JournalAction.REJECT,
@@ -185,7 +189,9 @@ class _Preview:
         for file, reply in enumerate(self._replies):
             reports += [(report, file) for report in reply.reports]
         for report, file in sorted(reports, key=lambda pair: _order(pair[0])):
-            if match := self._matcher.match(report):
+            if report.outcome == BankOutcome.UNKNOWN:
+                self._result.unmatched.append(Unmatched(report, _NO_STATUS))
+            elif match := self._matcher.match(report):
                 self._take(report, file, match)
             else:
                 self._result.ignored += 1

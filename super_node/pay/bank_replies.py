@@ -43,6 +43,7 @@ class BankOutcome(StrEnum):
     DUPLICATE = "duplicate"  # refused as a second upload; the first may have been executed
     UNVERIFIED = "unverified"  # the recipient's name is not confirmed for the account
     PENDING = "pending"  # received or accepted, but not booked yet
+    UNKNOWN = "unknown"  # a booking without a standard status, which may or may not be final
     OTHER = "other"  # an unknown or mixed status, a charge, or another kind of booking
 
 
@@ -78,6 +79,7 @@ DUPLICATE = re.compile(r"\b(DU0[1-5]|AM05|RF01|DUPL)\b|dupli[ck]at", re.IGNORECA
 _OWN_ID = re.compile(r"-[0-9A-F]{16}", re.IGNORECASE)  # the end of a payment's id
 _AMOUNT = re.compile(r"\+?([0-9]{1,18}(\.[0-9]{0,18})?|\.[0-9]{1,18})")
 _RETURN_CODES = {"RRTN", "RPCR", "ARET", "AREV"}  # sub-families of bank transaction codes
+_ENTRY_STATUSES = {"BOOK", "PDNG", "INFO", "FUTR"}
 _PLACEHOLDERS = {"NOTPROVIDED", "NONREF"}
 _CHARGE_CODES = {"CHRG", "FEES", "COMM"}
 _REASONS = {
@@ -215,6 +217,9 @@ class _Record(msgspec.Struct, gc=False):
             if path in self.fields:
                 return self.fields[path][0]
         return ""
+
+    def code(self, *paths: str) -> str:
+        return self.first(*paths).upper()
 
 
 def _steps() -> dict[tuple[str, str], str]:
@@ -387,7 +392,7 @@ def _money(record: _Record, *paths: str) -> tuple[str, str] | None:
 def _reason(record: _Record, element: str) -> str:
     """Return the codes with their meanings, and then the bank's own text."""
     codes = record.all(f"{element}/Rsn/Cd", f"{element}/Rsn/Prtry")
-    named = ", ".join(f"{code} {_REASONS.get(code, '')}".rstrip() for code in dict.fromkeys(codes))
+    named = ", ".join(f"{code} {_REASONS.get(code.upper(), '')}".rstrip() for code in dict.fromkeys(codes))
     return _line(": ".join(filter(None, (named, " ".join(record.all(f"{element}/AddtlInf"))))))
 
 
@@ -421,7 +426,7 @@ class _Status(NamedTuple):
     is_duplicate: bool = False
 
     def of_part(self, record: _Record) -> _Status:
-        code = record.first("GrpSts", "PmtInfSts", "TxSts").upper() or self.code
+        code = record.code("GrpSts", "PmtInfSts", "TxSts") or self.code
         inherits = code == self.code or _OUTCOMES.get(code) == BankOutcome.REJECTED
         reason = _reason(record, "StsRsnInf")
         texts = record.all("StsRsnInf/Rsn/Cd", "StsRsnInf/Rsn/Prtry", "StsRsnInf/AddtlInf")
@@ -506,7 +511,7 @@ def _counted_outcomes(record: _Record) -> Counter[BankOutcome]:
     counts: Counter[BankOutcome] = Counter()
     for code, count_text in zip(codes, count_texts, strict=False):
         if count := _count(count_text):
-            counts[_outcome_of(code)] += count
+            counts[_outcome_of(code.upper())] += count
     return counts
 
 
@@ -553,7 +558,7 @@ def _batch_status(
 def _entry_reports(account: _Record, entry: _Record, statement: int, place: int) -> Iterator[BankReport]:
     """Yield a report for each transfer of a booking, and for each batch that lists no transfers."""
     batches = entry.parts or [_Record("NtryDtls")]
-    entry_direction = entry.first("CdtDbtInd")
+    entry_direction = entry.code("CdtDbtInd")
     booked_on = _booking_date(entry)
     # A booking can net debits and credits. If none has the booking's direction, their indicators are wrong.
     is_netted = _has_transfer_in_direction(batches, entry_direction)
@@ -566,7 +571,7 @@ def _entry_reports(account: _Record, entry: _Record, statement: int, place: int)
         for transfer in batch.parts or [_Record("TxDtls")]:
             direction = entry_direction
             if is_netted:
-                direction = transfer.first("CdtDbtInd") or entry_direction
+                direction = transfer.code("CdtDbtInd") or entry_direction
             outcome = _entry_outcome(entry, transfer, direction)
 
             payment_id = _reference(transfer, "Refs/EndToEndId")
@@ -613,14 +618,16 @@ def _entry_reports(account: _Record, entry: _Record, statement: int, place: int)
 def _has_transfer_in_direction(batches: list[_Record], direction: str) -> bool:
     for batch in batches:
         for transfer in batch.parts:
-            if transfer.first("CdtDbtInd") == direction:
+            if transfer.code("CdtDbtInd") == direction:
                 return True
     return False
 
 
 def _entry_outcome(entry: _Record, transfer: _Record, direction: str) -> BankOutcome:
     """Return the outcome of one transfer of a booking. direction: DBIT or CRDT."""
-    status = entry.first("Sts", "Sts/Cd")
+    status = entry.code("Sts", "Sts/Cd")
+    if status not in _ENTRY_STATUSES:
+        return BankOutcome.UNKNOWN
     if status == "INFO" and transfer.first(*_RETURN):  # it has failed before it was booked
         if DUPLICATE.search(_reason(transfer, "RtrInf")):
             return BankOutcome.DUPLICATE
@@ -628,14 +635,14 @@ def _entry_outcome(entry: _Record, transfer: _Record, direction: str) -> BankOut
     if status != "BOOK":
         return BankOutcome.PENDING
 
-    code = transfer.first(_SUBFAMILY) or entry.first(_SUBFAMILY)
+    code = transfer.code(_SUBFAMILY) or entry.code(_SUBFAMILY)
     if code in _CHARGE_CODES:  # a charge may repeat the references of its transfer
         return BankOutcome.OTHER
 
     is_reversed = (
-        entry.first("RvslInd") in ("true", "1")
+        entry.code("RvslInd") in ("TRUE", "1")
         or bool(transfer.first(*_RETURN))
-        or not _RETURN_CODES.isdisjoint((code, entry.first(_SUBFAMILY)))
+        or not _RETURN_CODES.isdisjoint((code, entry.code(_SUBFAMILY)))
     )
     if direction == "CRDT" and is_reversed:
         return BankOutcome.RETURNED

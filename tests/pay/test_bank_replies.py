@@ -186,7 +186,7 @@ def test_a_rejected_file_that_counts_accepted_payments_is_unclear() -> None:
     [
         (entry("DBIT", single(), status="BOOK"), "debited"),
         (entry("DBIT", single(), status="PDNG"), "pending"),
-        (entry("DBIT", single(), status=""), "pending"),
+        (entry("DBIT", single(), status=""), "unknown"),
         (entry("DBIT", at("RvslInd", "true"), single()), "other"),
         (entry("DBIT", code("CHRG"), single()), "other"),
         (entry("DBIT", single(at("CdtDbtInd", "CRDT"))), "debited"),
@@ -321,6 +321,22 @@ def test_a_booking_has_its_reference_and_an_id_from_a_wrapped_text() -> None:
     text = at("RmtInf", at("Ustrd", "Refund of May-7BF3E8"), at("Ustrd", "54918A31B5, thanks"))
     report = only(statement(entry("CRDT", at("AcctSvcrRef", "B1"), single(text))))
     assert (report.reference, report.mentioned) == ("B1", "-7BF3E854918A31B5")
+
+
+@pytest.mark.parametrize(
+    "content",
+    [
+        status_report(FILE_REJECTED + counted("RJCT", 2)),
+        DEBIT,
+        statement(entry("DBIT", code("CHRG"), single())),
+        statement(entry("CRDT", code("RRTN"), single())),
+        statement(entry("CRDT", at("RvslInd", "true"), single())),
+    ],
+    ids=["counts", "debit", "charge", "return", "reversal"],
+)
+def test_the_case_of_a_code_does_not_matter(content: bytes) -> None:
+    swapped = re.sub(rb">([A-Z]{4}|true)<", lambda match: match[0].swapcase(), content)
+    assert parse(swapped) == parse(content)
 
 
 def declared(encoding: str) -> str:

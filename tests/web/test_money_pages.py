@@ -29,7 +29,7 @@ from super_node.restore.roll_forward import _add_lists
 from super_node.runtime.asking import fields
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings, settings_from
-from tests.pay.test_bank_replies import listed, status_report, why, zipped
+from tests.pay.test_bank_replies import DEBIT, listed, status_report, why, zipped
 from tests.support.local_cluster import IBAN, SLOW_POLICY, LocalCluster
 from tests.support.local_network import LocalNetwork, local_network
 from tests.support.visitors import Document, Network, Visitor
@@ -156,6 +156,12 @@ def test_back_pay_goes_by_hand_to_another_account_and_into_the_files(club: Club,
     assert f"200.00,EUR,paid,{account}" in click(tess, balances, "payments as CSV").body.decode()
     journal = openpyxl.load_workbook(io.BytesIO(click(tess, balances, "journal as XLSX").body)).active
     assert [row[7] for row in journal.values][-3:] == ["back pay", "due", "paid"]
+
+
+def test_a_booking_without_a_status_is_named(tess: Visitor) -> None:
+    content = DEBIT.replace(b"<Sts><Cd>BOOK</Cd></Sts>", b"")
+    preview = tess.send("/payouts/bank", "Show", file=("reply.xml", content))
+    assert "Zoë" in preview.text and "no standard status" in preview.text
 
 
 def test_a_month_with_a_bonus_and_a_returned_transfer(club: Club, tess: Visitor) -> None:

@@ -239,6 +239,7 @@ outputs:
       | Release 0.10.0 has reconciled the payment | The same booking is known, and the payment keeps its year. A later debit is listed until you read the earlier statement again |
       | A UTF-8 file has bytes of another encoding, or begins with a blank line | It is read. Such bytes count as ISO 8859-15, or else as Windows-1252 |
       | A booking has no status, or a proprietary status | It is listed with the `outcome` `unknown`, and is not stored |
+      | A booking has a time in UTC, or with another offset | It counts on that time's day in `payouts.timezone`. A booking that release 0.11.0 has recorded keeps its date |
       | A zip archive has an unreadable file | Nothing is recorded. PDF files are skipped |
 
       The next payout's review repeats overpayments, and the listed bookings that name a payment or a file.
@@ -2403,7 +2404,7 @@ collections:
       booking: (object) What the bank has reported. Only the transactions of `MONEY BANK` have it
       booking.subject: (string) The id of the payment or the file
       booking.message: (string) The kind of message, such as `camt.053`
-      booking.day: (string) The booking date, as in `2027-01-04`; may be empty
+      booking.day: (string) The booking date as the bank has written it, as in `2027-01-04`; may be empty
       booking.reference: (string) The bank's reference; may be empty
       booking.amount: (string) The reported amount; may be empty
       booking.number: (int32) Which of the payment's debits, or returns, of that day it is, from 1

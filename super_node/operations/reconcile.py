@@ -28,6 +28,7 @@ from super_node.ledger.money.payment_states import STATE_AFTER_ENTRY, PaymentSta
 from super_node.ledger.money.transfer_count import Difference, DifferenceCause, PaymentEvent, TransferCount
 from super_node.ledger_client import LedgerClient
 from super_node.operations.bank_matching import Match, Matcher, lost_advice, return_advice
+from super_node.operations.booking_days import LocalDays, StatementBookings
 from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_archives
 from super_node.pay.bank_replies import MAX_BYTES, BankOutcome, BankReply, BankReport
@@ -175,6 +176,8 @@ class _Preview:
 
     def __init__(self, cluster: Asker, replies: Sequence[BankReply]) -> None:
         self._replies = replies
+        self._days = LocalDays(cluster)
+        self._bookings: dict[object, StatementBookings] = defaultdict(StatementBookings)
         self._matcher = Matcher(cluster, list(chain.from_iterable(reply.reports for reply in replies)))
         self._result = Reconciliation(", ".join(sorted({reply.kind for reply in replies})))
         self._entries: dict[object, list[object]] = defaultdict(list)  # see _number
@@ -207,6 +210,9 @@ class _Preview:
 
         for warnings in self._warnings.values():
             self._result.warnings += warnings
+        self._result.unmatched = [
+            replace(listed, report=self._days.localized(listed.report)) for listed in self._result.unmatched
+        ]
         return self._result
 
     def _take(self, report: BankReport, file: int, match: Match) -> None:
@@ -228,11 +234,14 @@ class _Preview:
             return
 
         action = _ACTIONS[report.outcome]
-        reason = _reason_of(report)
+        local = self._days.localized(report)
+        reason = _reason_of(local)
         by_number: dict[Booking, list[str]] = defaultdict(list)
-        date = self._matcher.noon(report.date)
+        date = self._matcher.noon(local.date)
         for payment in match.payments:
             numbered = replace(booking, number=self._number(report, file, payment.id))
+            bookings = self._bookings[file, report.statement, payment.id, action]
+            numbered = bookings.identify(PaymentEvent(action, date, numbered), local.date, payment.events)
             booking_key = (file, report.statement, payment.id, action, numbered)
             if action == JournalAction.DEBIT and booking_key in self._booking_keys:
                 repeated = replace(numbered, number=numbered.number + 1)

@@ -14,7 +14,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterator
-from datetime import date
+from datetime import date, datetime
 from decimal import Decimal
 from enum import StrEnum
 from itertools import pairwise
@@ -162,7 +162,8 @@ class BankReport(msgspec.Struct, frozen=True, kw_only=True):
     account: str = ""  # the other party's IBAN
     name: str = ""  # the other party's name
     reason: str = ""  # one line of at most 200 bytes
-    date: str = ""  # of the booking, as YYYY-MM-DD
+    date: str = ""  # of the booking as the bank has written it, as YYYY-MM-DD
+    time: str = ""  # of the booking, in ISO 8601; only if the bank gives its offset from UTC
     reference: str = ""  # the bank's own, of the booking
     mentioned: str = ""  # what looks like the end of a payment's id in the texts
     statement: int = 0  # the places of the statement and the booking in the file, from 0
@@ -404,6 +405,19 @@ def _booking_date(entry: _Record) -> str:
     return day.isoformat() if 1970 < day.year < 3000 else ""
 
 
+def _booking_time(entry: _Record) -> str:
+    """Return the booking's time, unless it is the bank's local time or the bank also gives a plain day."""
+    text = entry.first("BookgDt/DtTm").upper()
+    if "T" not in text or entry.first("BookgDt/Dt") or not _booking_date(entry):
+        return ""
+    try:
+        # In ISO 20022, 24:00:00 is the end of the day.
+        moment = datetime.fromisoformat(text.replace("T24:00:00", "T23:59:59"))
+    except ValueError:
+        return ""
+    return moment.isoformat() if moment.tzinfo else ""
+
+
 def _mentioned(entry: _Record, transfer: _Record) -> str:
     """Return what looks like the end of a payment's id in the texts. Banks wrap a text at any place."""
     text = "".join(transfer.all("RmtInf/Ustrd", "AddtlTxInf")) + entry.first("AddtlNtryInf")
@@ -560,6 +574,7 @@ def _entry_reports(account: _Record, entry: _Record, statement: int, place: int)
     batches = entry.parts or [_Record("NtryDtls")]
     entry_direction = entry.code("CdtDbtInd")
     booked_on = _booking_date(entry)
+    booked_at = _booking_time(entry)
     # A booking can net debits and credits. If none has the booking's direction, their indicators are wrong.
     is_netted = _has_transfer_in_direction(batches, entry_direction)
 
@@ -608,6 +623,7 @@ def _entry_reports(account: _Record, entry: _Record, statement: int, place: int)
                 name=name,
                 reason=reason,
                 date=booked_on,
+                time=booked_at,
                 reference=_reference(entry, "AcctSvcrRef") or _reference(transfer, "Refs/AcctSvcrRef"),
                 mentioned=_mentioned(entry, transfer),
                 statement=statement,

@@ -269,7 +269,8 @@ def test_a_reason_is_one_short_line() -> None:
     ids=["plain", "bom", "utf-16", "cp1252", "prefix", "envelope", "version 2", "time"],
 )
 def test_spellings_of_one_statement(content: bytes) -> None:
-    assert parse(content) == ("camt.053.001.08", [DEBITED])
+    assert parse(content).kind == "camt.053.001.08"
+    assert replace(only(content), time="") == DEBITED
 
 
 def test_a_notification_is_read_like_a_statement() -> None:

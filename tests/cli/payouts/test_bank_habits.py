@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import permutations
 from pathlib import Path
 from typing import Any
 
@@ -11,6 +12,7 @@ from tests.cli.payouts.test_books import payments, shown
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office
 from tests.cli.payouts.test_reconcile import exported as exported
+from tests.cli.payouts.test_reconcile import paid_to_bob
 from tests.pay.test_bank_replies import at, entry, statement, transfer
 
 
@@ -31,3 +33,71 @@ def test_a_booking_without_a_status_is_named(office: Office, status: str) -> Non
     assert (listed["outcome"], listed["amount"]) == ("unknown", "200.00")
     assert (result["changes"], result["ignored"]) == ([], 1)
     assert listed["payment_id"] in office.run("money", "reconcile", "reply.xml").out
+
+
+# The books are in UTC, where all of these are 1 January.
+NIGHT = at("DtTm", "2030-12-31T20:00:00-05:00")
+MORNING = at("DtTm", "2031-01-01T09:00:00-05:00")
+NEW_YEAR = at("Dt", "2031-01-01")
+
+
+def debits(office: Office, *dates: str, kind: str = "camt.053") -> bytes:
+    entries = [debit_of_bob(office).replace(at("Dt", "2027-01-04"), date) for date in dates]
+    return statement(*entries).replace(b"camt.053", kind.encode())
+
+
+@pytest.mark.parametrize(
+    ("time", "year"),
+    [
+        ("2030-12-31T20:00:00.123456789-05:00", "2031"),
+        ("2031-01-01T00:30:00+01:00", "2030"),
+        ("2030-12-31T24:00:00-01:00", "2031"),
+        ("2030-12-31T24:00:00Z", "2030"),
+        ("2030-12-31T23:30:00", "2030"),
+        ("2030-12-31T99:00:00-05:00", "2030"),
+    ],
+)
+def test_a_booking_counts_in_the_year_of_the_books_time_zone(office: Office, time: str, year: str) -> None:
+    read(office, debits(office, at("DtTm", time)))
+    assert paid_to_bob(office, "--year", year) == "200.00"
+
+
+def test_a_listed_booking_has_its_local_day(office: Office) -> None:
+    (listed,) = read(office, debits(office, NIGHT).replace(b"200.00", b"7.00"))["unmatched"]
+    assert (listed["date"], listed["time"]) == ("2031-01-01", "2030-12-31T20:00:00-05:00")
+
+
+@pytest.mark.parametrize("dates", [[NIGHT], [NIGHT, NIGHT], [NIGHT, MORNING], [MORNING, NIGHT, NIGHT]])
+@pytest.mark.parametrize("amount", [b"200.00", b"7.00"])
+def test_a_booking_that_was_dated_by_its_written_day_is_known(
+    office: Office, dates: list[str], amount: bytes
+) -> None:
+    content = debits(office, *dates).replace(b"200.00", amount)
+    read(office, content.replace(b"-05:00", b""))  # as release 0.11.0 has read it
+    transactions = len(office.ledger.books.journal)
+    assert read(office, content)["changes"] == []
+    assert len(office.ledger.books.journal) == transactions
+
+
+@pytest.mark.parametrize("order", [*permutations(range(3))])
+@pytest.mark.parametrize("times", [[NIGHT], [NIGHT, MORNING]], ids=["once", "twice"])
+def test_a_time_and_its_local_day_are_one_booking(
+    office: Office, order: tuple[int, ...], times: list[str]
+) -> None:
+    messages = [
+        debits(office, *times, kind="camt.052"),
+        debits(office, *[NEW_YEAR] * len(times)),
+        debits(office, times[-1], kind="camt.054"),
+    ]
+    for index in order * 2:
+        assert read(office, messages[index])["unmatched"] == []
+    assert paid_to_bob(office, "--year", "2031") == paid_to_bob(office) == f"{200 * len(times)}.00"
+
+
+def test_debits_of_two_nights_are_two_bookings(office: Office) -> None:
+    next_night = NIGHT.replace("2030-12-31", "2031-01-01")
+    for night in (NIGHT, next_night):
+        read(office, debits(office, night, kind="camt.054"))
+    for _ in range(2):
+        assert read(office, debits(office, NEW_YEAR, at("Dt", "2031-01-02")))["known"] == 2
+    assert paid_to_bob(office) == "400.00"

@@ -59,6 +59,7 @@ def bank_reply(data: bytes) -> None:
 
 def _bank_seeds() -> Iterator[bytes]:
     yield bank.DEBIT
+    yield bank.DEBIT.replace(b"<Dt>2027-01-04</Dt>", b"<DtTm>2027-01-04T24:00:00.0+01:00</DtTm>")
     yield b"\n" + bank.declared("UTF-8").encode("iso-8859-15")
     yield bank.declared("UTF-16").encode("utf-16")
     details = bank.at("NtryDtls", bank.at("Btch/NbOfTxs", "2"), bank.transfer("a", bank.CLOSED))

@@ -317,6 +317,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
         ("A certificate or key file", _size(pem.MAX_FILE_BYTES), _REJECTED),
         ("A payout's record, for `verify`", _size(verify.MOST_BYTES), _REJECTED),
         ("A bank's reply, for `money reconcile`", _size(bank_replies.MAX_BYTES), _REJECTED),
+        ("Entries, batches and transfers in a bank's reply", f"{bank_replies.MAX_RECORDS:,}", _REJECTED),
         ("A bank's zip archive, unpacked", _size(MAX_BYTES), _REJECTED),
         (
             "A bank's zip archive, unpacked, in the browser",

@@ -6,8 +6,12 @@ import io
 import zipfile
 import zlib
 from collections.abc import Iterator
+from contextlib import contextmanager
+from itertools import accumulate
 
 from super_node.pay import bank_replies
+from super_node.pay.bank_encodings import repair
+from super_node.pay.bank_outline import estimate_records
 from super_node.pay.bank_replies import MAX_BYTES, BankReply, BankReplyError
 
 MAX_FILES = 2000  # of an archive: five years of daily statements
@@ -22,21 +26,47 @@ def read_replies(content: bytes, most_bytes: int = MAX_BYTES) -> list[BankReply]
     if not content.startswith((b"PK\x03\x04", b"PK\x05\x06")) or len(content) > MAX_BYTES:
         return [bank_replies.parse(content)]
 
+    _check_counts(content, most_bytes)
+
     replies = []
     report_count = 0
     for name, file in _files(content, most_bytes):
-        try:
+        with _naming(name):
             reply = bank_replies.parse(file)
-        except BankReplyError as error:
-            raise BankReplyError(f"has the file {name[-80:]!r}, which {error}") from None
         replies.append(reply)
         report_count += len(reply.reports)
-        if report_count > MAX_REPORTS:
-            raise BankReplyError(f"has more than {MAX_REPORTS:,} transfers: {_SHORTER}")
+        _check_reports(report_count)
 
     if not replies:
         raise BankReplyError("is a zip archive without XML files: download the statement as camt")
     return replies
+
+
+def _check_counts(content: bytes, most_bytes: int) -> None:
+    """Refuse an archive with too many transfers before any of its files is parsed."""
+    estimates = (estimate_records(repair(file).content) for _, file in _files(content, most_bytes))
+    if all(total <= MAX_REPORTS for total in accumulate(estimates)):
+        return
+
+    report_count = 0
+    for name, file in _files(content, most_bytes):
+        with _naming(name):
+            report_count += bank_replies.count_reports(repair(file).content, MAX_REPORTS - report_count)
+        _check_reports(report_count)
+
+
+def _check_reports(count: int) -> None:
+    if count > MAX_REPORTS:
+        raise BankReplyError(f"has more than {MAX_REPORTS:,} transfers: {_SHORTER}")
+
+
+@contextmanager
+def _naming(name: str) -> Iterator[None]:
+    """Add the name of an archive's file to its error."""
+    try:
+        yield
+    except BankReplyError as error:
+        raise BankReplyError(f"has the file {name[-80:]!r}, which {error}") from None
 
 
 def _files(content: bytes, most_bytes: int) -> Iterator[tuple[str, bytes]]:

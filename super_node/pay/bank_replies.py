@@ -24,10 +24,11 @@ from xml.parsers import expat
 import msgspec
 
 from super_node.pay.bank_encodings import repair
+from super_node.pay.bank_outline import MESSAGES, PARTS, Outline, count_records, estimate_records
 
 _MB = 1024 * 1024
 MAX_BYTES = 400 * _MB  # a transfer with all details takes up to 4 kB in an indented statement
-_MAX_RECORDS = 1_000_000  # a transfer takes up to three
+MAX_RECORDS = 1_000_000  # a transfer takes up to three
 _MAX_DEPTH = 64
 _MAX_OUTSIDE = 10_000  # elements of an envelope
 _MAX_TEXT = 500  # characters of a field; no field that is read may have more
@@ -47,15 +48,10 @@ class BankOutcome(StrEnum):
     OTHER = "other"  # an unknown or mixed status, a charge, or another kind of booking
 
 
-_MESSAGES = {
-    "CstmrPmtStsRpt": "pain.002",
-    "BkToCstmrAcctRpt": "camt.052",
-    "BkToCstmrStmt": "camt.053",
-    "BkToCstmrDbtCdtNtfctn": "camt.054",
-}
 _KIND = re.compile(r"\b(pain|camt|pacs)\.[0-9]{3}(\.[0-9]{3}\.[0-9]{2})?")
 _DOWNLOAD = "download the bank's pain.002, camt.052, camt.053 or camt.054 as XML"
 _NOT_A_REPLY = f"is XML, but not a bank's reply in ISO 20022: {_DOWNLOAD}"
+TOO_LARGE = f"is larger than {MAX_BYTES // _MB} MB: download a shorter range of dates"
 _OTHER_FORMATS = {
     b"PK\x03\x04": "is a zip archive too: unpack the outer archive",
     b"\x1f\x8b": "is compressed with gzip: unpack it",
@@ -115,19 +111,6 @@ _REASONS = {
     "TM01": "received after the cut-off time",
 }
 
-# The elements that become a _Record, by their parent.
-_PARTS = {
-    "CstmrPmtStsRpt": ("OrgnlGrpInfAndSts", "OrgnlPmtInfAndSts"),
-    "OrgnlPmtInfAndSts": ("TxInfAndSts",),
-    "BkToCstmrStmt": ("Stmt",),
-    "BkToCstmrDbtCdtNtfctn": ("Ntfctn",),
-    "BkToCstmrAcctRpt": ("Rpt",),
-    "Rpt": ("Ntry",),
-    "Stmt": ("Ntry",),
-    "Ntfctn": ("Ntry",),
-    "Ntry": ("NtryDtls",),
-    "NtryDtls": ("TxDtls",),
-}
 _SUBFAMILY = "BkTxCd/Domn/Fmly/SubFmlyCd"
 _INSTRUCTED = "AmtDtls/InstdAmt/Amt"
 _BOOKED = ("AmtDtls/TxAmt/Amt", "Amt")
@@ -185,7 +168,7 @@ class BankReply(NamedTuple):
 def parse(content: bytes) -> BankReply:
     """Return the reports in a bank's reply. Raises BankReplyError."""
     if len(content) > MAX_BYTES:
-        raise BankReplyError(f"is larger than {MAX_BYTES // _MB} MB: download a shorter range of dates")
+        raise BankReplyError(TOO_LARGE)
     for magic, problem in _OTHER_FORMATS.items():
         if content.startswith(magic):
             raise BankReplyError(problem)
@@ -197,14 +180,32 @@ def parse(content: bytes) -> BankReply:
         file_format = "MT940 or MT942" if re.search(rb"(?m)^:20:", xml.content[:1000]) else "not XML"
         raise BankReplyError(f"is {file_format}: {_DOWNLOAD}")
 
+    if estimate_records(xml.content) > MAX_RECORDS // 2:
+        count_reports(xml.content, MAX_RECORDS)
     return _Reader().read(xml.content, xml.encoding)
+
+
+def count_reports(repaired: bytes, most: int) -> int:
+    """Return how many reports a file has at least, without parsing it. The count ends once it exceeds `most`.
+
+    Raises BankReplyError if the file has too many records."""
+    outline = count_records(repaired, Outline(records=MAX_RECORDS, reports=most))
+    _check_records(outline.records)
+    return outline.reports
+
+
+def _check_records(count: int) -> None:
+    if count > MAX_RECORDS:
+        raise BankReplyError(
+            f"has more than {MAX_RECORDS:,} entries, batches and transfers: download a shorter range of dates"
+        )
 
 
 # --- XML ---
 
 
 class _Record(msgspec.Struct, gc=False):
-    """An element of _PARTS or a message: the texts of its fields by path, and the records inside it."""
+    """An element of PARTS or a message: the texts of its fields by path, and the records inside it."""
 
     tag: str
     fields: dict[str, list[str]] = {}
@@ -281,7 +282,7 @@ class _Reader:
             self._start_outside(prefix, name, attributes)
         elif (parent := self._paths[-1]) is None:
             self._paths.append(None)
-        elif not parent and name in _PARTS.get(self._records[-1].tag, ()):
+        elif not parent and name in PARTS.get(self._records[-1].tag, ()):
             self._start_record(name)
         else:
             self._paths.append(_STEPS.get((parent, name)))
@@ -303,22 +304,18 @@ class _Reader:
         kind = kind_match[0] if kind_match else ""
         if kind.startswith("pain.001"):
             raise BankReplyError(f"is a payment file (pain.001), not the bank's reply to it: {_DOWNLOAD}")
-        if kind and not kind.startswith(tuple(_MESSAGES.values())):
+        if kind and not kind.startswith(tuple(MESSAGES.values())):
             raise BankReplyError(f"is a {kind} message, which is not supported: {_DOWNLOAD}")
 
-        if name in _MESSAGES:
-            self._kind = self._kind or kind or _MESSAGES[name]
+        if name in MESSAGES:
+            self._kind = self._kind or kind or MESSAGES[name]
             self._start_record(name)
         else:
             self._paths.append(None)
 
     def _start_record(self, name: str) -> None:
         self._record_count += 1
-        if self._record_count > _MAX_RECORDS:
-            raise BankReplyError(
-                f"has more than {_MAX_RECORDS:,} entries, batches and transfers: "
-                "download a shorter range of dates"
-            )
+        _check_records(self._record_count)
         self._records.append(_Record(name))
         self._paths.append("")
 

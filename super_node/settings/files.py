@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import io
 import json
 import os
 import re
@@ -25,16 +26,16 @@ _QUOTED = r"""(?<![^\s\[{,])("[^"\n]*"|'[^'\n]*')"""
 
 def read_limited(path: Path, most_bytes: int) -> bytes:
     """Return the content of a file or a pipe. Raises OSError, with EFBIG if there are more bytes."""
-    content = bytearray()
+    content = io.BytesIO()  # its value is returned without a copy
     with path.open("rb") as file:
         size = os.fstat(file.fileno()).st_size  # 0 for a pipe or a device
         while size <= most_bytes and (block := file.read(_BLOCK_BYTES)):
-            content += block
-            size = len(content)
+            content.write(block)
+            size = content.tell()
     if size > most_bytes:
         limit = f"{most_bytes >> 20} MiB" if most_bytes >> 20 else f"{most_bytes >> 10} KiB"
         raise OSError(errno.EFBIG, f"it is larger than {limit}; check that this is the right file", str(path))
-    return bytes(content)
+    return content.getvalue()
 
 
 def decode_text(data: bytes) -> str:

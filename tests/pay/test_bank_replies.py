@@ -395,6 +395,41 @@ def test_an_archive_is_refused_whole(cause: str, monkeypatch: pytest.MonkeyPatch
         bank_archives.read_replies(REFUSED_ARCHIVES[cause], 1 << 20)
 
 
+THREE_TRANSFERS = {
+    "entries": statement(entry("DBIT", "<Empty/><!-- a -->") * 3),
+    "batch": statement(entry("DBIT", at("NtryDtls", transfer("a") * 3))),
+    "statuses": status_report("", listed("a", "RJCT") * 3),
+    "prefixes": re.sub(rb"(</?)", rb"\1ns2:", statement(entry("DBIT", single()) * 3)),
+}
+
+
+@pytest.mark.parametrize("form", THREE_TRANSFERS)
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
+def test_too_many_transfers_are_refused_before_they_are_parsed(
+    form: str, encoding: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    content = THREE_TRANSFERS[form].decode().encode(encoding)
+    archive = zipped(dict.fromkeys("ab", content))
+    monkeypatch.setattr(bank_archives, "MAX_REPORTS", 6)
+    assert len(bank_archives.read_replies(archive)) == 2
+
+    monkeypatch.delattr("xml.parsers.expat.ParserCreate")
+    monkeypatch.setattr(bank_archives, "MAX_REPORTS", 5)
+    with pytest.raises(BankReplyError, match="more than 5 transfers"):
+        bank_archives.read_replies(archive)
+    monkeypatch.setattr(bank_replies, "MAX_RECORDS", 4)
+    with pytest.raises(BankReplyError, match="more than 4 entries"):
+        parse(content)
+
+
+@pytest.mark.parametrize("around", ["<!--{}-->", "<![CDATA[{}]]>", "<?a {}?>", "<a>{}</a>", "<a>/>{}</a>"])
+def test_skipped_entries_do_not_count_towards_a_limit(around: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(bank_archives, "MAX_REPORTS", 1)
+    monkeypatch.setattr(bank_replies, "MAX_RECORDS", 3)
+    content = statement(entry("DBIT"), around.format(entry("DBIT") * 5))
+    assert bank_archives.read_replies(zipped({"a": content}))
+
+
 def test_an_oversized_file_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bank_replies, "MAX_BYTES", len(DEBIT))
     assert parse(DEBIT).reports

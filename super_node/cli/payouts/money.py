@@ -4,6 +4,7 @@ money_reports.py."""
 from __future__ import annotations
 
 import argparse
+import errno
 import os
 import re
 from collections.abc import Callable
@@ -29,13 +30,14 @@ from super_node.operations import books
 from super_node.operations.reconcile import Reconciliation, reconcile
 from super_node.operations.settings import read_if_possible
 from super_node.operations.undo_entries import entry_with_id, undo_entry
-from super_node.pay.bank_replies import MAX_BYTES, BankReplyError
+from super_node.pay.bank_replies import MAX_BYTES, TOO_LARGE, BankReplyError
 from super_node.pay.currency_units import display
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted, printable
 from super_node.settings import Settings
+from super_node.settings.files import read_limited
 from super_node.settings.shared import keys_in, with_values
 
 _Handler = Callable[[Asker, Settings, argparse.Namespace], None]
@@ -218,9 +220,10 @@ def _print_owed(owner: str, owed: str, currency: str, options: argparse.Namespac
 
 def _reconcile(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
     try:
-        with options.file.open("rb") as source:
-            content = source.read(MAX_BYTES + 1)
+        content = read_limited(options.file, MAX_BYTES)
     except OSError as error:
+        if error.errno == errno.EFBIG:
+            raise BankReplyError(TOO_LARGE) from None
         raise BankReplyError(f"cannot be read: {error.strerror}") from None
     with step_bar() as progress:
         found = reconcile(cluster, content, dry_run=options.dry_run, progress=progress)

@@ -1,13 +1,15 @@
-"""`money reconcile` with bookings that lack a status, or that have a time instead of a day."""
+"""`money reconcile` with unusual files: bookings without a status, booking times, and a huge reply."""
 
 from __future__ import annotations
 
+import tracemalloc
 from itertools import permutations
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from super_node.pay.bank_replies import MAX_BYTES
 from tests.cli.payouts.test_books import payments, shown
 from tests.cli.payouts.test_period_payout import Office
 from tests.cli.payouts.test_period_payout import office as office
@@ -101,3 +103,16 @@ def test_debits_of_two_nights_are_two_bookings(office: Office) -> None:
     for _ in range(2):
         assert read(office, debits(office, NEW_YEAR, at("Dt", "2031-01-02")))["known"] == 2
     assert paid_to_bob(office) == "400.00"
+
+
+def test_a_huge_reply_is_refused_by_its_size(office: Office) -> None:
+    with Path("reply.xml").open("wb") as file:
+        file.truncate(MAX_BYTES + 1)
+    tracemalloc.start()
+    try:
+        result = office.run("money", "reconcile", "reply.xml")
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert "larger than 400 MB" in result.err
+    assert peak_bytes < MAX_BYTES // 10

@@ -17,7 +17,7 @@ from super_node.ledger.money.payments import ResultPage, Share
 from super_node.ledger.money.plans import Plan, PlanFile
 from super_node.ledger.settings_commands import Update
 from super_node.machine.machine import Machine
-from super_node.pay import bank_archives, bank_replies, record
+from super_node.pay import bank_archives, bank_encodings, bank_replies, record
 from super_node.pay.compute import Payee, compute
 from super_node.pay.plan import file_of, in_words, plan_of
 from super_node.raft.worker.forwarding import may_be_logged
@@ -51,7 +51,11 @@ RESULT = compute(PLAN, 5000, [SHARE], PAYEES, [])
 
 def bank_reply(data: bytes) -> None:
     """A bank's file is refused, or gives short printable texts and plain amounts."""
-    for report in (each for reply in bank_archives.read_replies(data) for each in reply.reports):
+    reports = [report for reply in bank_archives.read_replies(data) for report in reply.reports]
+    if not data.startswith(b"PK"):
+        counted = bank_replies.count_reports(bank_encodings.repair(data).content, len(data))
+        check(counted <= len(reports), f"{counted} reports were counted, but {len(reports)} were read")
+    for report in reports:
         texts = [each for each in msgspec.structs.astuple(report) if isinstance(each, str)]
         check(all(each.isprintable() and len(each.encode()) <= 200 for each in texts), f"{report}")
         check(re.fullmatch(r"([0-9]+(\.[0-9]+)?)?", report.amount), f"the amount {report.amount!r}")

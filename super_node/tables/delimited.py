@@ -6,13 +6,16 @@ import csv
 import io
 import re
 from collections.abc import Collection, Iterator
+from contextlib import suppress
+from operator import countOf
 
 from super_node.settings import is_misread
-from super_node.tables.cells import MB, Cell, Line, TableError, Unreadable, too_large
+from super_node.tables.cells import MB, Cell, Line, TableError, TableLimits, Unreadable, too_large
 from super_node.tables.encodings import SAVE_AS_UTF_8
 
 SEPARATORS = ",;\t|: "  # LibreOffice also offers the last two
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*[\r\n]', re.IGNORECASE)  # Excel's first line
+_INVISIBLE = "\ufeff\u200b\u2060"
 _MISREAD = Unreadable(f"has characters in an unknown encoding: {SAVE_AS_UTF_8}")
 _OPEN_QUOTE = 'a quote is not closed, and hides the rows after it: remove it, or type it twice ("")'
 
@@ -59,6 +62,30 @@ class Delimited:
             problem = f"line {last + 1} has a cell of more than {limit}, or a quote that is not closed"
             raise TableError(f"is not a valid CSV file: {problem}") from None
 
+    def check_limits(self, header_line: int, limits: TableLimits) -> None:
+        """Raises TableError if too many rows or cells follow the header. It is much faster than `lines`."""
+        line_ends = max(self._text.count("\n"), self._text.count("\r"))
+        if line_ends <= limits.rows and line_ends + self._text.count(self.separator) <= limits.cells:
+            return
+
+        reader = csv.reader(self._source(), delimiter=self.separator, skipinitialspace=self.separator != " ")
+        has_invisible = any(character in self._text for character in _INVISIBLE)
+        trim = trimmed if has_invisible else str.strip
+        rows = 0
+        cells = 0
+        with suppress(csv.Error):  # `lines` explains it
+            while reader.line_num < header_line and next(reader, None) is not None:
+                self._taken = 0
+            for row in reader:
+                self._taken = 0
+                if filled := len(row) - countOf(map(trim, row), ""):
+                    rows += 1
+                    cells += filled
+                if rows > limits.rows:
+                    raise too_large(limits.rows, "rows")
+                if cells > limits.cells:
+                    raise too_large(limits.cells, "cells")
+
     def _source(self) -> Iterator[str]:
         self._ended = False
         for line in io.StringIO(self._text, newline=""):
@@ -85,7 +112,7 @@ class Delimited:
 
 def trimmed(text: str) -> str:
     """Returns the text without the spaces and invisible characters around it."""
-    return text.strip() if text.isascii() else text.strip().strip("\ufeff\u200b\u2060").strip()
+    return text.strip() if text.isascii() else text.strip().strip(_INVISIBLE).strip()
 
 
 def _misread(cell: str) -> Unreadable:

@@ -7,6 +7,7 @@ skipped. Every cell is returned as text: numbers.py reads numbers from it.
 
 from __future__ import annotations
 
+import errno
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
@@ -14,6 +15,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import NamedTuple
 
+from super_node.settings.files import read_limited
 from super_node.tables.cells import (
     COMPUTED_ZERO,
     MAX_COLUMNS,
@@ -108,18 +110,15 @@ def read_table(
 
 def read_file(path: Path, limits: TableLimits = LIMITS) -> bytes:
     """Returns the content of a file or a pipe. Raises TableError if it is too large or cannot be read."""
-    content = bytearray()
     try:
-        with path.open("rb") as file:
-            while len(content) <= limits.file_bytes and (chunk := file.read(MB)):
-                content += chunk
+        return read_limited(path, limits.file_bytes)
     except OSError as problem:
+        if problem.errno == errno.EFBIG:
+            raise too_large(limits.file_bytes // MB, "MB") from None
         raise TableError(f"cannot be read: {problem.strerror or problem}") from None
-    check_size(content, limits)
-    return bytes(content)
 
 
-def check_size(content: bytes | bytearray, limits: TableLimits = LIMITS) -> None:
+def check_size(content: bytes, limits: TableLimits = LIMITS) -> None:
     """Raises TableError if a file's content is too large."""
     if len(content) > limits.file_bytes:
         raise too_large(limits.file_bytes // MB, "MB")
@@ -223,6 +222,7 @@ class _Reader:
         if failures and not header.places:
             raise TableError(failures[0])
         self._check(header)
+        Delimited(text, separator).check_limits(header.line, self._limits)
         source = Delimited(text, separator)
         rows = source.lines([header.places[name][0] for name in self._required])
         next((line for line, _ in rows if line == header.line), None)
@@ -248,6 +248,7 @@ class _Reader:
             self._check(max(headers, key=self._rank, default=_Header(0, {}, {})))
         header, sheet = headers[fitting[0]], sheets[fitting[0]]
         self._check(header)
+        book.check_rows(sheet, header.line, _HEADER_WITHIN)
         lines, headings = book.lines(sheet, self._limits.rows + _HEADER_WITHIN, header.cells)
         if len(lines) > self._limits.rows + _HEADER_WITHIN:
             raise too_large(self._limits.rows, "rows")

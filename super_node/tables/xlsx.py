@@ -43,6 +43,10 @@ _LEAST_CELL_BYTES = len("<c><v>1</v></c>")
 _NOT_CALCULATED = Unreadable("has a formula without a result: open the file in a spreadsheet and save it")
 _FAILED = Unreadable("has an error in place of a value: correct its formula")
 _ESCAPE = re.compile(r"_x(00[01][0-9A-Fa-f]|005[Ff])_")  # control characters, and the underscore itself
+# The usual forms of a cell that is certainly filled, and of a cell that refers to a shared string.
+_NUMBER_OR_TEXT = rb'<c(?: [rs]="\w+"){0,2}(?:(?: t="n")?><v>[-\d]| t="inlineStr"><is><t[^<>/]*>[^\W_])'
+_SHARED_TEXT = rb'<c(?: [rs]="\w+"){0,2} t="s"><v>\d'
+_MAY_HIDE_ROWS = re.compile(rb"<[!?](?!xml\s)")  # a comment, CDATA or a processing instruction
 
 Attributes = dict[str, str]
 
@@ -125,6 +129,40 @@ class Workbook:
             headings = _headings(cells.lines, cells.merged, sorted(columns))
             _fill_merged(cells.lines, cells.merged, self._limits.cells)
         return cells.lines, headings
+
+    def check_rows(self, sheet: Sheet, header_line: int, spare: int) -> None:
+        """Refuses a sheet with too many filled rows, which it counts in the bytes instead of parsing them.
+
+        spare: how many more rows a sheet may have for its titles, its header and its merged headings."""
+        limit = self._limits.rows
+        with _reading():
+            if sum(chunk.count(b"</row>") for chunk in self._whole_rows(sheet.part)) <= limit:
+                return
+
+            forms = [_NUMBER_OR_TEXT] if "" in self.strings else [_NUMBER_OR_TEXT, _SHARED_TEXT]
+            filled_cell = re.compile(b"|".join(forms))
+            rows = 0
+            has_merged = False
+            for chunk in self._whole_rows(sheet.part):
+                if _MAY_HIDE_ROWS.search(chunk):
+                    return
+                rows += sum(1 for row in chunk.split(b"</row>")[:-1] if filled_cell.search(row))
+                has_merged = has_merged or b"mergeCell" in chunk
+                if rows > limit + spare:
+                    raise too_large(limit, "rows")
+
+        if not has_merged and rows > limit + header_line:
+            raise too_large(limit, "rows")
+
+    def _whole_rows(self, name: str) -> Iterator[bytes]:
+        """Yields a sheet's XML in chunks that end with a row, unless the row is longer than a chunk."""
+        unfinished = b""
+        with self._open(name) as file:
+            while chunk := file.read(MB):
+                rows, row_end, rest = chunk.rpartition(b"</row>")
+                yield unfinished + rows + row_end
+                unfinished = rest
+        yield unfinished
 
     def _refuse_many_cells(self, name: str) -> None:
         """Counts the usual forms of a filled cell in the bytes, which is many times faster than parsing."""

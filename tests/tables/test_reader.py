@@ -269,6 +269,23 @@ def test_too_many_cells_are_refused_before_they_are_parsed() -> None:
     assert len(read(zipped(workbook_parts(empty)), limits=TableLimits(cells=13)).rows) == 5
 
 
+def test_too_many_rows_are_refused_before_they_are_parsed() -> None:
+    rows = HEAD + text_row("a", "u") * 5000
+    with pytest.raises(TableError, match="4,999 rows"):
+        read(zipped(workbook_parts(rows + "</not-xml>")), limits=TableLimits(rows=4999))
+    for ignored in (text_row("", " ", "\u200b", "_x000D_"), f"<!--{text_row('a', 'u')}-->"):
+        assert read(zipped(workbook_parts(rows + ignored * 300)), limits=TableLimits(rows=5000)).rows
+
+
+@pytest.mark.parametrize("limits", [TableLimits(rows=300), TableLimits(cells=600)])
+def test_a_text_is_counted_before_its_rows_are_checked(limits: TableLimits) -> None:
+    head = "a title\nname,url\n"
+    with pytest.raises(TableError, match="more than the limit"):
+        read((head + "a,u,surplus\n" * 301).encode(), limits=limits)
+    with_gaps = head + '"a\nb","u,v", \n\n ,\u200b\n' * 300
+    assert len(read(with_gaps.encode(), limits=limits).rows) == 300
+
+
 def _hostile() -> dict[str, bytes]:
     sound = workbook_parts(HEAD + text_row("a", "u"))
     sheet, shared = sound["xl/a.xml"], '<row><c t="s"><v>0</v></c></row>'

@@ -24,6 +24,7 @@ from super_node.ledger.measurement.check_types import TYPES
 from super_node.ledger.measurement.findings import PASSED, Fault, FindingCode
 from super_node.security.tls import Files
 from tests.checks.support import parsed, results, saw, seen, setup
+from tests.conftest import require_tool
 from tests.support import servers
 from tests.support.services import page, service, silence
 
@@ -58,7 +59,7 @@ def shop(directory: Path, days: int = 90, issuer: str = "root", *chain: tuple[st
 
 
 def fingerprint(files: Files) -> str:
-    words = ["openssl", "x509", "-noout", "-fingerprint", "-sha256", "-in", files.cert]
+    words = [require_tool("openssl"), "x509", "-noout", "-fingerprint", "-sha256", "-in", files.cert]
     return repr(subprocess.check_output(words, text=True).strip())
 
 

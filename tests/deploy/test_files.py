@@ -12,6 +12,7 @@ import yaml
 
 import super_node
 from super_node.settings import load_settings
+from tests.conftest import require_tool
 from tests.support.cluster import ROOT
 
 DEPLOY = ROOT / "deploy"
@@ -27,7 +28,7 @@ def check(*words: str | Path) -> str:
 
 def init_as_in_the_manual(heading: str, directory: Path) -> None:
     hosts = re.findall(r"init --hosts (\S+)", MANUAL.partition(f"## {heading}")[2])[0]
-    words = check("bash", "-c", f"echo {hosts}").split()
+    words = check(require_tool("bash"), "-c", f"echo {hosts}").split()
     assert super_node.main(["init", "--dir", str(directory), "--hosts", *words]) == 0
 
 

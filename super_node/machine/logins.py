@@ -282,6 +282,11 @@ def _propose(directory: Directory, user: str, role: str, email: str, rules: Sequ
         return
     if len(waiting) >= MAX_PROPOSALS:
         raise RefusedError(f"ERR {MAX_PROPOSALS} logins already wait for a second user: reject some first")
+    if context.rules >= Rules.PROPOSED_RULES and any(
+        rule.decode(errors="replace").encode() != rule for rule in rules
+    ):
+        raise RefusedError("ERR an ACL rule must be UTF-8 text")
+
     ledger.audit(context, AuditAction.USER_PROPOSE, None, {"name": user, "email": email})
     waiting[user] = Proposal(
         serial=ledger.audit_trail.newest,

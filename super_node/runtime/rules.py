@@ -127,6 +127,7 @@ class Rules(IntEnum):
     UNWEIGHTED_BONUSES = 12  # a correction neither scales nor divides adjusted points
     WEIGHTS_IN_TIME = 12  # retired time, and a stop of the cluster, keep the weight that preceded them
     PERIOD_PREVIEWS = 12  # PERIOD PREVIEW and PERIOD EDITS
+    PROPOSED_RULES = 12  # LOGIN ADD refuses to propose an ACL rule that is not UTF-8
 
     CLUSTER_KEYS = 12  # the log holds each member's values of the keys that affect measurement and retention
     SUCCESSORS = 12  # a cluster recognizes the cluster that was restored from its backup, and stops paying

@@ -39,7 +39,7 @@ class Office(World):
         self.ask("ACL", "SETUSER", USER, *people.owner_rules("ann"))
 
     def ask(self, *command: str) -> Any:
-        machine, words = self.machine, [each.encode() for each in command]
+        machine, words = self.machine, [each.encode(errors="surrogateescape") for each in command]
         self.logged += " ".join(command)
         found = INTERNAL.get(words[0]) or lookup(words)
         replies = machine.apply_commands(

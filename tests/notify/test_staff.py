@@ -141,6 +141,13 @@ def test_revoking_a_user_of_the_users_file_does_not_make_room_for_a_first_collea
     assert staff.add("otto", "zoe", NEW) == PROPOSED
 
 
+def test_a_rule_that_is_not_utf_8_is_not_proposed() -> None:
+    staff = Staff()
+    with pytest.raises(ClusterError, match="UTF-8"):
+        staff.page("otto", f"LOGIN ADD zoe operator {NEW} ~\udcff")
+    assert staff.proposed() == []
+
+
 def test_an_erasure_mails_nobody_and_drops_the_waiting_mails() -> None:
     staff = Staff()
     staff.ask("OWNER", "SET", "ann", "ACCOUNT", "other:cash")

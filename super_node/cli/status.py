@@ -64,6 +64,7 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
         elif step := _how_to_start(report, label, settings, config):
             found.append(step)
     running = [each for each in cluster.nodes if each.problem is None and each.info.get("role") != "removed"]
+    running += [report for report in cluster.nodes if report.denies_login]
     voters = cluster.voters
     needed = len(voters) // 2 + 1
     if not cluster.healthy and sum(each.member.id in voters for each in running) < needed:
@@ -149,11 +150,13 @@ def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> StyledLines:
     """The table for people, and below it a line for each node that needs them. steps: what is missing."""
     sites = cluster.sites
     waiting = cluster.leader_report.ids("waiting") if cluster.leader_report else ()
-    verdict = (
-        f"leader: {node_label(sites, cluster.leader)}, term {cluster.term}"
-        if cluster.healthy
-        else f"NO LEADER: {cluster.problem or ''}"
-    )
+    if cluster.healthy:
+        verdict = f"leader: {node_label(sites, cluster.leader)}, term {cluster.term}"
+    elif any(report.denies_login for report in cluster.nodes):
+        verdict = "LOGIN REJECTED: the leader is unknown"
+    else:
+        verdict = f"NO LEADER: {cluster.problem or ''}"
+
     newest_commit = max((report.number("commit_index") or 0 for report in cluster.nodes), default=0)
     rows = [_row(report, sites, newest_commit) for report in cluster.nodes]
     table = table_lines(_HEAD, rows, right=_RIGHT)
@@ -184,7 +187,7 @@ def _row(report: NodeReport, sites: Sites, newest_commit: int) -> list[str]:
     member, info = report.member, report.info
     start = [str(member.id), sites.get(member.id, ""), f"{member.host}:{member.client_port}"]
     if report.problem is not None:
-        return [*start, "no answer", *[""] * len(_HEAD[4:])]
+        return [*start, "no access" if report.denies_login else "no answer", *[""] * len(_HEAD[4:])]
     applied = report.number("applied_index")
     leader = info.get("leader_id", "")
     return [

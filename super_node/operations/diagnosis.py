@@ -51,6 +51,7 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True):
 
     id: int
     unreachable: str = ""
+    denies_login: bool = False  # that is why it is unreachable
     refusal: str = ""
     disk_free_bytes: int | None = None
     certificate_expires: int = 0
@@ -184,7 +185,14 @@ def expiring_certificates(settings: Settings, now_s: float) -> list[Problem]:
 
 def _availability(cluster: ClusterFacts) -> Iterator[Problem]:
     sites = cluster.sites
-    if cluster.no_leader is not None:
+    if cluster.no_leader is not None and any(node.denies_login for node in cluster.nodes):
+        yield Problem(
+            code=Code.NO_LEADER,
+            text="The cluster's state is unknown",
+            detail="the login is rejected, but the cluster may be healthy",
+            fix="Correct security.login in config.yaml or in the environment",
+        )
+    elif cluster.no_leader is not None:
         yield Problem(
             code=Code.NO_LEADER,
             text="No leader with a quorum",
@@ -199,7 +207,7 @@ def _availability(cluster: ClusterFacts) -> Iterator[Problem]:
                 subject=str(node.id),
                 text=f"{node_label(sites, node.id, 'Node')} is unreachable",
                 detail=node.unreachable,
-                fix=_fix_unreachable(cluster, node.id),
+                fix=_fix_unreachable(cluster, node),
             )
         if node.refusal:
             rejections.append(rejected(sites, node.id, node.refusal))
@@ -250,11 +258,14 @@ def _fix_no_leader(cluster: ClusterFacts) -> str:
     )
 
 
-def _fix_unreachable(cluster: ClusterFacts, node: int) -> str:
+def _fix_unreachable(cluster: ClusterFacts, node: NodeFacts) -> str:
+    if node.denies_login:
+        return "The node is running: check security.login, and that user's permissions on the node"
+
     fix = "Start the node, or check its log"
     if cluster.managed is None or cluster.no_leader is not None:  # a replacement requires a quorum
         return fix
-    invite = cluster.managed.command("invite-node", "--replace", str(node))
+    invite = cluster.managed.command("invite-node", "--replace", str(node.id))
     return (
         f"{fix}. If its machine is lost, run `{invite}` on another machine, and the `join` line that it "
         "prints on a new machine"

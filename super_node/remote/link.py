@@ -45,6 +45,7 @@ class Failure(Enum):
 
     REFUSED = auto()  # the host is up, but nothing listens on the port
     UNREACHABLE = auto()  # a timeout, no route, or a name that does not resolve
+    DENIED = auto()  # the node runs, but does not accept the login
     OTHER = auto()
 
 
@@ -203,7 +204,9 @@ class Link:
     def _lost(self, error: ReplyError | OSError) -> LinkLost:
         try:
             if isinstance(error, ReplyError):
-                return LinkLost(self._why_rejected(str(error_text(error))))
+                reply = str(error_text(error))
+                failure = Failure.DENIED if reply.startswith(("NOAUTH", "WRONGPASS")) else Failure.OTHER
+                return LinkLost(self._why_rejected(reply), failure)
             return LinkLost(self._tls_problem(error) or reason_of(error), _failure(error))
         except (OSError, ImportError):  # the diagnosis loads modules, for which no descriptor may be left
             return LinkLost(reason_of(error))

@@ -84,6 +84,11 @@ class NodeReport(msgspec.Struct, frozen=True):
             return {}
 
     @property
+    def denies_login(self) -> bool:
+        """Whether the node runs, but rejects the login or does not permit it RAFT INFO."""
+        return self.failure is Failure.DENIED or (self.problem or "").startswith("NOPERM")
+
+    @property
     def newest_rules(self) -> int:
         """The newest rules version that the node knows. Release 0.1.0 does not report it."""
         return self.number("newest_rules") or FIRST
@@ -315,6 +320,7 @@ def _cluster_facts(cluster: ClusterReport, *, managed: ManagedMachine | None) ->
 def _node_facts(cluster: ClusterReport, report: NodeReport) -> NodeFacts:
     return NodeFacts(
         id=report.member.id,
+        denies_login=report.denies_login,
         refusal=report.info.get("refusal", ""),
         disk_free_bytes=report.number("disk_free_bytes"),
         certificate_expires=report.number("certificate_expires") or 0,

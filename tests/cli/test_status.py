@@ -23,7 +23,7 @@ from super_node.runtime.formatting import duration
 from super_node.settings import Member, Settings, load_settings, settings_from
 from super_node.settings.managed import ManagedMachine
 from super_node.status.problems import Code, Problem
-from tests.support.fake_nodes import FakeCluster, fake_cluster
+from tests.support.fake_nodes import FakeCluster, FakeError, fake_cluster
 
 
 def info(
@@ -241,6 +241,18 @@ def test_dead_silent_and_mistaken_nodes_are_told_with_the_reason(
     cluster.nodes[1].kill()
     assert super_node.main(["status", "--json", "--config", str(cluster.config(tmp_path))]) == 1
     assert json.loads(capsys.readouterr().out)["healthy"] is False
+
+
+@pytest.mark.parametrize("error", ["WRONGPASS invalid", "NOAUTH Authentication required", "NOPERM raft|info"])
+def test_a_rejected_login_is_not_a_lost_cluster(
+    cluster: FakeCluster, tmp_path: Path, capsys: pytest.CaptureFixture[str], error: str
+) -> None:
+    cluster.script = lambda _node, _words: FakeError(error)
+    assert super_node.main(["status", "--config", str(cluster.config(tmp_path))]) == 1
+    printed = capsys.readouterr().out
+    assert "security.login" in printed
+    for wrong in ("NO LEADER", "restore", "Start the node", "majority"):
+        assert wrong not in printed
 
 
 def test_a_node_that_answers_an_error(cluster: FakeCluster, tmp_path: Path) -> None:

@@ -166,6 +166,9 @@ payouts:
   payer_town: null
   # For SEPA files: the country of the payer's address, as an ISO 3166 code such as `DE`.
   payer_country: null
+  # For SEPA and PayPal files: whether future payouts get ids that no other cluster has. Clusters that pay from one
+  # account require it. `null` means true, except in a cluster that had pay periods before 0.12.0.
+  own_ids: null
   # For PayPal files: whether amounts have a decimal comma, which PayPal requires from senders in some countries.
   paypal_decimal_comma: false
   # For Safe files: the contract address of an ERC-20 token that is worth one unit of `currency`. Nothing is converted.

@@ -1078,6 +1078,12 @@ commands:
         for `MONEY PREPARE`, or null if no new file may have the payment. After a return, `was_paid` is present if the
         payment had been paid, and `is_set_off` if it was held back to repay a debt
     errors: *invalid
+  MONEY IDS:
+    reply: scheme
+    fields:
+      scheme: >-
+        (string) JSON with the `seed` of the cluster's [own ids](../guides/payment-files.md#payment-ids), `is_own`, which is
+        true if new payouts get such ids, and `set_at`, the time at which `payouts.own_ids` was set, or 0
   MONEY DOUBTS:
     arguments:
       cursor: *json_cursor
@@ -2594,4 +2600,4 @@ since:
     SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]
-  0.12.0: [NODE OVERRULE]
+  0.12.0: [NODE OVERRULE, MONEY IDS]

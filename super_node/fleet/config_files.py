@@ -146,7 +146,8 @@ class ConfigFiles:
         if update:
             commands.append([b"~SETTINGS", msgspec.json.encode(update)])
         if self._machine.rules >= Rules.SUCCESSORS and not ledger.lineage.secret:
-            commands.append([b"~LINEAGE", self._new_secret()])
+            # It goes first, because the ledger recognizes a new cluster by its lack of periods.
+            commands.insert(0, [b"~LINEAGE", self._new_secret()])
         return commands
 
     def _new_secret(self) -> bytes:

@@ -12,6 +12,7 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import handler
 from super_node.ledger.lineage import Successor
+from super_node.ledger.money import own_ids
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -33,6 +34,7 @@ def set_secret(ledger: Ledger, _context: Context, raw_secret: bytes) -> Reply:
     """The first secret stays, because backups may have it."""
     if not ledger.lineage.secret:
         ledger.lineage = replace(ledger.lineage, secret=arguments.line(raw_secret, "secret", _ID_BYTES))
+        own_ids.seed_new_cluster(ledger)
     return OK
 
 

@@ -17,6 +17,7 @@ from super_node.ledger.money.plans import Plan, PlanFile, PlanSource
 from super_node.runtime.rules import Rules
 
 APPROVAL = "payouts.approval"
+OWN_IDS = "payouts.own_ids"
 PERIOD = "payouts.period"
 TIMEZONE = "payouts.timezone"
 PLAN_KEYS = tuple(f"payouts.{field}" for field in Plan.__struct_fields__)

@@ -14,6 +14,7 @@ from super_node.ledger.money.bank_lines import BankAction, BankLine
 from super_node.ledger.money.book_replies import (
     BalancesPage,
     BookedPayout,
+    IdScheme,
     JournalPage,
     ListedBalance,
     ListedPayment,
@@ -108,6 +109,10 @@ class MoneyCommands(ClientSection):
         for batch in _batches(payment_ids):
             payments += self._json(PaymentsPage, "MONEY", "FIND", *batch).payments
         return payments
+
+    def ids(self) -> IdScheme:
+        """Return how the ids of payments and files are made."""
+        return self._json(IdScheme, "MONEY", "IDS")
 
     def confirm(self, payment_id: str, reason: str | None = None) -> None:
         """Mark a payment as paid. A returned or cancelled payment requires a reason."""

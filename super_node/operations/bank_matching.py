@@ -14,11 +14,12 @@ from typing import NamedTuple
 
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
-from super_node.ledger.money.journal import MAX_EXPORTS, Booking, exact, hash_in
+from super_node.ledger.money.journal import Booking, exact, hash_in
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.transfer_count import PaymentEvent
 from super_node.ledger_client import LedgerClient
+from super_node.operations.bank_ids import BankIds, switch_advice
 from super_node.operations.books import zone_of_books
 from super_node.operations.payouts.review import total
 from super_node.pay import sepa
@@ -27,7 +28,7 @@ from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.wording import worded
 
 _NOT_OURS = "it names no payment or file of the books"
-_OWN_ID = re.compile(r"[A-Za-z0-9-]{1,18}-[0-9A-Fa-f]{16}")  # see journal.identifier
+_OUR_FORM = re.compile(r"[A-Za-z0-9-]{1,18}-[0-9A-Fa-f]{16}")  # see journal.identifier
 
 
 class Match(NamedTuple):
@@ -49,13 +50,20 @@ class Matcher:
     def __init__(self, cluster: Asker, reports: Sequence[BankReport]) -> None:
         self._cluster = cluster
         self._client = LedgerClient(cluster)
+        self.ids = BankIds(cluster)
         self._payments: dict[str, ListedPayment] = {}  # by the hash in the id
         self._deductions: dict[str, Counter[tuple[str, str, int]]] = {}  # by payout
-        self._recipients: dict[str, dict[str, str]] = {}  # by the start and the hash of an id
+        self._recipients: dict[tuple[str, str], dict[str, str]] = {}  # by an id's start and seed, and hash
 
         ids = [report.payment_id for report in reports if report.payment_id]
         ids += [report.mentioned for report in reports if report.mentioned]
         self._load(ids)
+
+        unknown = [reported_id for reported_id in ids if hash_in(reported_id) not in self._payments]
+        aliases = [
+            self.ids.in_books(reported_id) for reported_id in unknown if _OUR_FORM.fullmatch(reported_id)
+        ]
+        self._load(filter(None, aliases))
 
     def payment(self, payment_id: str) -> ListedPayment:
         """Return a payment that a report has matched."""
@@ -71,13 +79,13 @@ class Matcher:
             return None
 
         why = _unclear(report)
-        if payment := self._payments.get(hash_in(report.payment_id)):
+        if payment := self._find(report.payment_id):
             return Match(payment.payout, payment.id, [payment], why or _misfit(report, payment))
 
         of_file = Match()
-        if report.file_id and hash_in(report.file_id) in self._files:
-            payout, issue = self._files[hash_in(report.file_id)]
-            of_file = Match(payout=payout, subject=sepa.file_id(payout, issue))
+        if file := self.ids.file(report.file_id):
+            payout, issue, seed = file
+            of_file = Match(payout=payout, subject=sepa.file_id(payout, issue, seed))
             if report.whole_file and not why:
                 return self._match_file(report, of_file, issue)
 
@@ -120,6 +128,12 @@ class Matcher:
                 deductions[key] += 1 if entry.lowers_owed else -1
         return deductions
 
+    def _find(self, payment_id: str) -> ListedPayment | None:
+        """Return the payment that has this id in the books or in its file."""
+        if hash_in(payment_id) not in self._payments and _OUR_FORM.fullmatch(payment_id):
+            payment_id = self.ids.in_books(payment_id)
+        return self._payments.get(hash_in(payment_id))
+
     def _load(self, ids: Iterable[str]) -> None:
         missing = {hash_in(payment_id) for payment_id in ids} - self._payments.keys()
         for payment in self._client.money.find(sorted(missing)):
@@ -129,44 +143,36 @@ class Matcher:
     def _zone(self) -> tzinfo:
         return zone_of_books(self._cluster)
 
-    @cached_property
-    def _files(self) -> dict[str, tuple[str, int]]:
-        """The payout and the issue of each id that a SEPA file can have."""
-        files = {}
-        for payout in self._client.reward.all_payouts():
-            if not payout.totals:
-                continue
-            for issue in range(1, MAX_EXPORTS + 2):
-                files[hash_in(sepa.file_id(payout.name, issue))] = (payout.name, issue)
-        return files
-
     def _match_lost(self, report: BankReport) -> Match | None:
         """Recognize a booking of a payout that the books lack, as they may after a restore."""
         subject = report.payment_id or report.file_id
         has_moved_money = report.outcome in (BankOutcome.DEBITED, BankOutcome.RETURNED)
         is_booked = has_moved_money and report.date and report.amount
-        if not (is_booked and _OWN_ID.fullmatch(subject) and re.fullmatch("[A-Z]{3}", report.currency)):
+        if not (is_booked and _OUR_FORM.fullmatch(subject) and re.fullmatch("[A-Z]{3}", report.currency)):
+            return None
+        if not self.ids.may_be_lost(subject, report.date):
             return None
 
-        owner = self._owner_by_id(subject)
-        if not owner and hash_in(subject).isdigit():  # far more likely the number of an invoice
+        seed = self.ids.scheme.seed if journal.is_own(subject, self.ids.scheme.seed) else ""
+        owner = self._owner_by_id(subject, seed)
+        if not (owner or seed) and hash_in(subject).isdigit():  # far more likely the number of an invoice
             return None
         holders = self._holders.get(report.account, []) if report.account else []
         if not owner and len(holders) == 1 and report.payment_id:
             owner = holders[0]
         return Match(subject=subject, owner=owner)
 
-    def _owner_by_id(self, payment_id: str) -> str:
+    def _owner_by_id(self, payment_id: str, seed: str) -> str:
         """Return a payment's owner if the id begins with the whole name of its payout; otherwise ""."""
-        start = payment_id.rpartition("-")[0]
-        if start not in self._recipients:
+        start = journal.start_of(payment_id)
+        if (start, seed) not in self._recipients:
             recipients = {}
             spellings = {start, start.lower(), start.capitalize()}  # banks change the case
             for payout in spellings:
                 for owner in chain.from_iterable(self._holders.values()):
-                    recipients[hash_in(journal.identifier(journal.ID_LENGTH, payout, owner))] = owner
-            self._recipients[start] = recipients
-        return self._recipients[start].get(hash_in(payment_id), "")
+                    recipients[hash_in(journal.identifier(journal.ID_LENGTH, payout, owner, seed))] = owner
+            self._recipients[start, seed] = recipients
+        return self._recipients[start, seed].get(hash_in(payment_id), "")
 
     @cached_property
     def _holders(self) -> dict[str, list[str]]:
@@ -180,10 +186,8 @@ class Matcher:
     def _match_file(self, report: BankReport, match: Match, issue: int) -> Match:
         """Add the payments to the match of a whole file, or the reason why they are not certain."""
         name = match.payout
-        books = self._client.money.payout(name)
-        exports = []
-        if books:
-            exports = [export for export in books.exports if export.file and export.file.format == "sepa"]
+        books = self.ids.books_of(name)
+        exports = books.sepa_exports if books else []
 
         files = [self._exported(export) for export in exports if export.issue == issue]
         candidates = list(files)
@@ -283,9 +287,12 @@ def _misfit(report: BankReport, payment: ListedPayment) -> str:
     return ""
 
 
-def lost_advice(booking: Booking) -> str:
+def lost_advice(booking: Booking, ids: BankIds) -> str:
     """Return how to settle a booking of a payout that the books lack."""
     problem = f"the books lack the payout of {booking.subject}"
+    if not journal.is_own(booking.subject, ids.scheme.seed):
+        fix = "ignore it" if ids.scheme.is_own else f"ignore it, and {switch_advice()}"
+        problem += f". If it is from another cluster on this account, {fix}. Otherwise"
     if booking.is_return:
         bonus = worded("credit it with `money adjust`", page="add a bonus")
         return f"{problem}: read the statement that has its debit. If the debit was deducted, {bonus}"

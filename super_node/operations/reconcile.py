@@ -27,6 +27,7 @@ from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKin
 from super_node.ledger.money.payment_states import STATE_AFTER_ENTRY, PaymentState
 from super_node.ledger.money.transfer_count import Difference, DifferenceCause, PaymentEvent, TransferCount
 from super_node.ledger_client import LedgerClient
+from super_node.operations.bank_ids import switch_advice
 from super_node.operations.bank_matching import Match, Matcher, lost_advice, return_advice
 from super_node.operations.booking_days import LocalDays, StatementBookings
 from super_node.operations.payouts.runs import ChangedError
@@ -213,6 +214,10 @@ class _Preview:
         self._result.unmatched = [
             replace(listed, report=self._days.localized(listed.report)) for listed in self._result.unmatched
         ]
+        if any(self._matcher.ids.shows_lost_switch(report) for report, _file in reports):
+            self._result.warnings.append(
+                f"this cluster has used its own ids, but a restore has lost that setting: {switch_advice()}"
+            )
         return self._result
 
     def _take(self, report: BankReport, file: int, match: Match) -> None:
@@ -342,7 +347,7 @@ class _Preview:
         """List and keep a booking of a payout that the books lack."""
         booking = replace(booking, is_return=report.outcome == BankOutcome.RETURNED)
         difference = f"-{report.amount}" if booking.is_return else report.amount
-        why = lost_advice(booking)
+        why = lost_advice(booking, self._matcher.ids)
         if booking.owner:
             why = f"it is for {owner_label(booking.owner)}, but {why}"
         self._result.unmatched.append(Unmatched(report, why, difference))

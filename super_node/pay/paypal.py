@@ -46,7 +46,7 @@ def encode(order: PaymentOrder, _part: int, payments: Sequence[Transfer]) -> byt
     text = io.StringIO()
     writer = csv.writer(text, lineterminator="\n")
     for payment in payments:
-        reference = identifier(_ID_LENGTH, order.payout, payment.owner)
+        reference = identifier(_ID_LENGTH, order.payout, payment.owner, order.seed)
         amount = payment.amount.replace(".", ",") if order.settings.paypal_decimal_comma else payment.amount
         writer.writerow((payment.account, amount, order.currency, reference, order.note, "PAYPAL"))
     return text.getvalue().removesuffix("\n").encode()

@@ -137,14 +137,14 @@ def outside_eea(order: PaymentOrder, payments: Sequence[Transfer]) -> list[Trans
     return [payment for payment in payments if not _IN_EEA[payment.account[:2]]]
 
 
-def file_id(payout: str, issue: int) -> str:
+def file_id(payout: str, issue: int, seed: str = "") -> str:
     """Return the id of a file's message and batch. A bank refuses an id that it has seen."""
-    return identifier(_ID_LENGTH, payout, issue)
+    return identifier(_ID_LENGTH, payout, issue, seed)
 
 
 def encode(order: PaymentOrder, _part: int, payments: Sequence[Transfer]) -> bytes:
     """Return the XML file."""
-    message_id = file_id(order.payout, order.issue)
+    message_id = file_id(order.payout, order.issue, order.seed)
     payer = latin(order.settings.payer_name or "", _NAME_LENGTH)
     bic = compact(order.settings.payer_bic)
     total = sum(Decimal(payment.amount) for payment in payments)
@@ -179,7 +179,7 @@ def encode(order: PaymentOrder, _part: int, payments: Sequence[Transfer]) -> byt
 def _transfer(order: PaymentOrder, payment: Transfer, note: str) -> str:
     name = recipient(payment) or latin(f"Owner {payment.owner}", _NAME_LENGTH)
     fields = {
-        "PmtId/EndToEndId": identifier(_ID_LENGTH, order.payout, payment.owner),
+        "PmtId/EndToEndId": identifier(_ID_LENGTH, order.payout, payment.owner, order.seed),
         "Amt/InstdAmt": f"{Decimal(payment.amount):.2f}",
         **_party("Cdtr", name, payment.address),
         "CdtrAcct/Id/IBAN": payment.account,

@@ -44,6 +44,7 @@ class PaymentOrder(NamedTuple):
     execute_on: date
     settings: PayoutSettings
     issue: int = 1  # a reissued SEPA file has the next number, and so another message id
+    seed: str = ""  # of the ids: see ledger/money/own_ids.py
 
     @property
     def note(self) -> str:

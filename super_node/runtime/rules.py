@@ -132,6 +132,8 @@ class Rules(IntEnum):
     CLUSTER_KEYS = 12  # the log holds each member's values of the keys that affect measurement and retention
     SUCCESSORS = 12  # a cluster recognizes the cluster that was restored from its backup, and stops paying
 
+    OWN_IDS = 12  # the ids of payments and files can differ from those of every other cluster
+
     FORMER_DOMAINS = 12  # pushes keep working at a former web.url
 
 

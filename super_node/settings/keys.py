@@ -241,6 +241,7 @@ class PayoutSettings(Section, frozen=True):
     payer_town: Text | None = None
     payer_country: Country | None = None
     paypal_decimal_comma: bool = False
+    own_ids: bool | None = None
 
 
 class CheckSettings(Section, frozen=True):

@@ -10,7 +10,7 @@ from super_node.commands import ANY, MOST, READ, Reach, RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.arguments import Cursor, LookupKey, PayoutName, integer_named
 from super_node.ledger.handlers import handler
-from super_node.ledger.money import approval, booking, doubts
+from super_node.ledger.money import approval, booking, doubts, own_ids
 from super_node.ledger.money.book_arguments import KnownBook
 from super_node.ledger.money.book_commands import recipient_of
 from super_node.ledger.money.book_replies import (
@@ -18,6 +18,7 @@ from super_node.ledger.money.book_replies import (
     ApprovedToken,
     BalancesPage,
     BookedPayout,
+    IdScheme,
     JournalPage,
     ListedBalance,
     ListedPayment,
@@ -190,6 +191,16 @@ def _page(
     if cursor == len(rows):
         return None, page
     return cursor, page
+
+
+@_read(
+    "MONEY IDS",
+    rules=Rules.OWN_IDS,
+    granted_with="money|find",
+    help="Returns how the ids of payments and files are made, as JSON",
+)
+def show_ids(ledger: Ledger, _context: Context) -> IdScheme:
+    return own_ids.scheme_of(ledger)
 
 
 @_read("MONEY PAYOUT name", help="Returns a payout's approval, exports and payments by state as JSON")

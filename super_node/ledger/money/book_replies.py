@@ -12,7 +12,7 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.enrollment.owners import Address
-from super_node.ledger.money.journal import Booking, JournalEntry, PaymentFile, Transaction
+from super_node.ledger.money.journal import WITH_OWN_IDS, Booking, JournalEntry, PaymentFile, Transaction
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.money.transfer_count import PaymentEvent
@@ -118,6 +118,14 @@ class ListedTransaction(msgspec.Struct, frozen=True, omit_defaults=True):
         return int(suffix[1]) if suffix else 1
 
 
+class IdScheme(msgspec.Struct, frozen=True):
+    """A reply to MONEY IDS. is_own: new payouts use the seed. set_at: when payouts.own_ids was set, or 0."""
+
+    seed: str
+    is_own: bool
+    set_at: int
+
+
 class ApprovedToken(msgspec.Struct, frozen=True):
     """One user's approval of the token that a Safe file transfers."""
 
@@ -153,6 +161,28 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     exports: list[ListedTransaction]
     has_unrecorded_files: bool = False
     is_superseded: bool = False  # whether the cluster has a successor: see ledger/lineage.py
+
+    @property
+    def file_seed(self) -> str:
+        """The seed of the ids in the payout's files; "" if the ids are plain.
+
+        A command line before 0.12.0 writes plain ids, and later files must repeat the first file's ids."""
+        files = [
+            export for export in self.exports if export.file and export.file.format in ("sepa", "paypal")
+        ]
+        if files and WITH_OWN_IDS not in files[0].key:
+            return ""
+        return self.opened.key
+
+    @property
+    def has_plain_ids(self) -> bool:
+        """Whether any SEPA file of the payout may have ids that another cluster has too."""
+        return not self.file_seed or any(WITH_OWN_IDS not in export.key for export in self.sepa_exports)
+
+    @property
+    def sepa_exports(self) -> list[ListedTransaction]:
+        """The exports of SEPA files, oldest first."""
+        return [export for export in self.exports if export.file and export.file.format == "sepa"]
 
     @property
     def is_approved(self) -> bool:

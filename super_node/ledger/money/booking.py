@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from itertools import islice
 
 from super_node.commands import RefusedError
-from super_node.ledger.money import journal
+from super_node.ledger.money import journal, own_ids
 from super_node.ledger.money.approval import account_of, require_approval
 from super_node.ledger.money.books import BookedPayment, PayoutBook
 from super_node.ledger.money.journal import (
@@ -194,6 +194,7 @@ def _open(ledger: Ledger, context: Context, record: PayoutRecord, of_period: OfP
         currency=of_period.totals.currency,
         decimals=journal.decimals_of(of_period.totals.total),
         date=period.until - 1 if period else record.complete_at,
+        key=own_ids.seed_for(ledger, context, of_period),
         reason=f"period {of_period.period}" if of_period.period else "what is owed",
     )
 
@@ -212,7 +213,7 @@ def _book_page(ledger: Ledger, context: Context, book: PayoutBook, of_period: Of
 
     entries = []
     for row in by_owner.values():
-        entries += _owner_entries(book.name, row, row.earned)
+        entries += _owner_entries(book.opened, row, row.earned)
     _post_page(ledger, context, JournalAction.BOOK, book, entries, number)
     pass_to_owners(ledger, context, book.opened.currency, by_owner)
     return True
@@ -228,7 +229,7 @@ def _next_payments(ledger: Ledger, book: PayoutBook, of_period: OfPeriod) -> tup
     return 0, ()
 
 
-def _owner_entries(payout: str, row: Payment, earned: str) -> list[JournalEntry]:
+def _owner_entries(opened: Transaction, row: Payment, earned: str) -> list[JournalEntry]:
     """Return the entries that credit one owner, and the entry that makes the owner's payment due."""
     entries = []
     if not is_zero(earned):
@@ -248,7 +249,7 @@ def _owner_entries(payout: str, row: Payment, earned: str) -> list[JournalEntry]
             debit=BookAccount.OWED,
             credit=BookAccount.PENDING,
             amount=row.amount,
-            payment=journal.identifier(journal.ID_LENGTH, payout, row.owner),
+            payment=journal.identifier(journal.ID_LENGTH, opened.payout, row.owner, opened.key),
             account=row.account,
             name=row.name,
         )
@@ -338,7 +339,7 @@ def _imported_entries(
         entries.append(
             credit(JournalEntryKind.CARRIED, row.owner, BookAccount.CLEARING, difference, opened.decimals)
         )
-    return entries + _owner_entries(opened.payout, row, earned)
+    return entries + _owner_entries(opened, row, earned)
 
 
 def _cancel_page(ledger: Ledger, context: Context, book: PayoutBook) -> bool:

@@ -28,6 +28,7 @@ from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, Jo
 from super_node.runtime.rules import Rules
 
 WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
+WITH_OWN_IDS = "/own-ids"  # in the run of an export whose file has own ids
 
 MAX_EXPORTS = 100  # of one payout
 ENTRIES_A_PAGE = 500
@@ -35,6 +36,7 @@ MAX_DECIMALS = 36
 ID_LENGTH = 35  # of ISO 20022
 HASH_DIGITS = 16
 _OWED = BookAccount.OWED  # a review reads it for every entry, and a global is faster than an attribute
+_MARK_DIGITS = 4  # of the hash in an own id
 
 
 class JournalEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -102,7 +104,8 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
     """Entries that were made together: a document of `journal`.
 
     date: the moment for which it counts: the period's end for its credits, noon of a booking's day, or `at`.
-    key: the id of ADJUST and MOVE, the run of PREPARE and EXPORT, what APPROVE has approved, or WITH_DUE."""
+    key: the id of ADJUST and MOVE, the run of PREPARE and EXPORT, what APPROVE has approved, WITH_DUE,
+    or the seed of the ids of OPEN and IMPORT."""
 
     serial: Long
     at: Time
@@ -189,13 +192,29 @@ def credit(
     return JournalEntry(kind, owner, debit=BookAccount.OWED, credit=source, amount=amount)
 
 
-def identifier(length: int, payout: str, detail: str | int) -> str:
+def identifier(length: int, payout: str, detail: str | int, seed: str = "") -> str:
     """Return the id of a payout's file (detail: the part) or payment (detail: the owner).
 
     It has only letters, digits and hyphens. The start of the name makes it readable. The hash keeps ids apart
-    if names differ only in case, in dropped characters or after the cut."""
-    digest = hashlib.sha256(ascii((payout, detail)).encode()).hexdigest()[:HASH_DIGITS].upper()
+    if names differ only in case, in dropped characters or after the cut.
+
+    With a seed, it is an own id (own_ids.py). Its hash then begins with a mark, which `is_own` checks."""
+    if seed:
+        mark = _mark(_readable(ID_LENGTH, payout), seed)
+        digest = mark + _digest(payout, detail, seed)[_MARK_DIGITS:]
+    else:
+        digest = _digest(payout, detail)
     return f"{_readable(length, payout)}-{digest}"
+
+
+def is_own(sepa_id: str, seed: str) -> bool:
+    """Whether an id was made with this seed. That requires neither the payout's whole name nor the owner."""
+    return bool(seed) and hash_in(sepa_id).startswith(_mark(start_of(sepa_id), seed))
+
+
+def start_of(payment_or_file_id: str) -> str:
+    """Return the part of an id that comes from the payout's name."""
+    return payment_or_file_id.rpartition("-")[0]
 
 
 def hash_in(payment_or_file_id: str) -> str:
@@ -208,3 +227,12 @@ def hash_in(payment_or_file_id: str) -> str:
 def _readable(length: int, payout: str) -> str:
     name = "-".join(re.findall("[A-Za-z0-9]+", payout)) or "payout"
     return name[: length - HASH_DIGITS - 1].rstrip("-")
+
+
+@lru_cache(maxsize=8)
+def _mark(start: str, seed: str) -> str:
+    return _digest(start.upper(), seed)[:_MARK_DIGITS]
+
+
+def _digest(*parts: str | int) -> str:
+    return hashlib.sha256(ascii(parts).encode()).hexdigest()[:HASH_DIGITS].upper()

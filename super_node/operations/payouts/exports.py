@@ -22,7 +22,7 @@ from super_node.ledger.money.book_replies import (
     ListedTransaction,
     Recipient,
 )
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, PaymentFile
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, WITH_OWN_IDS, PaymentFile
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
@@ -84,7 +84,9 @@ def draft_files(
     order = request.order(
         payout.name, payout.period.name, payout.plan.currency, recorded.begun_at or 0, settings
     )
-    order = order._replace(issue=_issue(cluster, payout, request, order))
+    order = order._replace(
+        issue=_issue(cluster, payout, request, order), seed=books.file_seed if books else ""
+    )
     if books is None or books.is_imported:
         return _draft_without_books(
             cluster, payout, request, order, any_unit=safe.takes_any_unit(recorded.rules)
@@ -170,7 +172,7 @@ def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: Pa
     if books.is_imported and not request.reissue:
         return 1
 
-    exports = [export for export in books.exports if export.file and export.file.format == "sepa"]
+    exports = books.sepa_exports
     if not exports:
         return 2 if books.is_imported else 1
     latest = max(reversed(exports), key=lambda export: export.issue)
@@ -350,6 +352,8 @@ def _as_recorded(
     transfers = [
         Transfer(entry.owner, entry.name, entry.account, entry.amount, entry.address) for entry in entries
     ]
+    if WITH_OWN_IDS not in export.key:
+        order = order._replace(seed="")
     return order._replace(issue=export.issue), transfers
 
 
@@ -482,6 +486,8 @@ def _export(
     money = LedgerClient(cluster).money
     name = books.opened.payout
     run_id = runs.new_run_id()
+    if books.file_seed:
+        run_id += WITH_OWN_IDS
     if file.format == "sepa" and draft.issue > 1:
         run_id += f"/issue-{draft.issue}"
 

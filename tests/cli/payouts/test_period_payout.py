@@ -33,9 +33,10 @@ POOL = "payouts: {period: day, currency: EUR, pool: 300, steps: {90: 1}, " + PAY
 class Office:
     """A cluster with daily periods of ten turns. Ann owns a and Bob owns b, which has the weight 2."""
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, cluster: LocalCluster | None = None) -> None:
         self.folder = folder
-        self.cluster = cluster = LocalCluster(interval_ms=TURN_MS, ban_threshold=1000)
+        cluster = cluster or LocalCluster(interval_ms=TURN_MS, ban_threshold=1000)
+        self.cluster = cluster
         self.ledger = cluster.machine.ledger
         cluster.begin_periods()
         cluster.ok("OWNER", "SET", "ann", "NAME", "=Ann", "ACCOUNT", IBAN)

@@ -80,6 +80,8 @@ def run(
             installation.unpack(archive)
             del steps[: [*scenario.steps.values()].index(UPGRADE) + 1]
         installation.start()
+        if not archive and (checkout / "super_node/ledger/money/own_ids.py").exists():
+            installation.run_command("settings set payouts.own_ids false")  # a new cluster's ids are random
         for label, line in steps:
             match shlex.split(line):
                 case ["until", day, *down]:

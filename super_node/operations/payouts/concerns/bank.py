@@ -11,6 +11,7 @@ from super_node.ledger.money.journal import Booking, JournalEntry, hash_in
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction
 from super_node.ledger.money.transfer_count import TransferCount
 from super_node.ledger_client import LedgerClient
+from super_node.operations.bank_ids import BankIds
 from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns.lost_payments import in_journal
 from super_node.operations.payouts.concerns.scope import Scope
@@ -52,7 +53,7 @@ def in_books(scope: Scope) -> Iterator[Concern]:
         text = f"the bank's booking of {amount} on {day} is in no balance: {transaction.reason}"
         yield Concern(ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [])
 
-    yield from in_journal(transactions, currency)
+    yield from in_journal(transactions, currency, BankIds(scope.cluster))
 
 
 def _not_withheld(

@@ -229,8 +229,11 @@ outputs:
       | --- | --- |
       | Several messages report a payment's debit on the same day | They are one booking. Two such entries in one statement are two bookings |
       | Two messages of one kind have different references for that day | The amount is listed until you read a camt.053 of that day, or a statement with both |
+      | Two camt.053 have different references for that day | They are one booking. The second is listed only when you first read it |
       | A batch lacks the payments that the bank rejected | It is listed. Read the pain.002, and then the statement again |
-      | The bank rejects a duplicate upload, or one of several files of a payout | It is listed, and changes nothing |
+      | The bank rejects a duplicate upload, or one of several files of a payout | It changes nothing, and is listed until the payments are debited or returned. Without [own ids](../guides/payment-files.md#payment-ids), a duplicate stays listed after a debit, which may be another cluster's |
+      | The bank rejects a debited payment | It stays paid, and is in every review until the money is back |
+      | A statement of the recipient's account has the payment's arrival | It counts as other income |
       | A transfer comes back as a duplicate | It counts once both debits are known |
       | Only a booking's text has the payment's id | It is listed |
       | You have confirmed or returned the payment by hand | The booking does not count again. If it is in another year, `redated` entries move the payment there. A contradiction is listed |
@@ -251,8 +254,8 @@ outputs:
       unmatched: >-
         (array) The bank's reports that are in no balance, each with `why` and `difference`: how much more than the books
         the bank may have paid, or empty
-      warnings: (array) A text for each debit of a payment that was already paid, returned or cancelled
-      known: (integer) How many payments already had the reported state
+      warnings: (array) A text for each debit of a payment that was already paid, returned or cancelled, and if a restore has lost `payouts.own_ids`
+      known: (integer) How many payments already had the reported state, and how many reports are settled
       ignored: (integer) How many reports are about pending transfers or other income
       dry_run: (boolean) Whether `--dry-run` was given
   rewards:
@@ -1084,6 +1087,13 @@ commands:
       scheme: >-
         (string) JSON with the `seed` of the cluster's [own ids](../guides/payment-files.md#payment-ids), `is_own`, which is
         true if new payouts get such ids, and `set_at`, the time at which `payouts.own_ids` was set, or 0
+  MONEY REJECTIONS:
+    arguments:
+      cursor: *json_cursor
+    reply: page
+    fields:
+      page: (string) JSON as from `MONEY PAYMENTS`. A page may be empty although more follow
+    errors: *invalid
   MONEY DOUBTS:
     arguments:
       cursor: *json_cursor
@@ -1163,7 +1173,10 @@ commands:
         An argument is invalid, an owner is unknown, the amount exceeds the balance, the id was used for another entry, or
         a payout of money is not complete.
   MONEY CONFIRM:
-    notes: The command is idempotent. A payout is marked as paid once it has a paid payment, and none that is due or exported.
+    notes: >-
+      The command is idempotent. A payout is marked as paid once it has a paid payment, and none that is due or exported.
+      For a paid payment, it [settles the listed reports](../guides/books.md#settle-a-listed-report) with a `confirm` transaction
+      that has no entries. `MONEY RETURN` does the same for a returned payment.
     arguments:
       payment: *payment_id
     reply: OK
@@ -2400,7 +2413,7 @@ collections:
       decimals: (int32) The currency's decimals
       payout: (string) The payout's name; may be empty
       page: (int32) The page's number for `book` and `prepare`; otherwise 0
-      key: (string) The id of `adjust` and `move`, the run of `prepare` and `export`, the fingerprint of `approve` and `approve part`, or the token of `approve token`
+      key: (string) The id of `adjust` and `move`, the run of `prepare` and `export`, the fingerprint of `approve` and `approve part`, the token of `approve token`, the seed of own ids for `open` and `import`, or the payment of a `confirm` without entries
       reason: (string) Why it was made; may be empty
       file: (object or null) The payment file of an `export`
       file.format: (string) `sepa`, `safe` or `paypal`
@@ -2416,7 +2429,7 @@ collections:
       booking.number: (int32) Which of the payment's debits, or returns, of that day it is, from 1
       booking.is_duplicate: (boolean) Whether the transfer has come back as a duplicate
       booking.owner: (string) For `unmatched` without a payout, the owner that the id or the account identifies; otherwise empty
-      booking.is_return: (boolean) For `unmatched` without a payout, whether it is a return instead of a debit
+      booking.is_return: (boolean) For `unmatched`, whether it is a return. Before 0.12.0, it was set only without a payout
       entries: (array) The entries; may be empty
       entries[].kind: >-
         (`earned`, `back pay`, `reversed`, `adjustment`, `moved`, `carried`, `prepared`, `overpaid`, `refunded`, `noted`, `redated`, `reopened`,
@@ -2600,4 +2613,4 @@ since:
     SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]
-  0.12.0: [NODE OVERRULE, MONEY IDS]
+  0.12.0: [NODE OVERRULE, MONEY IDS, MONEY REJECTIONS]

@@ -110,6 +110,15 @@ class MoneyCommands(ClientSection):
             payments += self._json(PaymentsPage, "MONEY", "FIND", *batch).payments
         return payments
 
+    def rejections(self, cursor: int = 0) -> PaymentsPage:
+        """Return a page of the debited payments that the bank has rejected and not yet returned."""
+        return self._json(PaymentsPage, "MONEY", "REJECTIONS", cursor)
+
+    def all_rejections(self) -> Iterator[ListedPayment]:
+        """Yield the payments of all pages of `rejections`."""
+        for page in all_pages("MONEY REJECTIONS", self.rejections):
+            yield from page.payments
+
     def ids(self) -> IdScheme:
         """Return how the ids of payments and files are made."""
         return self._json(IdScheme, "MONEY", "IDS")

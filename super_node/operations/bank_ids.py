@@ -18,7 +18,6 @@ from super_node.ledger_client import LedgerClient
 from super_node.pay import sepa
 from super_node.pay.bank_replies import BankReport
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
-from super_node.runtime.wording import worded
 
 _LONGEST_WHOLE_NAME = ID_LENGTH - HASH_DIGITS - 3  # a longer start of an id may have been cut
 
@@ -127,11 +126,6 @@ class BankIds:
                 for issue in range(1, MAX_EXPORTS + 2):
                     files[hash_in(sepa.file_id(payout.name, issue, seed))] = (payout.name, issue, seed)
         return files
-
-
-def switch_advice() -> str:
-    """Return the advice to give future payouts own ids."""
-    return worded("run `settings set payouts.own_ids true`", page="ask the operator to set payouts.own_ids")
 
 
 def _day_of(at_ms: int) -> str:

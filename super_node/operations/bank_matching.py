@@ -12,14 +12,21 @@ from functools import cached_property
 from itertools import chain
 from typing import NamedTuple
 
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
-from super_node.ledger.money.journal import Booking, exact, hash_in
+from super_node.ledger.money.journal import exact, hash_in
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.transfer_count import PaymentEvent
 from super_node.ledger_client import LedgerClient
-from super_node.operations.bank_ids import BankIds, switch_advice
+from super_node.operations.bank_advice import (
+    FILE_ADVICE,
+    duplicate_advice,
+    return_advice,
+    settle_advice,
+)
+from super_node.operations.bank_ids import BankIds
 from super_node.operations.books import zone_of_books
 from super_node.operations.payouts.review import total
 from super_node.pay import sepa
@@ -35,13 +42,16 @@ class Match(NamedTuple):
     """What a report is about.
 
     subject: the id of the payment or file that the report names. why: the report does not count.
-    A subject without a payout has the form of our ids, but the books lack it. owner: its owner, if known."""
+    A subject without a payout has the form of our ids, but the books lack it. owner: its owner, if known.
+    is_outdated: the payments' states answer the report. may_have_fee: another amount came back."""
 
     payout: str = ""
     subject: str = ""
     payments: Sequence[ListedPayment] = ()
     why: str = ""
     owner: str = ""
+    is_outdated: bool = False
+    may_have_fee: bool = False
 
 
 class Matcher:
@@ -52,6 +62,8 @@ class Matcher:
         self._client = LedgerClient(cluster)
         self.ids = BankIds(cluster)
         self._payments: dict[str, ListedPayment] = {}  # by the hash in the id
+        self._unnamed_returns: dict[str, tuple[str, str | int]] = {}  # by the payment that explains each
+        self._by_payout: dict[str, dict[str, list[ListedPayment]]] = {}
         self._deductions: dict[str, Counter[tuple[str, str, int]]] = {}  # by payout
         self._recipients: dict[tuple[str, str], dict[str, str]] = {}  # by an id's start and seed, and hash
 
@@ -78,30 +90,107 @@ class Matcher:
         if report.outcome == BankOutcome.PENDING:
             return None
 
-        why = _unclear(report)
-        if payment := self._find(report.payment_id):
-            return Match(payment.payout, payment.id, [payment], why or _misfit(report, payment))
+        named = self._find(report.payment_id)
+        mentioned = self._payments.get(hash_in(report.mentioned))
+        if _is_at_recipient(report, named or mentioned):
+            return None
+        if named:
+            return self._match_payment(report, named)
 
         of_file = Match()
         if file := self.ids.file(report.file_id):
             payout, issue, seed = file
             of_file = Match(payout=payout, subject=sepa.file_id(payout, issue, seed))
-            if report.whole_file and not why:
+            if report.whole_file:
                 return self._match_file(report, of_file, issue)
 
-        if payment := self._payments.get(hash_in(report.mentioned)):
-            why = f"only its text names payment {payment.id}: if it is that one, {_settle_advice()}"
-            return Match(payment.payout, payment.id, [payment], why)
+        if mentioned:
+            why = f"only its text names payment {mentioned.id}: if it is that one, {settle_advice()}"
+            return Match(mentioned.payout, mentioned.id, [mentioned], why)
+        return self._match_unnamed(report, of_file)
 
-        if of_file.payout:
-            unnamed = f"it names the file of payout {of_file.payout}, but no payment"
-        elif report.outcome == BankOutcome.OTHER and not report.whole_file:
+    def _match_payment(self, report: BankReport, payment: ListedPayment) -> Match:
+        why = self._unclear(report, payment.payout) or _misfit(report, payment)
+        match = Match(payment.payout, payment.id, [payment], why)
+        if not why:
+            return match
+        is_outdated = self._is_outdated(report, payment.payout, [payment])
+        return match._replace(is_outdated=is_outdated, may_have_fee=_may_have_fee(report, payment))
+
+    def _match_unnamed(self, report: BankReport, of_file: Match) -> Match | None:
+        """Match a report that names no payment of the books. of_file: empty unless it names a file."""
+        if not of_file.payout:
+            if report.outcome == BankOutcome.OTHER and not report.whole_file:
+                return None
+            if lost := self._match_lost(report):
+                return lost
+
+        hint = self._hint(report)
+        if returned := self._returned_by_hand(report):
+            if report.account or not hint:
+                return Match(returned.payout, returned.id, [returned], is_outdated=True)
+            why = f"nothing is left to do if it is payment {returned.id}, which was returned by hand{hint}"
+            return Match(payments=[returned], why=why)
+
+        if not of_file.payout:
+            return Match(why=_NOT_OURS + hint)
+
+        by_account = self._of_payout(of_file.payout)
+        if report.statement_account and any(
+            _is_at_recipient(report, payment) for payment in by_account[report.statement_account]
+        ):
             return None
-        elif lost := self._match_lost(report):
-            return lost
-        else:
-            unnamed = _NOT_OURS
-        return of_file._replace(why=why or unnamed + self._hint(report))
+        advice = hint or f": ask the bank, and {FILE_ADVICE}"
+        unnamed = f"it names the file of payout {of_file.payout}, but no payment{advice}"
+        why = self._unclear(report, of_file.payout, is_of_file=True) or unnamed
+        candidates = by_account[report.account]
+        return of_file._replace(why=why, is_outdated=self._is_outdated(report, of_file.payout, candidates))
+
+    def _unclear(self, report: BankReport, payout: str, *, is_of_file: bool = False) -> str:
+        """Return why a report of this outcome changes no payment; "" if it may."""
+        if report.outcome == BankOutcome.DUPLICATE:
+            return duplicate_advice(has_plain_ids=self._has_plain_ids(payout))
+        if report.outcome == BankOutcome.UNVERIFIED:
+            return (
+                "the recipient's name is not confirmed: check the account's holder before you release "
+                "the file"
+            )
+        if report.outcome == BankOutcome.OTHER:
+            advice = FILE_ADVICE if is_of_file else settle_advice()
+            return f"it does not say what became of the money: ask the bank, and {advice}"
+        return ""
+
+    def _has_plain_ids(self, payout: str) -> bool:
+        books = self.ids.books_of(payout)
+        return books is None or books.has_plain_ids
+
+    def _is_outdated(self, report: BankReport, payout: str, payments: Sequence[ListedPayment]) -> bool:
+        """Whether the payments' states answer a status that does not fit. A booking needs a user's answer."""
+        is_booking = bool(report.date) and report.outcome != BankOutcome.DUPLICATE
+        if is_booking or not payments:
+            return False
+        if report.outcome in (BankOutcome.REJECTED, BankOutcome.RETURNED):
+            return all(payment.state == PaymentState.RETURNED for payment in payments)
+        if report.outcome == BankOutcome.DEBITED:
+            books = self.ids.books_of(payout)
+            if books and not books.sepa_exports and report.whole_file:
+                return not any(payment.state.is_open for payment in payments)
+        if report.outcome == BankOutcome.DUPLICATE and self._has_plain_ids(payout):
+            # A debit with such an id may be that of the cluster whose file the bank has accepted.
+            return not any(payment.state.is_sent for payment in payments)
+        # The mark of a whole payout is often made at the upload, before the bank has replied.
+        return not any(
+            payment.state.is_open or payment.action == JournalAction.SETTLE for payment in payments
+        )
+
+    def _of_payout(self, payout: str) -> dict[str, list[ListedPayment]]:
+        """Return a payout's payments as they were before the reports: by account, and all under ""."""
+        if payout not in self._by_payout:
+            self._by_payout[payout] = defaultdict(list)
+            for payment in self._client.money.all_payments(payout=payout):
+                for account in {"", payment.account}:
+                    self._by_payout[payout][account].append(payment)
+        return self._by_payout[payout]
 
     def noon(self, day: str) -> int:
         """Return the moment at which a booking of this day counts; 0 without a day."""
@@ -190,30 +279,34 @@ class Matcher:
         exports = books.sepa_exports if books else []
 
         files = [self._exported(export) for export in exports if export.issue == issue]
-        candidates = list(files)
-        if report.outcome == BankOutcome.DEBITED:
-            for file in files:
-                candidates += _parts(file, report.date)
-        fitting = [payments for payments in candidates if _agrees_with_total(report, payments)]
-
-        lacks_amount = report.outcome != BankOutcome.REJECTED and not report.amount
-        if not files:
-            fix = worded("use `payout NAME --paid` or `money return`", page="mark them as paid or returned")
-            why = f"the books do not know which payments of payout {name} the file had: {fix}"
-        elif report.outcome == BankOutcome.REJECTED and len(exports) > 1:
-            fix = worded("use `money return`", page="mark its payments as returned")
-            exported = worded("exported", page="downloaded")
-            why = f"payout {name} was {exported} {len(exports)} times: {fix} if no file was accepted"
-        elif not fitting or lacks_amount or any(payments != fitting[0] for payments in fitting):
+        why = self._unclear(report, name, is_of_file=True)
+        if not why and not files:
+            mark = worded("use `payout NAME --paid`", page="mark the payout as paid")
             why = (
-                f"the amount is not that of the file of payout {name}: if the bank has rejected payments, "
-                "read its pain.002, and then this file again"
+                f"the books do not know which payments of payout {name} the file had: {mark}, "
+                f"or {FILE_ADVICE}"
             )
-        elif report.outcome == BankOutcome.REJECTED and any(_debits(payment) for payment in fitting[0]):
-            why = f"the bank has already debited the file of payout {name}, so this concerns another upload"
-        else:
-            return match._replace(payments=fitting[0])
-        return match._replace(why=why)
+
+        if not why and report.outcome == BankOutcome.REJECTED:
+            debited = [payment for payment in files[-1] if _debits(payment)]
+            if debited and (len(files) > 1 or exports[-1].issue != issue):  # another file was accepted
+                return match._replace(is_outdated=True)
+            if debited:
+                return match._replace(payments=debited)
+            if len(exports) > 1:
+                fix = worded("use `money return`", page="mark its payments as returned")
+                exported = worded("exported", page="downloaded")
+                why = f"payout {name} was {exported} {len(exports)} times: {fix} if no file was accepted"
+
+        if not why:
+            if payments := _fitting(report, files):
+                return match._replace(payments=payments)
+            why = (
+                f"the amount is not that of the file of payout {name}: read the bank's pain.002 and then "
+                f"this file again, or {FILE_ADVICE}"
+            )
+        payments = files[-1] if files else self._of_payout(name)[""]
+        return match._replace(why=why, is_outdated=self._is_outdated(report, name, payments))
 
     def _exported(self, export: ListedTransaction) -> list[ListedPayment]:
         ids = [entry.payment for entry in self._client.money.exported_entries(export)]
@@ -222,21 +315,51 @@ class Matcher:
 
     def _hint(self, report: BankReport) -> str:
         """Name the payments that a return without an id may be. Only the user can decide."""
-        if report.outcome != BankOutcome.RETURNED or not report.amount:
-            return ""
-        same_amount = self._by_amount.get(Decimal(report.amount), [])
-        ids = [payment.id for payment in same_amount if report.account in ("", payment.account)]
+        ids = [payment.id for payment in self._similar(report) if not payment.state.is_owed_again]
         if not ids:
             return ""
         return f"; {' or '.join(ids[-3:])} has the same amount: if it is that one, {return_advice()}"
+
+    def _returned_by_hand(self, report: BankReport) -> ListedPayment | None:
+        """Return a payment that was returned by hand after a credit without an id and fits no other."""
+        if not report.date:
+            return None
+        booking = (report.date, report.reference or report.entry)
+        for payment in self._similar(report):
+            is_by_hand = payment.action == JournalAction.TAKE_BACK and not payment.is_set_off
+            is_later = payment.at >= self.noon(report.date) - DAY_MS // 2
+            if is_by_hand and is_later and self._unnamed_returns.setdefault(payment.id, booking) == booking:
+                return payment
+        return None
+
+    def _similar(self, report: BankReport) -> list[ListedPayment]:
+        """Return the payments that have a return's amount and account."""
+        if report.outcome != BankOutcome.RETURNED or not report.amount:
+            return []
+        same_amount = self._by_amount.get(Decimal(report.amount), [])
+        return [payment for payment in same_amount if report.account in ("", payment.account)]
 
     @cached_property
     def _by_amount(self) -> dict[Decimal, list[ListedPayment]]:
         by_amount: dict[Decimal, list[ListedPayment]] = defaultdict(list)
         for payment in self._client.money.all_payments():
-            if not payment.state.is_owed_again:
-                by_amount[Decimal(payment.amount)].append(payment)
+            by_amount[Decimal(payment.amount)].append(payment)
         return by_amount
+
+
+def _fitting(report: BankReport, files: Sequence[list[ListedPayment]]) -> list[ListedPayment]:
+    """Return the payments that add up to a batch; none unless exactly one choice does."""
+    if report.outcome != BankOutcome.REJECTED and not report.amount:
+        return []
+
+    candidates = list(files)
+    if report.outcome == BankOutcome.DEBITED:
+        for file in files:
+            candidates += _parts(file, report.date)
+    fitting = [payments for payments in candidates if _agrees_with_total(report, payments)]
+    if not fitting or any(payments != fitting[0] for payments in fitting):
+        return []
+    return fitting[0]
 
 
 def _parts(file: Sequence[ListedPayment], day: str) -> tuple[list[ListedPayment], list[ListedPayment]]:
@@ -257,59 +380,34 @@ def _debits(payment: ListedPayment) -> list[PaymentEvent]:
     return [event for event in payment.events if event.action == JournalAction.DEBIT]
 
 
-def _unclear(report: BankReport) -> str:
-    """Return why a report of this outcome changes no payment; "" if it may."""
-    if report.outcome == BankOutcome.DUPLICATE:
-        return "the bank refused a second upload; the payments of the first keep their state"
-    if report.outcome == BankOutcome.UNVERIFIED:
-        return "the recipient's name is not confirmed: check the account's holder before you release the file"
-    if report.outcome == BankOutcome.OTHER:
-        return f"it does not say what became of the money: ask the bank, and {_settle_advice()}"
-    return ""
+def _is_at_recipient(report: BankReport, payment: ListedPayment | None) -> bool:
+    """Whether a booking is the payment's other side. A payer can hold an owner's account too."""
+    if payment is None or report.outcome != BankOutcome.OTHER or not report.statement_account:
+        return False
+    return report.statement_account == payment.account and _agrees(report, payment.amount, payment.currency)
+
+
+def _may_have_fee(report: BankReport, payment: ListedPayment) -> bool:
+    return report.outcome == BankOutcome.RETURNED and report.currency in ("", payment.currency)
 
 
 def _misfit(report: BankReport, payment: ListedPayment) -> str:
     """Return why a report does not count for the payment that it names; "" if it does."""
     if not _agrees(report, payment.amount, payment.currency):
         why = f"payment {payment.id} is of {payment.amount} {payment.currency}"
-        if report.outcome == BankOutcome.RETURNED:
-            deduct = worded("`money adjust`", page="add a deduction")
-            why += f": if the bank has kept a fee, {return_advice()} and {deduct}"
-        return why
+        if _may_have_fee(report, payment):  # the advice depends on what the user has already done
+            return why
+        return f"{why}: ask the bank, and then confirm or return the payment"
     if report.outcome == BankOutcome.DEBITED and report.account not in ("", payment.account):
-        return f"payment {payment.id} went to another account than its own: find out who has changed the file"
-    if (
-        report.outcome == BankOutcome.REJECTED
-        and payment.exports > 1
-        and payment.state != PaymentState.RETURNED
-    ):
+        return (
+            f"payment {payment.id} went to another account than its own: find out who has changed the file, "
+            f"and {settle_advice()}"
+        )
+
+    is_decided = payment.state == PaymentState.RETURNED or bool(_debits(payment))
+    if report.outcome == BankOutcome.REJECTED and payment.exports > 1 and not is_decided:
         return f"payment {payment.id} is in {payment.exports} files: if none was accepted, {return_advice()}"
     return ""
-
-
-def lost_advice(booking: Booking, ids: BankIds) -> str:
-    """Return how to settle a booking of a payout that the books lack."""
-    problem = f"the books lack the payout of {booking.subject}"
-    if not journal.is_own(booking.subject, ids.scheme.seed):
-        fix = "ignore it" if ids.scheme.is_own else f"ignore it, and {switch_advice()}"
-        problem += f". If it is from another cluster on this account, {fix}. Otherwise"
-    if booking.is_return:
-        bonus = worded("credit it with `money adjust`", page="add a bonus")
-        return f"{problem}: read the statement that has its debit. If the debit was deducted, {bonus}"
-    deduct = worded("deduct the amount with `money adjust`", page="add a deduction of the amount")
-    return (
-        f"{problem}: {deduct}, unless the balance already reflects it. If that payout has been made again "
-        "under the same name, read the statement again instead"
-    )
-
-
-def return_advice() -> str:
-    """Return the advice to return a payment by hand."""
-    return worded("use `money return`", page="mark it as returned")
-
-
-def _settle_advice() -> str:
-    return worded("use `money confirm` or `money return`", page="mark the payment as paid or returned")
 
 
 def _agrees(report: BankReport, amount: str, currency: str) -> bool:

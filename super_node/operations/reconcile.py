@@ -10,8 +10,10 @@ from __future__ import annotations
 import hashlib
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from decimal import Decimal
 from enum import StrEnum
+from functools import cached_property
 from itertools import chain
 from typing import assert_never
 
@@ -21,19 +23,34 @@ from msgspec.structs import replace
 from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.money.bank_commands import MAX_HISTORY, counts_without_booking
 from super_node.ledger.money.bank_lines import BankAction, BankLine
-from super_node.ledger.money.book_replies import ListedPayment
-from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking
+from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
+from super_node.ledger.money.journal import ENTRIES_A_PAGE, Booking, exact
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import STATE_AFTER_ENTRY, PaymentState
-from super_node.ledger.money.transfer_count import Difference, DifferenceCause, PaymentEvent, TransferCount
+from super_node.ledger.money.transfer_count import (
+    DifferenceCause,
+    PaymentEvent,
+    TransferCount,
+    late_rejection,
+)
 from super_node.ledger_client import LedgerClient
-from super_node.operations.bank_ids import switch_advice
-from super_node.operations.bank_matching import Match, Matcher, lost_advice, return_advice
 from super_node.operations.booking_days import LocalDays, StatementBookings
+from super_node.operations import lost_bookings
+from super_node.operations.bank_advice import (
+    confirm_advice,
+    fee_advice,
+    keep_advice,
+    late_rejection_advice,
+    lost_advice,
+    return_advice,
+    switch_advice,
+)
+from super_node.operations.bank_matching import Match, Matcher
+from super_node.operations.listed_bookings import BookingKey, ListedBookings
 from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_archives
 from super_node.pay.bank_replies import MAX_BYTES, BankOutcome, BankReply, BankReport
-from super_node.runtime.asking import Asker, OldRulesError
+from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label, worded
 
@@ -42,6 +59,7 @@ _NO_STATUS = (
     "the booking has no standard status, so it may not be final: ask the bank for a statement with statuses, "
     "or settle its payment by hand"
 )
+_LAST_DAY = "9999-12-31"
 _ACTIONS = {
     BankOutcome.DEBITED: JournalAction.DEBIT,
     BankOutcome.REJECTED: JournalAction.REJECT,
@@ -53,7 +71,8 @@ class _ListingCause(StrEnum):
     """Why a report about a payment is listed for the user, apart from the ledger's DifferenceCause."""
 
     REPEATED = "repeated"
-    DEBITED = "debited"
+    LATE = "late"
+    RENUMBERED = "renumbered"
     DEDUCTED = "deducted"
     RESTORED = "restored"
 
@@ -165,6 +184,8 @@ def _order(report: BankReport) -> tuple[str, int]:
     payments that were rejected."""
     if report.outcome == BankOutcome.REJECTED:
         return "", 1
+    if report.outcome not in _ACTIONS:  # the other reports may answer it
+        return _LAST_DAY, 0
     if report.outcome != BankOutcome.DEBITED:
         return report.date, 3
     if report.whole_file:
@@ -179,13 +200,18 @@ class _Preview:
         self._replies = replies
         self._days = LocalDays(cluster)
         self._bookings: dict[object, StatementBookings] = defaultdict(StatementBookings)
+        self._money = LedgerClient(cluster).money
         self._matcher = Matcher(cluster, list(chain.from_iterable(reply.reports for reply in replies)))
         self._result = Reconciliation(", ".join(sorted({reply.kind for reply in replies})))
         self._entries: dict[object, list[object]] = defaultdict(list)  # see _number
         self._booking_keys: set[object] = set()  # to notice a debit that a statement repeats
-        self._latest: dict[str, tuple[BankReport, Booking, TransferCount]] = {}  # by payment
+        self._differing: dict[str, tuple[BankReport, Booking]] = {}  # by payment
         self._warnings: dict[str, list[str]] = defaultdict(list)  # likewise
-        self._taken_back: set[str] = set()  # payments returned by hand, whose return is listed
+        self._returns: dict[str, set[BookingKey]] = defaultdict(set)  # likewise, those that do not count
+        self._rejections: dict[str, tuple[BankReport, bool]] = {}  # likewise, with whether it is new
+        self._renumbered: dict[str, tuple[BankReport, int]] = {}  # likewise, with the former surplus
+        self._listed: dict[str, ListedBookings] = {}  # by payout
+        self._settled_lost: dict[str, set[lost_bookings.LostKey]] = {}  # by currency
 
     def run(self) -> Reconciliation:
         """Take all reports, and then compare the payments that they name with the bank."""
@@ -200,14 +226,9 @@ class _Preview:
             else:
                 self._result.ignored += 1
 
-        for payment_id, (report, booking, count) in self._latest.items():
-            payment = self._matcher.payment(payment_id)
-            difference = count.difference()
-            if difference == Difference(1, DifferenceCause.BY_HAND) and payment_id in self._taken_back:
-                why = f"payment {payment_id} was returned by hand, as the other listed report suggests"
-                self._result.unmatched.append(Unmatched(report, why, payment.amount))
-            elif difference:
-                self._list_payment(report, booking, payment, _why(difference.cause), difference.transfers)
+        self._list_differences()
+        self._list_rejections()
+        self._list_renumbered()
 
         for warnings in self._warnings.values():
             self._result.warnings += warnings
@@ -220,6 +241,56 @@ class _Preview:
             )
         return self._result
 
+    def _list_differences(self) -> None:
+        for payment_id, (report, booking) in self._differing.items():
+            payment = self._matcher.payment(payment_id)
+            listed = self._listed_since(payment.payout)
+            difference = listed.difference(payment, self._returns[payment_id])
+            if difference and not listed.is_difference_accepted(payment):
+                why = _why(difference.cause, payment)
+                self._list_payment(report, booking, payment, why, difference.transfers)
+
+    def _list_renumbered(self) -> None:
+        """List the bookings for which a statement has brought a further reference."""
+        for payment_id, (report, surplus_before) in self._renumbered.items():
+            payment = self._matcher.payment(payment_id)
+            if TransferCount(payment.events).surplus_references() > surplus_before:
+                why = _why(_ListingCause.RENUMBERED, payment)
+                self._result.unmatched.append(Unmatched(report, f"payment {payment_id} {why}"))
+
+    def _list_rejections(self) -> None:
+        """List the rejections of debited payments. The books have them in the payments' histories."""
+        for payment_id, (report, is_new) in self._rejections.items():
+            payment = self._matcher.payment(payment_id)
+            is_late = (
+                payment.state == PaymentState.PAID and late_rejection(payment_id, payment.events) is not None
+            )
+            if is_late and (is_new or self._awaited is None or payment_id in self._awaited):
+                why = _why(_ListingCause.LATE, payment)
+                self._result.unmatched.append(Unmatched(report, f"payment {payment_id} {why}"))
+            else:
+                self._result.known += 1
+
+    @cached_property
+    def _awaited(self) -> set[str] | None:
+        """The ids of the rejected payments that have yet to come back; None under rules 11."""
+        try:
+            return {payment.id for payment in self._money.all_rejections()}
+        except OldRulesError:
+            return None
+
+    def _listed_since(self, payout: str) -> ListedBookings:
+        """Return what was listed and settled since a payout."""
+        if payout not in self._listed:
+            self._listed[payout] = ListedBookings(self._journal(payout), self._matcher.ids)
+        return self._listed[payout]
+
+    def _journal(self, since_payout: str = "") -> Iterator[ListedTransaction]:
+        """Yield the transactions. For a user who may not read them, no report is settled."""
+        with suppress(NoPermissionError):
+            books = self._matcher.ids.books_of(since_payout) if since_payout else None
+            yield from self._money.all_transactions(after=books.opened.serial if books else 0)
+
     def _take(self, report: BankReport, file: int, match: Match) -> None:
         """Count a report for each payment that it matches, or list it for the user."""
         booking = Booking(
@@ -230,8 +301,12 @@ class _Preview:
             amount=report.amount,
             is_duplicate=report.is_duplicate,
         )
-        if match.why:
-            self._list(report, booking, match)
+        if match.why or match.is_outdated:
+            number = (
+                self._number(report, file, f"{match.subject} {exact(report.amount)}") if match.payout else 1
+            )
+            is_return = report.outcome == BankOutcome.RETURNED
+            self._list(report, replace(booking, number=number, is_return=is_return), match)
             return
         if not match.payout:
             number = self._number(report, file, match.subject)
@@ -250,7 +325,7 @@ class _Preview:
             booking_key = (file, report.statement, payment.id, action, numbered)
             if action == JournalAction.DEBIT and booking_key in self._booking_keys:
                 repeated = replace(numbered, number=numbered.number + 1)
-                self._list_payment(report, repeated, payment, _why(_ListingCause.REPEATED), transfers=1)
+                self._list_uncounted(report, repeated, payment, _why(_ListingCause.REPEATED, payment))
             elif self._count(report, PaymentEvent(action, date, numbered), payment, reason):
                 by_number[numbered].append(payment.id)
             self._booking_keys.add(booking_key)
@@ -277,19 +352,22 @@ class _Preview:
         if is_new:
             kind = count.add(event, payment.state).kind
             if why := self._obstacle(event, payment, kind):
-                transfers = 1 if event.action == JournalAction.DEBIT else -1
-                self._list_payment(report, event.booking, payment, why, transfers)
+                self._list_uncounted(report, event.booking, payment, why)
                 return False
 
         state = STATE_AFTER_ENTRY.get(kind, payment.state)
-        self._matcher.update(replace(payment, state=state, history=count.history))
+        action = payment.action if kind == JournalEntryKind.NOTED else event.action
+        self._matcher.update(replace(payment, state=state, action=action, history=count.history))
         is_rejection = event.action == JournalAction.REJECT
-        if not is_rejection:
-            self._latest[payment.id] = (report, event.booking, count)
+        if is_new and payment.events and count.surplus_references():
+            self._renumbered.setdefault(
+                payment.id, (report, TransferCount(payment.events).surplus_references())
+            )
+        if not is_rejection and count.difference():
+            self._differing[payment.id] = (report, event.booking)
 
-        if is_rejection and state == PaymentState.PAID and (is_new or not count.is_debited):
-            why = _why(_ListingCause.DEBITED if count.is_debited else DifferenceCause.BY_HAND)
-            self._result.unmatched.append(Unmatched(report, f"payment {payment.id} {why}"))
+        if is_rejection and state == PaymentState.PAID:
+            self._note_rejection(report, payment, is_new=is_new, is_debited=count.is_debited)
         elif _changes_nothing(payment, kind):
             self._result.known += 1
         else:
@@ -311,6 +389,18 @@ class _Preview:
                 self._warnings[payment.id].pop()  # the overpayment has come back
         return is_new
 
+    def _note_rejection(
+        self, report: BankReport, payment: ListedPayment, *, is_new: bool, is_debited: bool
+    ) -> None:
+        """Handle a rejection that leaves its payment paid."""
+        if is_debited:  # a later report may have the return
+            self._rejections.setdefault(payment.id, (report, is_new))
+        elif not is_new and self._listed_since(payment.payout).is_difference_accepted(payment):
+            self._result.known += 1
+        else:
+            why = _why(DifferenceCause.BY_HAND, payment)
+            self._result.unmatched.append(Unmatched(report, f"payment {payment.id} {why}"))
+
     def _obstacle(self, event: PaymentEvent, payment: ListedPayment, kind: JournalEntryKind) -> str:
         """Return why a new report must not be recorded for a payment; "" if it may be."""
         if len(payment.events) >= MAX_HISTORY:
@@ -322,36 +412,62 @@ class _Preview:
         ):
             return f"is {payment.state}: read this file again when every node has release 0.11.0"
         if payment.may_be_repaid and (event.action != JournalAction.DEBIT or _lowers_owed(payment, kind)):
-            return _why(_ListingCause.RESTORED)
+            return _why(_ListingCause.RESTORED, payment)
         if _lowers_owed(payment, kind) and self._matcher.is_deducted(payment):
-            return _why(_ListingCause.DEDUCTED)
+            return _why(_ListingCause.DEDUCTED, payment)
         return ""
 
     def _list(self, report: BankReport, booking: Booking, match: Match) -> None:
         """List a report that does not fit. The books keep it if it is a booking that names a payout."""
-        difference = ""
-        if match.payout and report.amount:
-            if report.outcome == BankOutcome.DEBITED:
-                difference = report.amount
-            elif report.outcome == BankOutcome.RETURNED:
-                difference = f"-{report.amount}"
+        payment = match.payments[0] if match.payments else None
+        if payment and booking.is_return:
+            self._returns[payment.id].add(BookingKey.of(booking))
 
-        was_taken_back = any(payment.action == JournalAction.TAKE_BACK for payment in match.payments)
-        if report.outcome != BankOutcome.DEBITED and was_taken_back:
-            self._taken_back.add(match.subject)
-        elif match.payout and report.date:
-            self._keep(match.payout, booking, match.why)
-        self._result.unmatched.append(Unmatched(report, match.why, difference))
+        if not match.payout:
+            self._result.unmatched.append(Unmatched(report, match.why))
+            return
+        if match.is_outdated or self._listed_since(match.payout).is_settled(booking, payment):
+            self._result.known += 1
+            return
+
+        why = match.why
+        if payment and match.may_have_fee:
+            fee = self._listed_since(match.payout).fee_to_deduct(booking, payment)
+            why += f": {fee_advice(payment, fee)}"
+        if report.date and report.outcome != BankOutcome.DUPLICATE:
+            self._keep(match.payout, booking, why)
+        self._result.unmatched.append(Unmatched(report, why, _difference_of(report, payment)))
 
     def _list_lost(self, report: BankReport, booking: Booking) -> None:
         """List and keep a booking of a payout that the books lack."""
         booking = replace(booking, is_return=report.outcome == BankOutcome.RETURNED)
+        if report.currency not in self._settled_lost:
+            journal = self._journal()
+            relevant = [
+                transaction
+                for transaction in journal
+                if lost_bookings.is_relevant(transaction, report.currency)
+            ]
+            self._settled_lost[report.currency] = lost_bookings.settled_bookings(relevant, self._matcher.ids)
+        if lost_bookings.key_of(booking) in self._settled_lost[report.currency]:
+            self._result.known += 1
+            return
+
         difference = f"-{report.amount}" if booking.is_return else report.amount
         why = lost_advice(booking, self._matcher.ids)
         if booking.owner:
             why = f"it is for {owner_label(booking.owner)}, but {why}"
         self._result.unmatched.append(Unmatched(report, why, difference))
         self._keep("", booking, "the books lack its payout", report.currency)
+
+    def _list_uncounted(self, report: BankReport, booking: Booking, payment: ListedPayment, why: str) -> None:
+        """List a payment's booking that must not count, unless the user has settled it."""
+        is_debit = report.outcome == BankOutcome.DEBITED
+        booking = replace(booking, subject=payment.id, amount=payment.amount, is_return=not is_debit)
+        if self._listed_since(payment.payout).is_settled(booking, payment):
+            self._result.known += 1
+        else:
+            self._list_payment(report, booking, payment, why, 1 if is_debit else -1)
 
     def _list_payment(
         self, report: BankReport, booking: Booking, payment: ListedPayment, why: str, transfers: int
@@ -366,6 +482,17 @@ class _Preview:
         reason = why.encode()[:MAX_REASON_BYTES].decode(errors="ignore")
         date = self._matcher.noon(booking.day)
         self._result.lines.append(BankLine(BankAction.UNMATCHED, payout, [], booking, reason, date, currency))
+
+
+def _difference_of(report: BankReport, payment: ListedPayment | None) -> str:
+    """Return how much more than the books the bank has paid because of a report that does not count."""
+    if report.outcome == BankOutcome.DEBITED:
+        return report.amount
+    if report.outcome != BankOutcome.RETURNED or not report.amount:
+        return ""
+    if payment and payment.state == PaymentState.RETURNED and payment.action == JournalAction.TAKE_BACK:
+        return f"{Decimal(payment.amount) - Decimal(report.amount):f}"
+    return f"-{report.amount}"
 
 
 def _lowers_owed(payment: ListedPayment, kind: JournalEntryKind) -> bool:
@@ -396,13 +523,13 @@ def _overpayment(payment: ListedPayment) -> str:
     )
 
 
-def _why(cause: DifferenceCause | _ListingCause) -> str:
+def _why(cause: DifferenceCause | _ListingCause, payment: ListedPayment) -> str:
     """Return the text that follows "payment ID"."""
     match cause:
         case DifferenceCause.DUPLICATE:
             text = (
                 "came back as a duplicate, but no second debit is known: read the earlier statements, "
-                "or ask the bank whether the first transfer has arrived"
+                f"or ask the bank whether the first transfer has arrived. If so, {confirm_advice()}"
             )
         case DifferenceCause.REFERENCES:
             text = (
@@ -415,13 +542,24 @@ def _why(cause: DifferenceCause | _ListingCause) -> str:
                 "statement again"
             )
         case DifferenceCause.BY_HAND:
-            fix = worded("use `money confirm --reason` or `money return`", page="mark it as paid or returned")
-            text = f"was changed by hand, and the bank reports otherwise: if the bank is right, {fix}"
+            fix = confirm_advice() if payment.state.is_owed_again else return_advice()
+            text = (
+                f"was changed by hand, and the bank reports otherwise: if the bank is right, {fix}; "
+                f"if not, {keep_advice(payment)}"
+            )
         case _ListingCause.REPEATED:
             fix = worded("deduct it with `money adjust`", page="add a deduction")
-            text = f"is debited twice under one reference: ask the bank, or {fix}"
-        case _ListingCause.DEBITED:
-            text = "has been debited, so this concerns another upload"
+            text = (
+                f"is debited twice under one reference: ask the bank. If it has paid twice, {fix}; "
+                f"otherwise {keep_advice(payment)}"
+            )
+        case _ListingCause.LATE:
+            text = f"is rejected although it was debited, so {late_rejection_advice()}"
+        case _ListingCause.RENUMBERED:
+            text = (
+                "has another reference in another statement of that day, and counts once: if the bank has "
+                "booked it twice, read one statement that has both"
+            )
         case _ListingCause.DEDUCTED:
             text = (
                 "is debited, and the same amount was deducted by hand: to record the debit instead, "
@@ -430,7 +568,7 @@ def _why(cause: DifferenceCause | _ListingCause) -> str:
         case _ListingCause.RESTORED:
             text = (
                 "is older than a list from which its owner's balance was restored: correct the balance "
-                "by hand only if it lacks this booking"
+                f"by hand only if it lacks this booking; otherwise {keep_advice(payment)}"
             )
         case _:
             assert_never(cause)

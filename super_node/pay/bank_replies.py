@@ -151,6 +151,7 @@ class BankReport(msgspec.Struct, frozen=True, kw_only=True):
     mentioned: str = ""  # what looks like the end of a payment's id in the texts
     statement: int = 0  # the places of the statement and the booking in the file, from 0
     entry: int = 0
+    statement_account: str = ""  # only for OTHER: the IBAN of the account that the statement is for
 
     @property
     def is_duplicate(self) -> bool:
@@ -625,6 +626,7 @@ def _entry_reports(account: _Record, entry: _Record, statement: int, place: int)
                 mentioned=_mentioned(entry, transfer),
                 statement=statement,
                 entry=place,
+                statement_account=_iban(account, "Acct/Id/IBAN") if outcome == BankOutcome.OTHER else "",
             )
 
 

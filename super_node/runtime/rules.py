@@ -133,6 +133,7 @@ class Rules(IntEnum):
     SUCCESSORS = 12  # a cluster recognizes the cluster that was restored from its backup, and stops paying
 
     OWN_IDS = 12  # the ids of payments and files can differ from those of every other cluster
+    KEPT_STATES = 12  # repeating a payment's state settles the bank's reports; MONEY REJECTIONS
 
     FORMER_DOMAINS = 12  # pushes keep working at a former web.url
 

@@ -20,7 +20,8 @@ from hypothesis.stateful import initialize, invariant, rule
 
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.money import bank_commands
-from super_node.ledger.money.transfer_count import TransferCount
+from super_node.ledger.money.transfer_count import TransferCount, late_rejection
+from super_node.ledger_client import LedgerClient
 from super_node.operations import bank_matching, books, reconcile
 from super_node.operations.payouts import exports
 from super_node.operations.payouts.owed_payout import pay_owed
@@ -120,6 +121,11 @@ class Treasury(FaultyOffice):
 
     def return_by_hand(self) -> None:
         payment = self.rng.choice(books.list_payments(self.cluster))
+        if payment.state == "returned":  # a repeated return would dismiss the difference
+            return
+        history = LedgerClient(self.cluster).money.find([payment.id])[0].events
+        if late_rejection(payment.id, history) is not None:  # the books would believe that the money is back
+            return
         self._run(lambda: books.settle(self.cluster, payment.id, is_paid=False, reason="it seems lost"))
         self.mistaken.add(payment.id)
 
@@ -163,6 +169,8 @@ class Treasury(FaultyOffice):
         for booking in bookings:
             if whole := next((each for each in listed if _is_refused(each, booking)), None):
                 listed.remove(whole)
+            elif booking.fee:
+                assert booking.transfers[0].id in self.mistaken
             else:
                 self.told.add(booking)
                 named.update(each.id for each in booking.transfers)
@@ -175,6 +183,8 @@ class Treasury(FaultyOffice):
 
     def _is_comparable(self, payment: str) -> bool:
         """A return proves a debit, and rules 10 kept no bookings. So the books may know more than `told`."""
+        if payment in self.mistaken and any(booking.fee for booking in self.bank.of_payment(payment)):
+            return False  # the return by hand stands for the return less a fee
         lacks_debit = False
         for each in self.bank.of_payment(payment):
             if each in self.told:

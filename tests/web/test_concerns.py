@@ -23,6 +23,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.payouts.concerns import payees
 from super_node.operations.reconcile import reconcile
+from super_node.pay.bank_replies import BankReply, BankReport
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST
 from tests.pay import test_bank_replies as bank
@@ -149,6 +150,13 @@ def debit(amount: str, times: int) -> Step:
     return read
 
 
+def reject(desk: Desk) -> None:
+    payment = LedgerClient(desk.club).money.all_payments()[-1]
+    reply = BankReply("pain.002", [BankReport(outcome="rejected", payment_id=payment.id, reason="AC04")])
+    with mock.patch("super_node.pay.bank_archives.read_replies", return_value=[reply]):
+        reconcile(desk.club, b"")
+
+
 def make_with_0_9(desk: Desk) -> None:
     desk.club.go_back_to_0_9()
     desk.club.ok("OWNER", "SET", "o-1", "ACCOUNT", WALLET)
@@ -216,6 +224,7 @@ BEFORE_THE_PAYOUT: Causes = {
     ConcernCode.BACK_PAY: (" eve .*storm.* EUR of back pay", [day(s_2=2), SEND, EXCUSE, day()]),
     ConcernCode.OVERPAID: ("is owed 200.00 EUR less", [debit("200", 2), day()]),
     ConcernCode.UNMATCHED_BOOKING: ("900.* EUR on 2027-01-04", [debit("900", 1), day()]),
+    ConcernCode.LATE_REJECTION: ("200.00 EUR.* should come back", [debit("200", 1), reject, day()]),
     ConcernCode.DEBT: ("-5.* CHF", [day(), "MONEY ADJUST o-2 -5 CHF fee id"]),
     ConcernCode.CLAIMED_POINTS: ("s-1, s-2", [day(), pay("points")]),
     ConcernCode.FORGOTTEN: ("unsent is still (due|pending)", [day(), make(name="unsent"), day()]),
@@ -289,6 +298,13 @@ def test_both_interfaces_show_each_concern(
         check(page, desk.pay("second", "--sepa", "b.xml", "--execute-on", "2001-02-03"))
     if code in ONLY_ON_THE_COMMAND_LINE:
         check(None, desk.pay("second", *(["--safe", "b.csv"] if steps else [])))
+
+
+def test_the_payments_page_settles_a_late_rejection(desk: Desk, tess: Visitor) -> None:
+    desk.do(debit("200", 1), reject, day())
+    payment = LedgerClient(desk.club).money.all_payments()[-1]
+    tess.send(f"/payouts/payment?id={payment.id}", "Save the state", outcome="paid", reason="Bob has it")
+    assert ConcernCode.LATE_REJECTION not in codes(tess.get(desk.review()))
 
 
 def test_an_ordinary_period_has_no_concerns_even_after_an_eventful_one(desk: Desk, tess: Visitor) -> None:

@@ -237,6 +237,7 @@ def _post_by_hand(
 )
 def confirm(ledger: Ledger, context: Context, payment: KnownPayment, reason: Reason = "") -> Reply:
     if payment.state == PaymentState.PAID:
+        _keep_state(ledger, context, payment, reason)
         return OK
     if payment.state.is_owed_again:
         return _revive(ledger, context, payment, reason)
@@ -245,6 +246,15 @@ def confirm(ledger: Ledger, context: Context, payment: KnownPayment, reason: Rea
         approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
     _settle(ledger, context, JournalAction.CONFIRM, payment, PaymentState.PAID, reason or "confirmed by hand")
     return OK
+
+
+def _keep_state(ledger: Ledger, context: Context, payment: BookedPayment, reason: str) -> None:
+    """Record that a payment's state is right, if the bank has reported what only a user can settle."""
+    book = ledger.books.payouts[payment.payout]
+    if context.rules >= Rules.KEPT_STATES and book.is_questioned(payment, reason):
+        booking.post_transaction(
+            ledger, context, JournalAction.CONFIRM, payout=book.name, key=payment.id, reason=reason
+        )
 
 
 def _revive(ledger: Ledger, context: Context, payment: BookedPayment, reason: str) -> Reply:
@@ -273,6 +283,8 @@ def return_payment(ledger: Ledger, context: Context, payment: KnownPayment, reas
         post_changes(ledger, context, JournalAction.TAKE_BACK, payment.payout, [refund], reason=reason)
     elif not payment.state.is_owed_again:
         _settle(ledger, context, JournalAction.TAKE_BACK, payment, PaymentState.RETURNED, reason)
+    else:
+        _keep_state(ledger, context, payment, reason)
     return OK
 
 

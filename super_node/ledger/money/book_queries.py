@@ -142,6 +142,19 @@ def find_payments(ledger: Ledger, context: Context, *payment_ids: LookupKey) -> 
     return PaymentsPage(cursor=None, payments=listed)
 
 
+@_read(
+    "MONEY REJECTIONS cursor",
+    rules=Rules.KEPT_STATES,
+    granted_with="money|find",
+    help="Returns the debited payments that the bank has rejected and not yet returned, as JSON",
+)
+def list_rejections(ledger: Ledger, _context: Context, raw_cursor: bytes) -> PaymentsPage:
+    books = ledger.books
+    cursor, rejected = _page(list(books.rejected.values()), raw_cursor, None)
+    awaited = [payment for payment in rejected if books.payouts[payment.payout].awaits_return(payment)]
+    return PaymentsPage(cursor=cursor, payments=[_listed_payment(ledger, payment) for payment in awaited])
+
+
 def _listed_payment(ledger: Ledger, payment: BookedPayment, *, with_history: bool = False) -> ListedPayment:
     book = ledger.books.payouts[payment.payout]
     change = payment.changed

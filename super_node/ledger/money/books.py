@@ -20,7 +20,7 @@ from super_node.ledger.money.journal import JournalEntry, Transaction, exact
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import OPEN_STATES, STATE_AFTER_ENTRY, PaymentState
 from super_node.ledger.money.payments import UNOWNED
-from super_node.ledger.money.transfer_count import PaymentEvent
+from super_node.ledger.money.transfer_count import DECISIONS, PaymentEvent, late_rejection
 
 # Loading a snapshot compares every entry with these members, and a global is faster than an attribute.
 _OWED_ACCOUNT = BookAccount.OWED
@@ -101,7 +101,11 @@ class PayoutBook:
 
     booked: its BOOK transactions, of which an undo has reversed the first `cancelled`. marking: the payments,
     by owner, that REWARD PAID has still to confirm. prepared: the pages of exports that are not complete, by
-    run. exports: each EXPORT, with the serial numbers of its pages."""
+    run. exports: each EXPORT, with the serial numbers of its pages.
+
+    By the id of a payment, or "" for the files: questioned_at, the serial number of the latest rejection or
+    unmatched booking; kept_at, that of the latest repetition of a state with a reason; and decided, the
+    latest transaction by hand."""
 
     def __init__(self, opened: Transaction) -> None:
         self.opened = opened
@@ -119,6 +123,9 @@ class PayoutBook:
         self.reopened: list[Transaction] = []
         self.prepared: dict[str, dict[int, PreparedPage]] = {}
         self.exports: list[tuple[Transaction, list[int]]] = []
+        self.questioned_at: dict[str, int] = {}
+        self.kept_at: dict[str, int] = {}
+        self.decided: dict[str, Transaction] = {}
 
     @property
     def name(self) -> str:
@@ -138,6 +145,34 @@ class PayoutBook:
     def was_reopened_after(self, transaction: Transaction) -> bool:
         """Whether a payment was reopened after this transaction."""
         return bool(self.reopened) and transaction.serial < self.reopened[-1].serial
+
+    def is_questioned(self, payment: BookedPayment, reason: str) -> bool:
+        """Whether the bank has reported something about a payment that no such decision has answered yet."""
+        questioned_at = max(self.questioned_at.get(payment.id, 0), self.questioned_at.get("", 0))
+        decision = self.decided.get(payment.id)
+        is_retry = (
+            decision is not None and decision.serial > questioned_at and reason in ("", decision.reason)
+        )
+        return questioned_at > 0 and not is_retry
+
+    def awaits_return(self, payment: BookedPayment) -> bool:
+        """Whether the bank has debited and rejected a payment, and the money has not come back."""
+        if payment.state != PaymentState.PAID:
+            return False
+        place = late_rejection(payment.id, payment.events())
+        if place is None:
+            return False
+
+        rejection = payment.history[place]
+        is_of_file = rejection.booking is not None and rejection.booking.subject != payment.id
+        return self.kept_at.get("" if is_of_file else payment.id, 0) < rejection.serial
+
+    def note_decision(self, decision: Transaction) -> None:
+        """Note that a user has changed or kept the state of a payment."""
+        self.decided[decision.key or decision.entry(0).payment] = decision
+        if decision.key and decision.reason:
+            self.kept_at[decision.key] = decision.serial
+            self.kept_at[""] = decision.serial
 
     def set_state(self, payment: BookedPayment, state: PaymentState, transaction: Transaction) -> None:
         """Change the state of one of its payments."""
@@ -232,6 +267,7 @@ class Books:
         self.payments: list[BookedPayment] = []
         self._by_hash: dict[str, BookedPayment] = {}
         self.returned: dict[str, BookedPayment] = {}  # by owner: the payment that was last returned
+        self.rejected: dict[str, BookedPayment] = {}  # by id: all that the bank has ever rejected
         self.by_key: dict[str, Transaction] = {}  # ADJUST and MOVE
         self.doubts: list[Transaction] = []
         self.unmatched: set[tuple[str, journal.Booking | None]] = set()  # each with its payout, or ""
@@ -291,7 +327,7 @@ class Books:
         """Bring the derived state up to date with the journal's next transaction."""
         action = transaction.action
         if action == JournalAction.UNMATCHED:  # it must not add its currency to the books
-            self.unmatched.add((transaction.payout, transaction.booking))
+            self._note_unmatched(transaction)
             return
 
         self.decimals.setdefault(transaction.currency, transaction.decimals)
@@ -311,6 +347,12 @@ class Books:
 
         if action != JournalAction.PREPARE:
             self._apply_entries(transaction, entries)
+
+    def _note_unmatched(self, transaction: Transaction) -> None:
+        self.unmatched.add((transaction.payout, transaction.booking))
+        if transaction.payout and transaction.booking:
+            payment = self.payment(transaction.booking.subject)
+            self.payouts[transaction.payout].questioned_at[payment.id if payment else ""] = transaction.serial
 
     def _apply_entries(self, transaction: Transaction, entries: Iterable[JournalEntry]) -> None:
         currency = transaction.currency
@@ -362,6 +404,9 @@ class Books:
             payment.is_set_off = payment.would_be_set_off(transaction.action, owed)
             payment.was_paid = payment.state == PaymentState.PAID
             self.returned[owner] = payment
+        if transaction.action == JournalAction.REJECT:
+            self.rejected[entry.payment] = book.payments[owner]
+            book.questioned_at[entry.payment] = transaction.serial
         book.apply_entry(entry, transaction)
 
     def contradiction(self) -> str:
@@ -408,3 +453,5 @@ def _apply_to_payout(book: PayoutBook, transaction: Transaction, entries: Sequen
             pages[transaction.page] = PreparedPage(transaction.serial, accounts)
         case JournalAction.EXPORT:
             book.complete_export(transaction)
+        case action if action in DECISIONS:
+            book.note_decision(transaction)

@@ -78,7 +78,8 @@ class Booking(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True,
 
     subject: the id of the payment or the file. number: among the payment's debits, or its returns, of that
     day in one statement. is_duplicate: the transfer has come back because it was made twice.
-    owner, is_return: only for a payment or file that the books lack. Its transaction has no payout."""
+    owner: only for a payment that the books lack. Its transaction has no payout.
+    is_return: only for a booking that is not matched."""
 
     subject: Annotated[str, Meta(pattern=r"^[A-Za-z0-9-]{1,35}\Z")]
     message: Annotated[str, Meta(pattern=r"^[a-z0-9.]{1,16}\Z")]
@@ -105,7 +106,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="t
 
     date: the moment for which it counts: the period's end for its credits, noon of a booking's day, or `at`.
     key: the id of ADJUST and MOVE, the run of PREPARE and EXPORT, what APPROVE has approved, WITH_DUE,
-    or the seed of the ids of OPEN and IMPORT."""
+    the seed of the ids of OPEN and IMPORT, or the payment of a CONFIRM without entries."""
 
     serial: Long
     at: Time

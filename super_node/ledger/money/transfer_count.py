@@ -13,7 +13,7 @@ The ledger and the preview of a reconciliation both use this module.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -30,7 +30,8 @@ _STATEMENT = "camt.053"  # the only message that has all bookings of its days
 DEBIT = JournalAction.DEBIT
 RETURN = JournalAction.RETURN
 
-_BY_HAND = (JournalAction.CONFIRM, JournalAction.SETTLE, JournalAction.REVIVE, JournalAction.TAKE_BACK)
+DECISIONS = (JournalAction.CONFIRM, JournalAction.REVIVE, JournalAction.TAKE_BACK)  # about one payment
+_BY_HAND = (*DECISIONS, JournalAction.SETTLE)
 
 
 class DifferenceCause(StrEnum):
@@ -103,6 +104,17 @@ class TransferCount:
         return any(
             earlier.action == event.action and earlier.booking == event.booking for earlier in self.history
         )
+
+    def surplus_references(self) -> int:
+        """Return how many more references than bookings the statements have."""
+        references = set()
+        bookings = set()
+        for (day, action, number), reports in self._bookings().items():
+            for report in reports:
+                if report.booking.message == _STATEMENT and report.booking.reference:
+                    references.add((day, action, report.booking.reference))
+                    bookings.add((day, action, number))
+        return max(len(references) - len(bookings), 0)
 
     def add(self, event: PaymentEvent, state: PaymentState) -> ReportEffect:
         """Add a new report about the payment, which has this state. Return what the report changes."""
@@ -267,8 +279,9 @@ class TransferCount:
 
         further = 0
         for day, by_message in references.items():
-            most_complete = by_message.get(_STATEMENT, max(by_message.values(), key=len))
-            further += max(len(most_complete) - counted[day], 0)
+            if _STATEMENT not in by_message:  # a statement would have had both bookings
+                most_complete = max(by_message.values(), key=len)
+                further += max(len(most_complete) - counted[day], 0)
         return further
 
     def _without_booking(self) -> list[PaymentEvent]:
@@ -283,3 +296,25 @@ class TransferCount:
         if not earlier or len(debits) != self._reported[DEBIT]:
             return False
         return min(debits) > earlier[0].date + DAY_MS // 2  # a booking counts at noon
+
+
+def late_rejection(payment_id: str, history: Sequence[PaymentEvent]) -> int | None:
+    """Return the place of the rejection after which a debited payment has yet to come back, if there is one.
+
+    Replies are read in any order, so a transfer's rejection counts before its debit too. A file's rejection
+    does not, because a rejected file is often uploaded again."""
+    place = None
+    is_debited = False
+    for position, event in enumerate(history):
+        booking = event.booking
+        if event.action == RETURN and not (booking and booking.is_duplicate):
+            return None
+        if event.action == DEBIT:
+            is_debited = True
+        elif event.action in DECISIONS:
+            place = None
+        elif (
+            event.action == JournalAction.REJECT and booking and (is_debited or booking.subject == payment_id)
+        ):
+            place = position
+    return place if is_debited else None

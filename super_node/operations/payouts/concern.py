@@ -53,6 +53,7 @@ class ConcernCode(StrEnum):
     LATE_EXCUSE = auto()
     OVERPAID = auto()
     UNMATCHED_BOOKING = auto()
+    LATE_REJECTION = auto()
     DEBT = auto()
     OVERDRAWN = auto()
     CLAIMED_POINTS = auto()

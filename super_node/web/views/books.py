@@ -226,6 +226,11 @@ def _outcomes(payment: ListedPayment) -> dict[_PaymentChoice, str]:
         choices[_PaymentChoice.RETURNED] = "Returned: one overpayment came back, and the payment stays paid"
     elif not payment.state.is_owed_again:
         choices[_PaymentChoice.RETURNED] = "Returned: the money came back, or will not be sent"
+
+    if payment.state == PaymentState.PAID:
+        choices[_PaymentChoice.PAID] = "Still paid: the owner has the money, whatever the bank has reported"
+    elif payment.state == PaymentState.RETURNED:
+        choices[_PaymentChoice.RETURNED] = "Still returned: the bank's reports about it are settled"
     return choices
 
 

@@ -210,7 +210,7 @@ def test_a_return_less_a_fee_is_settled_by_hand(office: Office) -> None:
     assert differences(read(office, *statement)) == ["-195.00"]
     assert unsettled(office.cluster, LedgerClient(office.cluster).money.all_transactions())
     shown(office, "money", "return", BOB, "--reason", "closed")
-    assert differences(read(office, *statement)) == ["-195.00", "200.00"]
+    assert differences(read(office, *statement)) == []
     assert not unsettled(office.cluster, LedgerClient(office.cluster).money.all_transactions())
 
 

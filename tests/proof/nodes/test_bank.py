@@ -254,7 +254,7 @@ def test_the_books_and_the_bank_agree_to_the_cent(cashier: Cashier, bank: Bank) 
     file.unlink()
     assert cashier.export("third").read_bytes() == uploaded
     assert not bank.accepts(file)
-    assert cashier.reconcile() == ["duplicate"]
+    assert cashier.reconcile() == []  # the debit of the first upload answers the duplicate
     cashier.check_books(3)
 
     # No reply changes anything when it is read again, even in another order.

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import chain
 
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
-from super_node.ledger.money.journal import Booking, JournalEntry, hash_in
+from super_node.ledger.money.journal import Booking, JournalEntry, exact, hash_in
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction
-from super_node.ledger.money.transfer_count import TransferCount
 from super_node.ledger_client import LedgerClient
+from super_node.operations.bank_advice import fee_advice, late_rejection_advice, lost_advice
 from super_node.operations.bank_ids import BankIds
+from super_node.operations.listed_bookings import ListedBookings, Listing, is_counted
+from super_node.operations.lost_bookings import unsettled_by_owner
 from super_node.operations.payouts.concern import Concern, ConcernCode
-from super_node.operations.payouts.concerns.lost_payments import in_journal
 from super_node.operations.payouts.concerns.scope import Scope
+from super_node.operations.payouts.money_list import abridged
 from super_node.pay.currency_units import display
-from super_node.runtime.asking import Asker
+from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.wording import owner_label
 
 _ACTIONS = (
@@ -24,6 +27,7 @@ _ACTIONS = (
     JournalAction.RETURN,
     JournalAction.UNMATCHED,
     JournalAction.ADJUST,
+    JournalAction.MARK,
     JournalAction.CONFIRM,
     JournalAction.TAKE_BACK,
     JournalAction.REVIVE,
@@ -47,13 +51,43 @@ def in_books(scope: Scope) -> Iterator[Concern]:
         )
         yield Concern(ConcernCode.OVERPAID, text, [entry.owner])
 
-    for transaction, booking, owner in unsettled(scope.cluster, transactions):
+    for reason, booking, owner in unsettled(scope.cluster, transactions):
         amount = display(booking.amount, currency) if booking.amount else "an unknown amount"
         day = booking.day or "an unknown day"
-        text = f"the bank's booking of {amount} on {day} is in no balance: {transaction.reason}"
+        text = f"the bank's booking of {amount} on {day} is in no balance: {reason}"
         yield Concern(ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [])
 
-    yield from in_journal(transactions, currency, BankIds(scope.cluster))
+    yield from _late_rejections(scope)
+    yield from _lost(transactions, currency, BankIds(scope.cluster))
+
+
+def _late_rejections(scope: Scope) -> Iterator[Concern]:
+    """Yield a concern for each payout, however old, with rejected payments that have yet to come back."""
+    by_payout: dict[str, list[ListedPayment]] = defaultdict(list)
+    with suppress(OldRulesError):
+        for payment in scope.client.money.all_rejections():
+            if payment.currency == scope.payout.plan.currency:
+                by_payout[payment.payout].append(payment)
+
+    for payments in by_payout.values():
+        named = [
+            f"{display(payment.amount, payment.currency)} for {owner_label(payment.owner)} ({payment.id})"
+            for payment in payments
+        ]
+        text = f"the bank has debited and also rejected {abridged(named)}, so {late_rejection_advice()}"
+        yield Concern(ConcernCode.LATE_REJECTION, text, [payment.owner for payment in payments])
+
+
+def _lost(transactions: Sequence[ListedTransaction], currency: str, ids: BankIds) -> Iterator[Concern]:
+    """Yield a concern for each unsettled booking of a payout that the books lack."""
+    for owner, bookings in unsettled_by_owner(transactions, ids).items():
+        recipient = owner_label(owner) if owner else "the recipients in the bank's statement"
+        for booking in bookings:
+            verb = "returned" if booking.is_return else "debited"
+            amount = display(booking.amount, currency)
+            advice = lost_advice(booking, ids)
+            text = f"the bank has {verb} {amount} for {recipient} on {booking.day}, but {advice}"
+            yield Concern(ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [])
 
 
 def _not_withheld(
@@ -89,41 +123,35 @@ def overpayments(transactions: Iterable[ListedTransaction]) -> list[tuple[Listed
     return list(chain.from_iterable(by_payment.values()))
 
 
-def unsettled(
-    cluster: Asker, transactions: Iterable[ListedTransaction]
-) -> list[tuple[ListedTransaction, Booking, str]]:
-    """Return the listed bookings that no later report or change by hand has settled, each with its owner,
-    or with "" for a file. The transaction's reason says why it was listed. Raises ClusterError."""
-    listed: dict[str, dict[str, tuple[ListedTransaction, Booking]]] = defaultdict(dict)  # by subject and day
-    for transaction in transactions:
-        booking = transaction.booking if transaction.payout else None  # lost_payments.py has the others
-        if booking and transaction.action == JournalAction.UNMATCHED:
-            listed[booking.subject][booking.day] = transaction, booking
-        elif booking and booking.subject in listed:
-            _, earlier = listed[booking.subject].get(booking.day, (None, None))
-            if earlier and earlier.amount == booking.amount:
-                del listed[booking.subject][booking.day]
-        elif transaction.action in (JournalAction.CONFIRM, JournalAction.TAKE_BACK, JournalAction.REVIVE):
-            for entry in transaction.entries:
-                listed.pop(entry.payment, None)
+def unsettled(cluster: Asker, transactions: Iterable[ListedTransaction]) -> list[tuple[str, Booking, str]]:
+    """Return the listed bookings that no later report or change by hand has settled, each with why
+    it is listed, and with its owner, or with "" for a file. Raises ClusterError."""
+    listed = ListedBookings(transactions, BankIds(cluster))
+    payments = LedgerClient(cluster).money.find(list(listed.by_subject))
+    by_hash = {hash_in(payment.id): payment for payment in payments}
 
-    payments = {hash_in(payment.id): payment for payment in LedgerClient(cluster).money.find(list(listed))}
     remaining = []
-    for subject, by_day in listed.items():
-        payment = payments.get(hash_in(subject))
-        for transaction, booking in by_day.values():
-            if payment is None or not _is_explained(payment, booking):
-                remaining.append((transaction, booking, payment.owner if payment else ""))
+    for subject, listings in listed.by_subject.items():
+        payment = by_hash.get(hash_in(subject))
+        for listing in listings.values():
+            if listed.is_recorded(listing) or listed.is_settled(listing.booking, payment):
+                continue
+            if payment is None or not _is_explained(listed, payment, listing.booking):
+                remaining.append(
+                    (_reason(listed, listing, payment), listing.booking, payment.owner if payment else "")
+                )
     return remaining
 
 
-def _is_explained(payment: ListedPayment, booking: Booking) -> bool:
-    """Whether the payment has the booking, and other bookings have removed the difference."""
-    if booking.amount != payment.amount:
-        return False
-    recorded = {_booking_key(event.booking) for event in payment.events if event.booking}
-    return _booking_key(booking) in recorded and not TransferCount(payment.events).difference()
+def _reason(listed: ListedBookings, listing: Listing, payment: ListedPayment | None) -> str:
+    """Return why a booking is listed. The stored advice is outdated once a fee has been deducted."""
+    booking = listing.booking
+    is_less = payment is not None and 0 < exact(booking.amount) < exact(payment.amount)
+    if payment and is_less and booking.is_return and not listed.fee_to_deduct(booking, payment):
+        return f"the fee for payment {payment.id} is already deducted: {fee_advice(payment, 0)}"
+    return listing.transaction.reason
 
 
-def _booking_key(booking: Booking) -> tuple[str, str, int]:
-    return booking.day, booking.reference, booking.number
+def _is_explained(listed: ListedBookings, payment: ListedPayment, booking: Booking) -> bool:
+    """Whether the payment has the booking, and other reports have removed the difference."""
+    return is_counted(booking, payment) and not listed.difference(payment)

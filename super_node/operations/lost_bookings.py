@@ -7,31 +7,37 @@ bookings without an owner, the adjustments of all other owners count.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.journal import Booking, exact, hash_in
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.operations.bank_ids import BankIds
-from super_node.operations.bank_matching import lost_advice
-from super_node.operations.payouts.concern import Concern, ConcernCode
-from super_node.pay.currency_units import display
-from super_node.runtime.wording import owner_label
+
+LostKey = tuple[str, str, bool, int]
 
 
-def in_journal(transactions: Sequence[ListedTransaction], currency: str, ids: BankIds) -> Iterator[Concern]:
-    """Yield a concern for each booking that is not settled. All transactions must have this currency."""
-    for owner, bookings in _unsettled(transactions, ids).items():
-        recipient = owner_label(owner) if owner else "the recipients in the bank's statement"
-        for booking in bookings:
-            verb = "returned" if booking.is_return else "debited"
-            amount = display(booking.amount, currency)
-            advice = lost_advice(booking, ids)
-            text = f"the bank has {verb} {amount} for {recipient} on {booking.day}, but {advice}"
-            yield Concern(ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [])
+def settled_bookings(transactions: Sequence[ListedTransaction], ids: BankIds) -> set[LostKey]:
+    """Return the listed bookings that are settled. All transactions must have one currency."""
+    settled = {key_of(booking) for booking in _by_serial(transactions, ids).values()}
+    for bookings in unsettled_by_owner(transactions, ids).values():
+        settled.difference_update(map(key_of, bookings))
+    return settled
 
 
-def _unsettled(transactions: Sequence[ListedTransaction], ids: BankIds) -> dict[str, list[Booking]]:
+def is_relevant(transaction: ListedTransaction, currency: str) -> bool:
+    """Whether a transaction can list or settle a booking in this currency."""
+    if transaction.currency != currency:
+        return False
+    return transaction.booking is not None or transaction.action == JournalAction.ADJUST
+
+
+def key_of(booking: Booking) -> LostKey:
+    """Return what all messages have in common that report one booking."""
+    return hash_in(booking.subject), booking.day, booking.is_return, booking.number
+
+
+def unsettled_by_owner(transactions: Sequence[ListedTransaction], ids: BankIds) -> dict[str, list[Booking]]:
     """Return the bookings that are not settled, by owner. Those of unknown owners are under ""."""
     lost = _by_serial(transactions, ids)
     bookings = [transaction.booking for transaction in transactions if transaction.booking]
@@ -72,15 +78,14 @@ def _unsettled(transactions: Sequence[ListedTransaction], ids: BankIds) -> dict[
 
 def _by_serial(transactions: Sequence[ListedTransaction], ids: BankIds) -> dict[int, Booking]:
     """Return the first report of each booking, unless a payout that was made again has taken the booking."""
-    first_reports: dict[tuple[str, str, bool, int], tuple[int, Booking]] = {}
+    first_reports: dict[LostKey, tuple[int, Booking]] = {}
     taken: set[tuple[str, str]] = set()  # the hash in an id, and the day
     for transaction in transactions:
         booking = transaction.booking
         if booking is None:
             continue
         if not transaction.payout:
-            key = (hash_in(booking.subject), booking.day, booking.is_return, booking.number)
-            first_reports.setdefault(key, (transaction.serial, booking))
+            first_reports.setdefault(key_of(booking), (transaction.serial, booking))
         elif first_reports:
             taken.add((hash_in(booking.subject), booking.day))
             taken.update((hash_in(entry.payment), booking.day) for entry in transaction.entries)

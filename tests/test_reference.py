@@ -347,8 +347,9 @@ def recording(name: str, sha256: str, result: PayoutResult) -> list[str]:
     ]
 
 
-def payment_id(payout: str, owner: str) -> str:
-    return journal.identifier(journal.ID_LENGTH, payout, owner)
+def payment_id(node: RaftNode, payout: str, owner: str) -> str:
+    seed = LedgerClient(WorkerAsker(node.submit)).money.ids().seed
+    return journal.identifier(journal.ID_LENGTH, payout, owner, seed)
 
 
 def report_in_turn(node: RaftNode, comparison: Comparison) -> bool:
@@ -374,8 +375,8 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
         round=number,
         payout=" / ".join(recorded_payout(node)),
         export=f"MONEY PREPARE p run 0 {recipients} / MONEY EXPORT p run 1 0 {file}",
-        payment=payment_id("p", "a"),
-        lines=as_json([BankLine("debit", "p", [payment_id("p", "a")], booking, "a")]),
+        payment=payment_id(node, "p", "a"),
+        lines=as_json([BankLine("debit", "p", [payment_id(node, "p", "a")], booking, "a")]),
         plan=as_json(PLAN),
         too_many="a " * (journal.ENTRIES_A_PAGE + 1),
     )
@@ -500,7 +501,7 @@ def test_the_documented_query_sums_what_was_paid(nodes: Nodes, server: Any) -> N
     for amount, fate in fates.items():
         name, result = f"q-{amount}", compute(plan, 1, (), {"q": Payee("q", "q", ACCOUNT, None, amount)})
         commands += [f"MONEY OWED {name} {as_json(plan)} run", *recording(name, "0" * 64, result)]
-        commands += [each.format(name=name, id=payment_id(name, "q")) for each in fate]
+        commands += [each.format(name=name, id=payment_id(node, name, "q")) for each in fate]
     *replies, read = ask(node, *commands, "MONEY JOURNAL 0")
     assert not [each for each in replies if isinstance(each, hiredis.ReplyError)]
     last = json.loads(read)["transactions"][-1]["serial"]

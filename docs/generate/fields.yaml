@@ -154,6 +154,8 @@ outputs:
       since: (string or null) When the payout entered that state
       note: (string) The state as a sentence
       claimed_before: (integer) How many of the claims an earlier run has made
+      changes: (array) [What differs from the previous payout](../guides/payouts.md#review-a-payout), largest effect first. Each has `service` (null for a balance, an account or the plan), `owners`, `text` and `amount`
+      cancelled: (array) The changes that cancelled out or moved no money, with the same fields
       concerns: (array) The `code`, `owners` and `text` of [all that the payer must know](../guides/payouts.md#review-a-payout)
       period: (string or null) The period's name; null with `--owed`. `from`, `until` and `timezone` describe it
       serial: (integer) The Unix time at which the payout began, by which `restore` orders lists; 0 in a dry run
@@ -298,7 +300,7 @@ outputs:
       changes[].name: (string) Its name after the change
       changes[].row: (integer or null) Its row in the file
       changes[].fields: (object) The `old` and `new` for each field that changes. Secrets are replaced by `(not shown)`. Several checks add fields such as `checks` (their number), `check 2 url` and `former check 3`
-      effects: (array) Who gains and loses. Each period has `period`, `basis`, `currency`, the totals `before` and `after`, and `owners` with `owner`, `name`, `before` and `after`
+      effects: (array) Who gains and loses. Each table has `period` (empty for the balances), [`basis`](../guides/corrections.md#read-the-preview), `currency`, the totals `before` and `after`, and `owners` with `owner`, `name`, `before` and `after`
       unchanged: (integer) The number of followers in the file that do not change
       missing: (array) The `id` and `name` of each enrolled follower that the file lacks
       variables: (array) The names of the environment variables that the file uses
@@ -1163,6 +1165,7 @@ commands:
   MONEY MOVE:
     arguments:
       from: An owner's id, or `service:` and the id of a follower that has no owner.
+      to: An owner's id, or such a follower if it has had a balance.
       amount|ALL: A part of what `from` is owed. A negative amount moves a debt.
       id: *entry_id
     reply: amount
@@ -1697,7 +1700,7 @@ commands:
     arguments:
       FROM time: A past time within the period. By default, the correction covers the whole period.
       WEIGHT n: 0 takes away the pay for that time, and leaves the current weight.
-      ENROLLED: The time in which the follower was retired counts as maintenance.
+      ENROLLED: The time in which the follower was retired counts as maintenance, at the weight that it had when it was retired.
       ONWARD: Also corrects the later periods, and sets the values from now on. The running period implies it.
     reply: OK
     errors:
@@ -1706,19 +1709,58 @@ commands:
   FLEET WITHDRAW:
     notes: >-
       Time that no other excuse covers becomes downtime again, and a dispute that led to the excuse is rejected. The follower keeps its current
-      settings. The command is idempotent, and the audit trail has the action `withdraw`. Excuses from before 0.11.0 are final.
+      settings until `FLEET REVERT`. For the id of a `REWARD ADJUST`, the points stay in the balance, but their period pays no money for them.
+      What a payout includes stays; once that payout is undone, the same command withdraws the rest. The audit trail has the action
+      `withdraw`. Excuses from before 0.11.0 are final.
     reply: OK
     errors:
       NOFOLLOWER: *unknown
       ERR: The id is unknown, a payout includes all of it, or a later correction builds on it.
-  FLEET CORRECTIONS:
+  FLEET REVERT:
+    notes: >-
+      The values that the correction replaced count again from its moment on, except in periods with a payout. A value that was changed
+      to another value since then stays. A balance that has passed to a new owner moves back, unless that owner has had a payment since.
+      The command is idempotent, and the audit trail has the action `withdraw`.
+    reply: OK
+    errors:
+      NOFOLLOWER: *unknown
+      ERR: >-
+        The id is unknown, or the correction has set no values or is from before 0.12.0. For a follower that had no owner, the follower
+        has been transferred since, or a payout is not complete.
+  PERIOD PREVIEW:
+    notes: The commands run in order on a copy of the followers, and nothing changes. The first refusal is the reply.
+    arguments:
+      periods: A JSON array of periods. Their number times that of the followers is at most 250.
+      followers: A JSON array of up to 50 ids. The commands see no other follower.
+      commands: >-
+        A JSON array of up to 150 commands, each an array of strings. They are `FOLLOWER SET` or `RETIRE`, `OWNER SET`, or `FLEET CORRECT`,
+        `EXCUSE`, `WITHDRAW` or `REVERT`.
+    reply: change
+    fields:
+      change: >-
+        (string) JSON with the time `at`, the reward `policy`, and only what would change. `periods` has the shares `before` and `after`.
+        `terms` has each follower's `weight`, `group`, `owner` and `enrolled`. `heirs` has who gets a follower's pay from the time without
+        an owner, before and after. `balances` has `owner`, `currency` and `amount`
+    errors: *invalid
+  PERIOD EDITS:
     arguments:
       cursor: *json_cursor
     reply: page
     fields:
       page: >-
-        (string) JSON with `cursor` and `corrections`, each with `follower` and `record`. A record has `id`, `at`, `user`, `reason`,
-        `from`, `until`, a correction's `values` or an excuse's `outages`, and any `withdrawal`
+        (string) JSON with `cursor` and `followers`. Each has `follower`, its shares without the corrections in `measured`, and
+        `adjustments` with the `owner` and a `record` that has `points`
+    errors: *invalid
+  FLEET CORRECTIONS:
+    arguments:
+      ID id: Only the records with this id, even those that a payout includes. Since 0.12.0.
+      cursor: *json_cursor
+    reply: page
+    fields:
+      page: >-
+        (string) JSON with `cursor` and `corrections`, each with `follower`, `record`, and the spans that a payout includes in `final`.
+        A record has `id`, `at`, `user`, `reason`,
+        `from`, `until`, a correction's `values`, an excuse's `outages` or an adjustment's `points`, and any `withdrawal` or `reversal`
     errors: *invalid
   FLEET PREVIEW:
     arguments:
@@ -2613,4 +2655,4 @@ since:
     SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]
-  0.12.0: [NODE OVERRULE, MONEY IDS, MONEY REJECTIONS]
+  0.12.0: [NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]

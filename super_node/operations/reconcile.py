@@ -34,7 +34,6 @@ from super_node.ledger.money.transfer_count import (
     late_rejection,
 )
 from super_node.ledger_client import LedgerClient
-from super_node.operations.booking_days import LocalDays, StatementBookings
 from super_node.operations import lost_bookings
 from super_node.operations.bank_advice import (
     confirm_advice,
@@ -46,6 +45,7 @@ from super_node.operations.bank_advice import (
     switch_advice,
 )
 from super_node.operations.bank_matching import Match, Matcher
+from super_node.operations.booking_days import LocalDays, StatementBookings
 from super_node.operations.listed_bookings import BookingKey, ListedBookings
 from super_node.operations.payouts.runs import ChangedError
 from super_node.pay import bank_archives

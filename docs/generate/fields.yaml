@@ -1751,9 +1751,15 @@ commands:
         (string) JSON with `cursor` and `followers`. Each has `follower`, its shares without the corrections in `measured`, and
         `adjustments` with the `owner` and a `record` that has `points`
     errors: *invalid
+  FLEET RECORDS:
+    arguments:
+      cursor: *json_cursor
+    reply: page
+    fields:
+      page: (string) JSON as for `FLEET CORRECTIONS`
+    errors: *invalid
   FLEET CORRECTIONS:
     arguments:
-      ID id: Only the records with this id, even those that a payout includes. Since 0.12.0.
       cursor: *json_cursor
     reply: page
     fields:
@@ -2655,4 +2661,4 @@ since:
     SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]
-  0.12.0: [NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]
+  0.12.0: [NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, FLEET RECORDS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]

@@ -194,14 +194,22 @@ class FleetCommands(ClientSection):
         """Withdraw the values that a correction has set from its moment on."""
         self._send(*revert_command(correction_id, follower, reason))
 
-    def corrections(self, cursor: int = 0, record_id: str = "") -> CorrectionsPage:
-        """Return a page of the corrections and excuses that no payout includes yet, or of all with an id."""
-        options = ["ID", record_id] if record_id else []
-        return self._json(CorrectionsPage, "FLEET", "CORRECTIONS", cursor, *options)
+    def corrections(self, cursor: int = 0) -> CorrectionsPage:
+        """Return a page of the corrections and excuses that no payout includes yet."""
+        return self._json(CorrectionsPage, "FLEET", "CORRECTIONS", cursor)
 
-    def all_corrections(self, record_id: str = "") -> Iterator[FollowerCorrection]:
+    def all_corrections(self) -> Iterator[FollowerCorrection]:
         """Yield the rows of all pages of `corrections`."""
-        for page in all_pages("FLEET CORRECTIONS", lambda cursor: self.corrections(cursor, record_id)):
+        for page in all_pages("FLEET CORRECTIONS", self.corrections):
+            yield from page.corrections
+
+    def records(self, record_id: str, cursor: int = 0) -> CorrectionsPage:
+        """Return a page of the followers' records of one correction or excuse, paid or not."""
+        return self._json(CorrectionsPage, "FLEET", "RECORDS", record_id, cursor)
+
+    def all_records(self, record_id: str) -> Iterator[FollowerCorrection]:
+        """Yield the rows of all pages of `records`."""
+        for page in all_pages("FLEET RECORDS", lambda cursor: self.records(record_id, cursor)):
             yield from page.corrections
 
     def preview(self, period: str, commands: Sequence[Sequence[str]]) -> PreviewedShares:

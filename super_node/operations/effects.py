@@ -74,13 +74,11 @@ class Preview(msgspec.Struct, frozen=True):
             case Basis.FORECAST:
                 return f"Earned by the end of {self.period}, if the uptimes stay as they are"
             case Basis.NEXT:
-                return f"Earned in {self.period}, the first whole period with this change, without downtime"
+                return f"Earned in {self.period}, the first whole period, if the changed services are up"
             case Basis.AT_BEST:
                 return f"Earned by the end of {self.period}, if every service is up from now on"
             case Basis.IF_ENROLLED:
-                return (
-                    "Earned in a whole period without downtime, once the retired services are enrolled again"
-                )
+                return "Earned in a whole period, once the retired services are enrolled again and up"
             case Basis.BALANCE:
                 return "Owed from earlier payouts"
             case Basis.UNOWNED:

@@ -126,14 +126,10 @@ def list_corrections(cluster: Asker) -> list[ExcuseOrCorrection]:
 
 def find_correction(cluster: Asker, record_id: str, services: Collection[str] = ()) -> ExcuseOrCorrection:
     """Return a correction or an excuse, or else an adjustment of points. services: by default all of its."""
-    fleet = LedgerClient(cluster).fleet
-    rows = [row for row in fleet.all_corrections() if row.record.id == record_id]
-    if all(row.final is not None for row in rows):  # otherwise the cluster has older rules
+    rows = _records(cluster, record_id)
+    if all(row.record.points for row in rows):
         with suppress(OldRulesError, NoPermissionError):
-            adjustments = _unpaid_adjustments(cluster, record_id)
-            rows = list(fleet.all_corrections(record_id)) if record_id else []
-            if all(row.record.points for row in rows):
-                rows += adjustments
+            rows += _unpaid_adjustments(cluster, record_id)
 
     if services:
         rows = [row for row in rows if row.follower in services]
@@ -142,6 +138,16 @@ def find_correction(cluster: Asker, record_id: str, services: Collection[str] = 
             f"there is no excuse or correction {record_id!r}, or a payout already includes it"
         )
     return _combined(rows)
+
+
+def _records(cluster: Asker, record_id: str) -> list[FollowerCorrection]:
+    fleet = LedgerClient(cluster).fleet
+    with suppress(OldRulesError):
+        rows = list(fleet.all_records(record_id))
+        if all(row.final is not None for row in rows):
+            return rows
+    # Before rules 12, only the list of unpaid records tells which can be withdrawn.
+    return [row for row in fleet.all_corrections() if row.record.id == record_id]
 
 
 def _unpaid_adjustments(cluster: Asker, record_id: str) -> list[FollowerCorrection]:

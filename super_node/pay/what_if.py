@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from fractions import Fraction
-from math import floor
+
+from msgspec.structs import replace
 
 from super_node.ledger.money.payments import Share
 from super_node.ledger.money.plans import Plan
@@ -16,6 +16,7 @@ from super_node.pay.compute import PayoutResult, back_pay_by_budget, base_of, fa
 from super_node.pay.currency_units import to_units
 
 _Scores = dict[str, dict[str, int]]  # by payee and group
+_Price = tuple[int, int]  # a numerator and a denominator, which are much faster than a Fraction
 
 
 class WhatIf:
@@ -23,18 +24,25 @@ class WhatIf:
 
     def __init__(self, plan: Plan, length_ms: int, result: PayoutResult) -> None:
         self._plan = plan
-        self._length_ms = length_ms
         self._budgets = plan.by_group()
         self._factors = {group: factor_rule(plan, budget) for group, budget in self._budgets.items()}
-        self._back_pay = back_pay_by_budget(plan, result.back_pay)
         self._cap = to_units(plan.cap, plan.decimals) if plan.cap else None
 
+        back_pay = back_pay_by_budget(plan, result.back_pay)
+        self._rates: dict[str, _Price] = {}
+        self._pools: dict[str, int] = {}  # what the back pay leaves of them
+        for group, budget in self._budgets.items():
+            if budget.rate is not None:
+                self._rates[group] = price_of(
+                    plan, replace(budget, pool=None), length_ms, 1, 0
+                ).as_integer_ratio()
+            if budget.pool is not None:
+                self._pools[group] = to_units(budget.pool, plan.decimals) - back_pay[group]
+
         self._scores = self._scores_of(result.lines)
-        self._totals = dict.fromkeys(self._budgets, 0)
+        self._totals: dict[str, int] = {}
         for scores in self._scores.values():
-            for group, score in scores.items():
-                self._totals[group] += score
-        self._prices = {group: self._price(group, total) for group, total in self._totals.items()}
+            _add(self._totals, scores)
 
     def _scores_of(self, shares: Iterable[Share], less: Iterable[Share] = ()) -> _Scores:
         scores: _Scores = defaultdict(dict)
@@ -46,31 +54,42 @@ class WhatIf:
                 by_group[group] = by_group.get(group, 0) + sign * score
         return scores
 
-    def _price(self, group: str, total: int) -> Fraction:
-        return price_of(self._plan, self._budgets[group], self._length_ms, total, self._back_pay[group])
-
     def gains(
         self, lines: Sequence[Share], instead: Sequence[Share], *, capped: bool = True
     ) -> dict[str, int]:
         """Return how much more their payees earn with some of the payout's lines than with other shares."""
         differences = self._scores_of(instead, less=lines)
-        other_totals: dict[str, int] = {}
+        other_totals = self._totals.copy()
         for by_group in differences.values():
-            for group, difference in by_group.items():
-                other_totals[group] = other_totals.get(group, self._totals[group]) + difference
-        other_prices = self._prices | {
-            group: self._price(group, total) for group, total in other_totals.items()
-        }
+            _add(other_totals, by_group)
 
         gains = {}
         for payee, by_group in differences.items():
-            scores = self._scores.get(payee, {})
-            other_scores = scores | {group: scores.get(group, 0) + more for group, more in by_group.items()}
-            gains[payee] = self._earned(scores, self._prices, capped) - self._earned(
-                other_scores, other_prices, capped
-            )
+            scores = self._scores[payee].copy()
+            earned = self._earned(scores, self._totals, capped)
+            _add(scores, by_group)
+            gains[payee] = earned - self._earned(scores, other_totals, capped)
         return gains
 
-    def _earned(self, scores: Mapping[str, int], prices: Mapping[str, Fraction], capped: bool) -> int:
-        earned = floor(sum(score * prices[group] for group, score in scores.items()))
+    def _earned(self, scores: Mapping[str, int], totals: Mapping[str, int], capped: bool) -> int:
+        numerator = 0
+        denominator = 1
+        for group, score in scores.items():
+            units, per_score = self._price(group, totals[group])
+            numerator = numerator * per_score + score * units * denominator
+            denominator *= per_score
+        earned = numerator // denominator
         return min(earned, self._cap) if capped and self._cap is not None else earned
+
+    def _price(self, group: str, total: int) -> _Price:
+        """Return the rate, unless it would exceed the pool."""
+        if group in self._rates:
+            units, per_score = self._rates[group]
+            if group not in self._pools or total * units <= self._pools[group] * per_score:
+                return units, per_score
+        return self._pools[group], total or 1
+
+
+def _add(scores: dict[str, int], more: Mapping[str, int]) -> None:
+    for group, score in more.items():
+        scores[group] = scores.get(group, 0) + score

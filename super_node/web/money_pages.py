@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import TypeVar
 
+import msgspec
 import wtforms
 from flask import abort, request, url_for
 from wtforms import BooleanField, Field, HiddenField, SelectChoice, StringField
@@ -73,21 +74,14 @@ class Reviewed(Form):
         return Paged(self.review.cancelled if self.review else [], _CHANGES_A_PAGE, "cancelled")
 
     @property
-    def actions(self) -> list[list[Concern]]:
-        """The concerns that the review's rows stand for, by code."""
-        if self.review is None or not self.review.is_complete:
-            return []
-        return list(by_code(concern for concern in self.concerns if concern.is_action).values())
-
-    @property
     def needs_consent(self) -> bool:
         """Whether the user must tick the box."""
         return any(each.needs_consent for each in self.concerns)
 
     @property
     def sections(self) -> dict[str, list[list[Concern]]]:
-        """The other concerns under their headings."""
-        return by_heading(self.review.warnings if self.review else self.concerns)
+        """The concerns under their headings."""
+        return by_heading(self.concerns)
 
     @property
     def expanded(self) -> Paged[Concern]:
@@ -99,6 +93,8 @@ class Reviewed(Form):
         """Return whether the form was sent for the current state and concerns, with any consent that they
         need. If not, the form is ready to be shown with them."""
         hashes = [_hash(group) for group in by_code(concerns).values()]
+        if self.review and self.review.changes:
+            hashes.append(_hash_of_changes(self.review.changes))
         is_current = self.seen.data == current
         was_warned = set(hashes) <= set((self.warned.data or "").split())
         self.seen.data = current
@@ -120,6 +116,10 @@ def _hash(concerns: Sequence[Concern]) -> str:
     for each in concerns:
         digest.update(ascii((each.text, each.owners)).encode())
     return digest.hexdigest()
+
+
+def _hash_of_changes(changes: Sequence[Change]) -> str:
+    return hashlib.sha256(msgspec.json.encode(changes)).hexdigest()
 
 
 @contextmanager

@@ -84,13 +84,10 @@ def test_leaving_a_group_names_its_planned_maintenance(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("plan", [{"steps": {"60": "1"}}, {}], ids=["steps", "proportional"])
-def test_the_forecast_of_maintenance_comes_true(
-    plan: dict[str, Any], monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_forecast_of_maintenance_comes_true(plan: dict[str, Any]) -> None:
     without, fleet = Fleet(pool="900", **plan), Fleet(pool="900", **plan)
     for each in (without, fleet):
         each.live(1, "a")
-    monkeypatch.setattr(forecast, "_now_ms", lambda: fleet.now_ms)
     span = fleet.now_ms + TURN_MS, fleet.now_ms + 9 * TURN_MS
     assert forecast.forecast_maintenance(fleet, read_roster(fleet), ["b"], span) == []
     (preview,) = forecast.forecast_maintenance(fleet, read_roster(fleet), ["a"], span)

@@ -83,12 +83,14 @@ def test_every_preview_equals_the_change_in_the_real_payouts(seed: int, tmp_path
         assert history.cli(*words) is not None
         after = real_amounts(history)
 
-        # The running period has either the figures so far, or a forecast. That comes true only without
-        # downtime, and its points only to within a turn.
+        # The running period has either the figures so far, or a forecast. The copy has no further
+        # downtime, and the points of a part of a period come true only to within a turn.
         effects = {(effect["basis"], effect["period"]): effect["owners"] for effect in preview["effects"]}
         is_corrected = words is not sheet or len(list(fleet.all_corrections())) > corrections
         skipped = {"forecast"} if is_corrected else {"so_far"}
-        if "basis" in history.plan or any(share.down_ms for share in shares):
+        if any(share.down_ms for share in shares):
+            skipped |= {"forecast", "next"}
+        if "basis" in history.plan:
             skipped.add("forecast")
         for key in before.keys() | after.keys() | effects.keys():
             if key[0] not in {*skipped, "if_enrolled", "unowned"}:

@@ -4232,6 +4232,11 @@ state in a snapshot 14:
     usual_weight: int
     outages: tuple[tuple[int, int, int], ...]
     withdrawal: Withdrawal | None
+    points: int
+    past_weights: tuple[tuple[int, int], ...]
+    replaced: PayTerms | None
+    names_first_owner: bool
+    reversal: Withdrawal | None
   Announcement:
     id: str
     title: str
@@ -4667,6 +4672,11 @@ state in a snapshot 14:
   - from int
   - until int | None
   - applied_index int
+  PayTerms:
+    weight: int
+    group: str
+    owner: str
+    enrolled: bool
   Payment:
     owner: str
     name: str
@@ -4921,5 +4931,6 @@ state in a snapshot 14:
     user: str
     reason: str
     from: int
+    kept: tuple[tuple[int, int], ...]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]

@@ -20,7 +20,7 @@ from super_node.ledger.money import doubts
 from super_node.ledger.money.journal_kinds import JournalEntryKind
 from super_node.ledger.state import Context
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.concern import ConcernCode
+from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns import payees
 from super_node.operations.reconcile import reconcile
 from super_node.pay.bank_replies import BankReply, BankReport
@@ -96,6 +96,14 @@ def codes(shown: Document | dict[str, Any]) -> list[str]:
     if isinstance(shown, Document):
         return re.findall(r'data-code="(\w+)"', shown.body.decode())
     return [each["code"] for each in shown["concerns"]]
+
+
+def changes(page: Document) -> list[str]:
+    return re.findall(r'data-change="(\w+)"', page.body.decode())
+
+
+def is_action(code: str) -> bool:
+    return Concern(ConcernCode(code), "").is_action
 
 
 def day(**misses: int) -> Step:
@@ -270,6 +278,24 @@ ONLY_ON_THE_COMMAND_LINE: Causes = {
     ConcernCode.TOKEN: ("WRONG UNIT", [make_with_0_9]),
 }
 CAUSES = BEFORE_THE_PAYOUT | ONLY_IN_A_PREVIEW | AFTER_THE_PAYOUT | OF_A_FILE | ONLY_ON_THE_COMMAND_LINE
+# A page has these facts in a row of the changes, with their effect.
+AS_A_CHANGE = {
+    ConcernCode.ADJUSTMENT: rf"Bonus for {BOB} eve.*travel.*\+77.31",
+    ConcernCode.MOVE: f"moved from {BOB} .* eve.*heir 7.00",
+    ConcernCode.CHANGED_PLAN: r"900.00 EUR instead of 300.00 eve.*\+600.00",
+    ConcernCode.OVERRIDDEN_PLAN: r"900.00 EUR instead of 300.00 mia.*\+600.00",
+    ConcernCode.EXCUSE: "s-2: .* excused eve.*storm",
+    ConcernCode.POINTS: r"s-2: \+500 points.* eve.*gift",
+    ConcernCode.WEIGHT: r"s-2: weight 11, was 2.* eve.*\+7[45]\.",
+    ConcernCode.GROUP: "moved no money s-2: group changed .by eve",
+    ConcernCode.TRANSFER: f"s-2: owned by .*, was {BOB} eve",
+    ConcernCode.ENROLLMENT: "s-3: enrolled with weight 9.* eve",
+    ConcernCode.PAYEE: "holder.*Mallory, was none eve.* 200.00",
+    ConcernCode.MAINTENANCE: "s-2: .* 92% of its time eve.*works",
+    ConcernCode.CORRECTION: "s-2: weight 7, was 2 eve.*typo",
+    ConcernCode.BACK_PAY: "s-2: back pay.* eve.*storm.* EUR of back pay",
+    ConcernCode.REPLACED_ACCOUNT: f"{NEW_IBAN}, was .* eve.*confirm {NEW_IBAN}",
+}
 
 
 @pytest.mark.parametrize("code", ConcernCode)
@@ -283,8 +309,11 @@ def test_both_interfaces_show_each_concern(
         assert code in codes(shown) and re.search(facts, desk.printed, re.DOTALL), desk.printed
         assert set(shown.get("warnings", ())) <= {each["text"] for each in shown["concerns"]}
         if page:
-            assert code in codes(page) and re.search(facts, page.text), page.text
-            assert code in OF_A_FILE or codes(page) == codes(shown)
+            assert re.search(AS_A_CHANGE.get(code, facts), page.text), page.text
+            assert code in codes(page) or is_action(code)
+        if page and code not in OF_A_FILE:
+            assert codes(page) == [other for other in codes(shown) if not is_action(other)]
+            assert len(changes(page)) == len(shown["changes"])
 
     if code in BEFORE_THE_PAYOUT | ONLY_IN_A_PREVIEW:
         review = tess.get(desk.review())
@@ -325,12 +354,13 @@ def test_paying_periods_out_of_order_is_no_change_of_the_plan(desk: Desk, tess: 
     assert "changed_plan" in codes(desk.make("--sepa", "early.xml", name="early"))
     assert "changed_plan" not in codes(desk.pay("late", "--period", skipped, "--sepa", "late.xml"))
     desk.do(day())
-    assert "changed_plan" not in codes(tess.get(desk.review()))
+    assert changes(tess.get(desk.review())) == []
 
 
 def test_the_first_payout_has_its_accounts_and_a_replaced_plan(club: Club, tess: Visitor) -> None:
     club.set_plan(club.period, pool="900")
-    assert codes(click(tess, "/payouts", "Review")) == ["changed_plan", "new_account"]
+    page = click(tess, "/payouts", "Review")
+    assert (changes(page), codes(page)) == (["changed_plan"], ["new_account"])
 
 
 def test_a_bonus_is_shown_until_a_payout_with_it_is_sent(desk: Desk, tess: Visitor) -> None:
@@ -339,7 +369,7 @@ def test_a_bonus_is_shown_until_a_payout_with_it_is_sent(desk: Desk, tess: Visit
     page = tess.get("/payouts/owed?owner=o-2")
     shown = desk.pay("rest", "--owed", "--owner", "o-2", "--sepa", "a.xml", "--execute-on", "2999-01-01")
     assert codes(shown) == ["unknown", "adjustment", "settled_by_hand"]
-    assert sorted(codes(page)) == sorted(codes(shown))
+    assert codes(page) == ["unknown", "settled_by_hand"]
     assert (shown["concerns"][1]["owners"], shown["warnings"]) == (["o-2"], [])
     desk.do(day(), make())
     assert "cable" in desk.printed and "travel" not in desk.printed
@@ -438,10 +468,26 @@ def test_an_approval_covers_only_the_concerns_and_holders_shown(
 def test_small_bonuses_hide_neither_a_large_one_nor_another_kind(desk: Desk, tess: Visitor) -> None:
     desk.do(*(f"MONEY ADJUST o-1 0.01 EUR cable {number}" for number in range(110)), BONUS, RETURN, day())
     page = tess.get(desk.review() + "?pool=50")
-    assert len(codes(page)) == 13 and "travel" in page.text
-    last = click(tess, page, "101 more", "Next")
-    assert last.text.count("cable") == 11 and click(tess, last, "Back to the payout").url == page.url
+    assert changes(page)[:3] == ["changed_plan", "settled_by_hand", "adjustment"] and "travel" in page.text
+    last = click(tess, page, *["Next"] * 4)
+    assert last.text.count("cable") == 13 and "pool=50" in last.url
     assert len(codes(desk.make())) == 113 and "travel" in desk.printed and "91 more" in desk.printed
+
+
+def test_many_concerns_of_one_kind_have_a_page_of_their_own(desk: Desk, tess: Visitor) -> None:
+    desk.do(*[RETURN, "MONEY CONFIRM {payment} found"] * 6, day())
+    page = tess.get(desk.review() + "?pool=50")
+    expanded = click(tess, page, "2 more")
+    assert expanded.text.count("found") == 6 and click(tess, expanded, "Back to the payout").url == page.url
+
+
+def test_one_click_undoes_a_bonus(desk: Desk, tess: Visitor) -> None:
+    desk.do(day(), BONUS)
+    page = tess.send(desk.review(), "Undo")
+    assert changes(page) == [] and "1 other change cancelled out" in page.text
+    assert desk.club.owed() == {} and "Undo" not in tess.get("/payouts/entries?owner=o-2").text
+    desk.make("--statements", "statements")
+    assert not any("travel" in path.read_text() for path in Path("statements").iterdir())
 
 
 def test_the_page_fits_a_phone(net: Network, desk: Desk, page: Page) -> None:

@@ -48,7 +48,7 @@ ADMITTED = {
     "payouts.index payouts.review payouts.payout exports.payment_list exports.statements": BOOKS,
     "audit.index books.balances books.entries book_files.* plan.edit sheet.export sheet.example": BOOKS,
     "payouts.make payouts.owed payouts.approve payouts.mark_paid payouts.undo exports.payment_file": STAFF,
-    "books.adjust books.payment books.bank": STAFF,
+    "books.adjust books.undo books.payment books.bank": STAFF,
     "sheet.upload services.* requests.decide plan.change announcements.* settings.*": OPERATOR,
     "people.index people.invite* people.link people.revoke people.restore leaving.leave": OPERATOR,
     "people.proposals people.decide": STAFF,

@@ -25,7 +25,7 @@ from super_node.cli.payouts.common import (
     warn,
 )
 from super_node.cli.payouts.plan_variables import read_variables
-from super_node.cli.payouts.review import changes_as_json, print_review
+from super_node.cli.payouts.review import changes_as_json, print_changes
 from super_node.cli.payouts.rewards import open_records
 from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
@@ -114,9 +114,7 @@ def run(
     settings, request = _with_shared(shared, settings, request)
     payout = _pay(cluster, settings, options, existing, variables)
     _print(options, kind, payout)
-    with step_bar() as progress:
-        review = changes.review(cluster, payout, progress)
-    print_review(review, is_script=options.json or options.csv)
+    review = _review(cluster, options, payout)
     found = review.concerns
     if options.approve:
         payout = _approve(cluster, settings, options, payout)
@@ -147,6 +145,17 @@ def run(
         print_json(shown | money_list.json_fields(payout.period, payout.plan, payout.listed))
     elif payout.run.to_pay and not options.csv:
         _print_next_steps(options, payout, export)
+
+
+def _review(cluster: Asker, options: argparse.Namespace, payout: PeriodPayout) -> changes.Review:
+    """With --json or --csv, standard output is taken, so the concerns list people's actions instead."""
+    is_script = options.json or options.csv
+    with step_bar() as progress:
+        review = changes.review(cluster, payout, progress, with_actions=is_script)
+    if not is_script and not options.paid:
+        print_changes(review)
+    print_concerns(review.concerns)
+    return review
 
 
 def _approve(

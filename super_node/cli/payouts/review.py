@@ -1,10 +1,9 @@
-"""Prints the review of a payout: its changes, and its concerns."""
+"""Prints the changes in the review of a payout."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from super_node.cli.payouts.common import print_concerns
 from super_node.operations.payouts.changes import Review
 from super_node.operations.payouts.changes.change import Change
 from super_node.pay.currency_units import display
@@ -13,12 +12,8 @@ from super_node.runtime.formatting import counted, printable
 _MAX_PRINTED = 50
 
 
-def print_review(review: Review, *, is_script: bool) -> None:
-    """With --json or --csv, standard output is taken, so standard error gets all concerns instead."""
-    if is_script:
-        print_concerns(review.concerns)
-        return
-
+def print_changes(review: Review) -> None:
+    """Print the largest changes."""
     if review.changes:
         print(f"\n{review.title}, with their effects:")
         shown = review.changes[:_MAX_PRINTED]
@@ -29,7 +24,6 @@ def print_review(review: Review, *, is_script: bool) -> None:
         print(f"  and {counted(len(smaller), 'smaller change')} (see --json)")
     if review.cancelled:
         print(f"{counted(len(review.cancelled), 'change')} cancelled out or moved no money (see --json)")
-    print_concerns(review.warnings)
 
 
 def changes_as_json(changes: Iterable[Change]) -> list[dict[str, object]]:

@@ -15,7 +15,6 @@ from collections.abc import Iterable, Sequence
 from copy import copy
 from fractions import Fraction
 from itertools import accumulate, pairwise
-from math import floor
 from typing import Any, Literal
 
 from msgspec.structs import replace
@@ -191,7 +190,7 @@ def added_points(
     added = Counter[str]()
     for owner, points in recorded.items():
         to_pay = _scaled(of_turns[owner], old_weights[owner], new_weights[owner]) + of_bonuses[owner]
-        added[owner] = min(max(0, floor(to_pay)) - max(0, points), MAX_LONG)
+        added[owner] = min(max(0, int(to_pay)) - max(0, points), MAX_LONG)
     return added
 
 

@@ -8,7 +8,7 @@ from typing import Annotated
 
 from super_node.commands import READ
 from super_node.ledger import arguments
-from super_node.ledger.arguments import Cursor
+from super_node.ledger.arguments import Cursor, LookupKey
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement.uptime import without
@@ -20,7 +20,6 @@ from super_node.ledger.money.correction_replies import (
     EditsPage,
     FollowerCorrection,
 )
-from super_node.ledger.money.excuse_commands import CorrectionId
 from super_node.ledger.money.paid_time import PaidTime
 from super_node.ledger.money.period_commands import ReadablePeriod
 from super_node.ledger.money.shares import PeriodReader, adjustments_in
@@ -36,29 +35,44 @@ _read = partial(
 )
 
 
+_RecordCursor = Annotated[int, arguments.integer_named("cursor", low=0, high=2**31)]
+
+
 @_read(
-    "FLEET CORRECTIONS cursor [ID id]",
+    "FLEET CORRECTIONS cursor",
     group="fleet",
     rules=Rules.DRAFT_PERIODS,
-    help="Returns the next corrections and excuses that no payout includes yet, or all with an id, as JSON",
+    help="Returns the next followers' corrections and excuses that no payout includes yet, as JSON",
 )
-def list_corrections(
-    ledger: Ledger,
-    context: Context,
-    cursor: Annotated[int, arguments.integer_named("cursor", low=0, high=2**31)],
-    *,
-    id_: CorrectionId = "",
+def list_corrections(ledger: Ledger, context: Context, cursor: _RecordCursor) -> CorrectionsPage:
+    return _records_page(ledger, context, cursor, None)
+
+
+@_read(
+    "FLEET RECORDS id cursor",
+    group="fleet",
+    rules=Rules.FULL_WITHDRAWALS,
+    granted_with="fleet|corrections",
+    help="Returns the next followers' records of one correction or excuse, paid or not, as JSON",
+)
+def list_records(
+    ledger: Ledger, context: Context, record_id: LookupKey, cursor: _RecordCursor
 ) -> CorrectionsPage:
+    return _records_page(ledger, context, cursor, record_id)
+
+
+def _records_page(ledger: Ledger, context: Context, cursor: int, record_id: str | None) -> CorrectionsPage:
     by_follower = ledger.corrections.by_follower
     paid_time = PaidTime(ledger, context.rules)
     rows = []
     examined = 0
     for name, records in islice(by_follower.items(), cursor, None):
         for record in records:
+            if record_id not in (None, record.id):
+                continue
             paid = paid_time.including(ledger.known(name), record)
             unpaid = tuple(without([(record.begins_at, record.until)], paid))
-            is_listed = record.id == id_ if id_ else bool(unpaid)
-            if is_listed:
+            if unpaid or record_id:
                 rows.append(FollowerCorrection(name, record, final=tuple(without(record.in_force, unpaid))))
         cursor += 1
         examined += len(records)

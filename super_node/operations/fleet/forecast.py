@@ -1,14 +1,15 @@
 """Prices the time that lies ahead of a change. The shares so far and the new terms come from previews.py.
 
-In the running period, each service keeps the uptime that it has had. In later periods, the services are up.
-All functions raise ClusterError.
+Each service keeps the uptime that it has had in the running period. In later periods, the changed services
+are up, so that their new terms always have a price. All functions raise ClusterError.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from fractions import Fraction
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -85,7 +86,7 @@ def _rest_of_period(previewer: Previewer, roster: Roster, change: PreviewedChang
 
     fleet = _fleet_of(roster)
     shares = previewer.shares_around(change, period)
-    future = _Future(change.policy, max(0, period.until - change.at), keeps_downtime=True)
+    future = _Future(change.policy, max(0, period.until - change.at), _downtimes(shares.before))
     before = future.continued(shares.before, fleet)
     after = future.continued(shares.after, fleet | change.terms)
     return _by_end_of(previewer, period, Basis.FORECAST, before, after)
@@ -118,16 +119,22 @@ def later_periods(previewer: Previewer, roster: Roster, change: PreviewedChange)
         return []
 
     name, plan = coming
-    future = _Future(change.policy, running.length_ms)
 
-    def amounts(fleet: _Fleet) -> dict[str, int]:
+    def amounts(fleet: _Fleet, downtimes: Mapping[str, Fraction]) -> dict[str, int]:
         previewer.progress(STEP, 0, 0)
+        future = _Future(change.policy, running.length_ms, downtimes)
         return earned(plan, running.length_ms, future.continued([], fleet))
 
+    downtimes = _downtimes(share for share in previewer.shares(running) if share.follower not in change.terms)
     previews = []
     with suppress(PlanError):
-        for basis, before, after in _fleets_to_compare(_fleet_of(roster), change.terms):
-            previews.append(compared(name, basis, plan, amounts(before), amounts(after), previewer.names))
+        for basis, old_fleet, new_fleet in _fleets_to_compare(_fleet_of(roster), change.terms):
+            before = amounts(old_fleet, downtimes)
+            after = amounts(new_fleet, downtimes)
+            if before == after and downtimes:  # all who would lose may earn nothing at present
+                before = amounts(old_fleet, {})
+                after = amounts(new_fleet, {})
+            previews.append(compared(name, basis, plan, before, after, previewer.names))
     return [preview for preview in previews if preview.owners]
 
 
@@ -169,7 +176,7 @@ def forecast_maintenance(
 
         maintenance = dict.fromkeys(services, _planned_ms(span, now.at, period.until, weekly=weekly))
         fleet = _fleet_of(roster)
-        future = _Future(now.policy, period.until - now.at)
+        future = _Future(now.policy, period.until - now.at, {})
         before = future.continued(previewer.shares(period), fleet)
         after = future.continued(previewer.shares(period), fleet, maintenance)
         return _by_end_of(previewer, period, Basis.AT_BEST, before, after)
@@ -189,12 +196,22 @@ def _planned_ms(window: tuple[int, int], now_ms: int, until_ms: int, *, weekly: 
     return planned_ms
 
 
+def _downtimes(shares: Iterable[Share]) -> dict[str, Fraction]:
+    """Return the part of its measured time in which each service was down, if it was."""
+    down = Counter[str]()
+    measured = Counter[str]()
+    for share in shares:
+        down[share.follower] += share.down_ms
+        measured[share.follower] += share.down_ms + share.up_ms
+    return {service: Fraction(down_ms, measured[service]) for service, down_ms in down.items() if down_ms}
+
+
 class _Future(NamedTuple):
-    """So much further time. keeps_downtime: each service is down as often as it has been."""
+    """So much further time. downtimes: the part of it in which a service is down."""
 
     policy: Policy
     length_ms: int
-    keeps_downtime: bool = False
+    downtimes: Mapping[str, Fraction]
 
     def continued(
         self, so_far: Sequence[Share], fleet: _Fleet, maintenance: Mapping[str, int] = {}
@@ -209,18 +226,14 @@ class _Future(NamedTuple):
             by_owner = by_service.get(service, {})
             if terms.enrolled:
                 past = by_owner.get(terms.owner)
-                future = self._share(service, terms, by_owner.values(), maintenance.get(service, 0))
+                future = self._share(service, terms, maintenance.get(service, 0))
                 by_owner[terms.owner] = _extended(past, future) if past else future
             shares += by_owner.values()
         return shares
 
-    def _share(self, service: str, terms: PayTerms, past: Collection[Share], maintenance_ms: int) -> Share:
+    def _share(self, service: str, terms: PayTerms, maintenance_ms: int) -> Share:
         measured_ms = self.length_ms - maintenance_ms
-        down_ms = 0
-        past_down_ms = sum(share.down_ms for share in past)
-        if past_down_ms and self.keeps_downtime:
-            past_up_ms = sum(share.up_ms for share in past)
-            down_ms = measured_ms * past_down_ms // (past_down_ms + past_up_ms)
+        down_ms = int(measured_ms * self.downtimes.get(service, 0))
         up_ms = measured_ms - down_ms
 
         policy = self.policy

@@ -172,10 +172,11 @@ FLEET CORRECT d web 0 sold FROM {START_MS + 3000} OWNER bob ONWARD
 FLEET WITHDRAW e web mistake
 FLEET PREVIEW 0 [["FLEET","EXCUSE","f","-1h","now","storm","FOLLOWER","web"]]
 PERIOD PREVIEW ["0"] ["web","new"] [["FOLLOWER","RETIRE","web"],["FOLLOWER","SET","new","ENROLL"]]
-PERIOD PREVIEW ["0"] ["web"] [["FLEET","EXCUSE","g","-1h","now","storm"],["FLEET","REVERT","c","web","no"]]
+PERIOD PREVIEW ["0"] ["web"] [["FLEET","EXCUSE","g","-1h","now","storm"]]
 PERIOD EDITS 0 0
-FLEET CORRECTIONS 0 ID c
-FLEET REVERT c web no
+FLEET RECORDS c 0
+FLEET CORRECT o web 0 typo WEIGHT 3 ONWARD
+FLEET REVERT o web no
 FLEET WITHDRAW d web mistake
 FLEET CORRECTIONS 0
 PERIOD SHARES 0 0""",

@@ -54,20 +54,17 @@ class Review(NamedTuple):
     is_complete: bool
 
     @property
-    def warnings(self) -> list[Concern]:
-        """The concerns that people read besides the changes."""
-        if not self.is_complete:
-            return self.concerns
-        return [concern for concern in self.concerns if not concern.is_action]
-
-    @property
     def title(self) -> str:
         """The heading of the changes."""
         return f"Changes since {self.compared_with or 'the enrollment'}"
 
 
-def review(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -> Review:
-    """Review a preview or a complete payout. Raises ClusterError."""
+def review(
+    cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, *, with_actions: bool = False
+) -> Review:
+    """Review a preview or a complete payout. Raises ClusterError.
+
+    with_actions: add the concerns that the changes stand for. An incomplete comparison has them anyway."""
     scope = Scope(cluster, payout)
     baseline = Baseline(scope)
     rows: list[Change] = []
@@ -89,9 +86,10 @@ def review(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -> 
             cancelled += changes.cancelled
     rows.sort(key=lambda row: abs(exact(row.amount)), reverse=True)
 
-    concerns = concerns_in(scope, progress)
+    concerns = concerns_in(scope, progress, with_actions=with_actions or not (is_complete and has_inputs))
     if scope.is_open:
-        concerns += _missing_concerns(concerns, rows)
+        if with_actions:
+            concerns += _missing_concerns(concerns, rows)
         if not is_complete and not any(concern.code == ConcernCode.UNKNOWN for concern in concerns):
             text = "some changes are not compared: that requires +period|page, and 0.12.0 on this node"
             concerns.append(Concern(ConcernCode.UNKNOWN, text))
@@ -106,7 +104,7 @@ def _missing_concerns(concerns: Sequence[Concern], rows: Sequence[Change]) -> li
     missing = []
     for row in rows:
         is_covered = (row.code, row.service) in covered or (ConcernCode.CORRECTION, row.service) in covered
-        if row.service and row.code in _OF_SERVICES and not is_covered:
+        if row.service and row.code in _OF_SERVICES and not (is_covered or row.is_rest):
             missing.append(Concern(row.code, row.text, row.owners, services=[row.service]))
         elif row.code == ConcernCode.MOVE and tuple(row.owners) not in moves:
             missing.append(Concern(row.code, f"{display(row.amount)} of {row.text}", row.owners))

@@ -41,6 +41,7 @@ class Change(NamedTuple):
     service: str | None = None
     authors: Sequence[Author] = ()
     serial: int = 0
+    is_rest: bool = False  # of a change within the previous period, which that period's review has shown
 
     @property
     def subject(self) -> str:

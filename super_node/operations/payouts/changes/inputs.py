@@ -11,6 +11,27 @@ from msgspec.structs import replace
 from super_node.ledger.money.payments import Share
 
 _FIGURES = ("weight_ms", "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "excused_ms", "points")
+_NOTHING = Share(
+    follower="",
+    owner="",
+    weight_ms=0,
+    up_ms=0,
+    down_ms=0,
+    maintenance_ms=0,
+    unmeasured_ms=0,
+    points=0,
+    payable_points=0,
+)
+
+
+Ratio = Fraction | int
+
+
+def ratio(part: Ratio, whole: Ratio) -> Ratio:
+    """Return part ÷ whole; 0 for an empty whole. Most ratios are integers, which are much faster."""
+    if not whole:
+        return 0
+    return Fraction(part, whole) if part % whole else part // whole
 
 
 class Inputs:
@@ -18,33 +39,22 @@ class Inputs:
 
     def __init__(self, shares: Sequence[Share], whole_ms: int) -> None:
         self.shares = shares
-        self.whole_ms = whole_ms or 1
-        self.timed = [share for share in shares if share.enrolled_ms]
-        self.enrolled_ms = sum(share.enrolled_ms for share in shares)
+        self.whole_ms = whole_ms
+        self.total = joined(shares) if shares else _NOTHING
+        self.enrolled_ms = self.total.enrolled_ms
+        self.announced_ms = self.total.maintenance_ms - self.total.excused_ms
+        self.enrolled = ratio(self.enrolled_ms, whole_ms)
+        self.weight = ratio(self.total.weight_ms, self.enrolled_ms)  # on average
 
-    def total(self, figure: str) -> int:
-        """Return the sum of one field of the shares."""
-        return sum(getattr(share, figure) for share in self.shares)
-
-    @property
-    def weight(self) -> Fraction:
-        """The average weight."""
-        return Fraction(self.total("weight_ms"), self.enrolled_ms or 1)
-
-    @property
-    def enrolled(self) -> Fraction:
-        """The part of the period in which it was enrolled."""
-        return Fraction(self.enrolled_ms, self.whole_ms)
-
-    @property
-    def owners(self) -> dict[str, Fraction]:
-        """Each owner's part of the time enrolled."""
-        return {share.owner: Fraction(share.enrolled_ms, self.enrolled_ms) for share in self.timed}
-
-    @property
-    def announced_ms(self) -> int:
-        """The maintenance that is not excused downtime."""
-        return self.total("maintenance_ms") - self.total("excused_ms")
+        self.is_steady = self.weight.denominator == 1  # as far as the shares show
+        self.groups: set[str] = set()
+        self.owners: dict[str, Ratio] = {}  # each owner's part of the time enrolled
+        for share in shares:
+            if enrolled_ms := share.enrolled_ms:
+                self.groups.add(share.group)
+                self.owners[share.owner] = ratio(enrolled_ms, self.enrolled_ms)
+                if share.weight_ms != self.weight * enrolled_ms:
+                    self.is_steady = False
 
 
 def with_points(share: Share, points: int) -> Share:
@@ -52,7 +62,7 @@ def with_points(share: Share, points: int) -> Share:
     return replace(share, payable_points=max(0, points), corrected_points=0)
 
 
-def scaled(share: Share, factor: Fraction) -> Share:
+def scaled(share: Share, factor: Ratio) -> Share:
     """Return a share with so much more or less time, at the same weight and uptime."""
     figures: dict[str, Any] = {name: int(getattr(share, name) * factor) for name in _FIGURES}
     return with_points(replace(share, **figures), int(share.points_to_pay * factor))
@@ -60,11 +70,13 @@ def scaled(share: Share, factor: Fraction) -> Share:
 
 def joined(shares: Sequence[Share]) -> Share:
     """Return the first share with the figures of all."""
+    if len(shares) == 1:
+        return shares[0]
     figures: dict[str, Any] = {name: sum(getattr(share, name) for share in shares) for name in _FIGURES}
     return with_points(replace(shares[0], **figures), sum(share.points_to_pay for share in shares))
 
 
-def with_weight(share: Share, weight: Fraction, bonus: int = 0) -> Share:
+def with_weight(share: Share, weight: Ratio, bonus: int = 0) -> Share:
     """Return a share with another weight. bonus: those of its points that do not follow the weight."""
     weight_ms = int(weight * share.enrolled_ms)
     points = share.points  # as they were earned, if a correction has set the weight 0

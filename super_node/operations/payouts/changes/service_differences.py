@@ -21,7 +21,8 @@ from super_node.ledger.money.plans import Plan
 from super_node.operations.payouts.changes.change import Author
 from super_node.operations.payouts.changes.inputs import (
     Inputs,
-    joined,
+    Ratio,
+    ratio,
     scaled,
     with_points,
     with_weight,
@@ -36,7 +37,7 @@ _LONG_MAINTENANCE = Fraction(1, 10)  # of the time enrolled; it is listed even i
 _MORE_MAINTENANCE = Fraction(3, 2)  # a month can have five weekly windows instead of four
 
 
-def is_mostly(part: Fraction | int, whole: Fraction | int) -> bool:
+def is_mostly(part: Ratio, whole: Ratio) -> bool:
     """Whether a part is at least nine tenths of the whole."""
     return 10 * part >= 9 * whole
 
@@ -74,6 +75,17 @@ class Comparison(NamedTuple):
         if self.plan.basis == "points":
             yield from self._points()
 
+    def is_rest(self, code: ConcernCode) -> bool:
+        """Whether an input has changed within the previous period, and not since."""
+        if self.entries[code]:
+            return False
+        match code:
+            case ConcernCode.ENROLLMENT:
+                return 0 < self.before.enrolled < 1
+            case ConcernCode.WEIGHT:
+                return not self.before.is_steady
+        return code == ConcernCode.TRANSFER and len(self.before.owners) > 1
+
     def _difference(self, code: ConcernCode, what: str, instead: Sequence[Share]) -> Difference:
         return Difference(code, what, instead, authors_of(self.entries[code] or self.earlier[code]))
 
@@ -81,10 +93,12 @@ class Comparison(NamedTuple):
         code = ConcernCode.ENROLLMENT
         now = self.now.enrolled
         before = self.before.enrolled
+        if now == before == 1:
+            return
         if not (self.now.weight or self.before.weight):  # as after a wrong addition that was corrected
             return
-        is_known = not self.entries[code] and is_mostly(1 - abs(now - before), 1)
-        if now in (0, 1) and (now == before or is_known):
+        is_known = not self.entries[code] and is_mostly(1 - _distance(now, before), 1)
+        if now in (0, 1) and is_known:
             return
 
         entries = self.entries[code] or self.earlier[code]
@@ -99,17 +113,19 @@ class Comparison(NamedTuple):
             what = f"not enrolled, was enrolled for {_percent(before)} of the period"
 
         if now:
-            instead = [self._with_time(share, before / now) for share in self.now.shares]
+            instead = [self._with_time(share, ratio(before, now)) for share in self.now.shares]
         else:
-            lengths = Fraction(self.now.whole_ms, self.before.whole_ms)
+            lengths = ratio(self.now.whole_ms, self.before.whole_ms)
             instead = [*self.now.shares, *(scaled(share, lengths) for share in self.before.shares)]
         yield Difference(code, what, instead, authors_of(entries))
 
     def _bonus(self, share: Share) -> int:
-        adjustments = self.edited.adjustments if self.edited else []
+        if self.edited is None:
+            return 0
+        adjustments = self.edited.adjustments
         return sum(adjusted.record.points for adjusted in adjustments if adjusted.owner == share.owner)
 
-    def _with_time(self, share: Share, factor: Fraction) -> Share:
+    def _with_time(self, share: Share, factor: Ratio) -> Share:
         bonus = self._bonus(share)
         return with_points(scaled(share, factor), int((share.points_to_pay - bonus) * factor) + bonus)
 
@@ -117,12 +133,11 @@ class Comparison(NamedTuple):
         code = ConcernCode.WEIGHT
         now = self.now.weight
         before = self.before.weight
-        steps = [abs(now - entry.old) for entry in self.earlier[code] if entry.action == AuditAction.WEIGHT]
+        steps = [
+            _distance(now, entry.old) for entry in self.earlier[code] if entry.action == AuditAction.WEIGHT
+        ]
         whole_change = 0 if self.entries[code] else max(steps, default=0)
-        is_steady = now.denominator == 1 and all(
-            share.weight_ms == now * share.enrolled_ms for share in self.now.timed
-        )
-        if is_steady and is_mostly(whole_change - abs(now - before), whole_change):
+        if self.now.is_steady and is_mostly(whole_change - _distance(now, before), whole_change):
             return
 
         what = f"weight {_weight(now)}, was {_weight(before)}"
@@ -134,9 +149,11 @@ class Comparison(NamedTuple):
 
     def _group(self) -> Iterator[Difference]:
         """Only a group with a budget affects the pay."""
+        now = self.now.groups
+        if now == self.before.groups:
+            return
         budgets = self.plan.by_group()
-        now = {share.group for share in self.now.timed}
-        before = {share.group if share.group in budgets else "" for share in self.before.timed}
+        before = {group if group in budgets else "" for group in self.before.groups}
         if now == before or (now <= before and not self.entries[ConcernCode.GROUP]):
             return
 
@@ -155,16 +172,19 @@ class Comparison(NamedTuple):
             if now == before or (not self.entries[code] and is_mostly(before.get(owner, 0), 1)):
                 return
 
-        whole = joined(self.now.shares)
+        whole = self.now.total
         instead = [replace(scaled(whole, part), owner=owner) for owner, part in before.items()]
         yield self._difference(code, f"owned by {_owners(now)}, was {_owners(before)}", instead)
 
     def _removal(self) -> Iterator[Difference]:
         """A service that an admin has removed stays enrolled, and counts as down."""
+        down_ms = self.now.total.down_ms
+        if not down_ms:
+            return
         removals = [
             entry for entry in self.entries[ConcernCode.ENROLLMENT] if entry.action == AuditAction.REMOVE
         ]
-        if removals and (down_ms := self.now.total("down_ms")):
+        if removals:
             instead = [
                 replace(share, up_ms=share.up_ms + share.down_ms, down_ms=0) for share in self.now.shares
             ]
@@ -177,7 +197,7 @@ class Comparison(NamedTuple):
 
     def _excused(self) -> Iterator[Difference]:
         code = ConcernCode.EXCUSE
-        if excused_ms := self.now.total("excused_ms"):
+        if excused_ms := self.now.total.excused_ms:
             instead = [without_excuses(share) for share in self.now.shares]
             yield Difference(
                 code, f"{_duration(excused_ms)} of downtime excused", instead, authors_of(self.entries[code])
@@ -187,7 +207,7 @@ class Comparison(NamedTuple):
         """Nobody knows whether the service was up, so the effect is the pay for that time."""
         code = ConcernCode.MAINTENANCE
         announced_ms = self.now.announced_ms
-        if self.edited and self.now.total("up_ms"):  # a corrected retirement counts as the enrollment
+        if self.edited and self.now.total.up_ms:  # a corrected retirement counts as the enrollment
             announced_ms = min(announced_ms, Inputs(self.edited.measured, 0).announced_ms)
         if not announced_ms:
             return
@@ -230,15 +250,19 @@ class Comparison(NamedTuple):
             )
 
 
-def _number(value: Fraction) -> str:
+def _distance(first: Ratio, second: Ratio) -> Ratio:
+    return max(first, second) - min(first, second)
+
+
+def _number(value: Ratio) -> str:
     return f"{value.numerator:,}" if value.denominator == 1 else f"{float(value):,.2f}"
 
 
-def _weight(weight: Fraction) -> str:
+def _weight(weight: Ratio) -> str:
     return _number(weight) if weight.denominator == 1 else f"{_number(weight)} on average"
 
 
-def _percent(part: Fraction) -> str:
+def _percent(part: Ratio) -> str:
     if 0 < 100 * part < 1:
         return "less than 1%"
     return f"{int(100 * part)}%"
@@ -252,7 +276,7 @@ def _budget(group: str) -> str:
     return f"the budget of group {group}" if group else "the general budget"
 
 
-def _owners(parts: Mapping[str, Fraction]) -> str:
+def _owners(parts: Mapping[str, Ratio]) -> str:
     names = []
     for owner, part in parts.items():
         name = owner_label(owner) if owner else "nobody"

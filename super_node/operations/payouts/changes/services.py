@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from fractions import Fraction
 from functools import cached_property
 from operator import attrgetter
 
@@ -49,8 +48,8 @@ def of_services(baseline: Baseline) -> Changes:
         differences = list(comparison.differences())
         changes.rows.extend(fleet.priced(service, comparison, difference) for difference in differences)
 
-        unexplained = comparison.entries.keys() - {difference.code for difference in differences}
-        codes = [code for code in _NOUNS if code in unexplained and comparison.entries[code]]
+        explained = {difference.code for difference in differences}
+        codes = [code for code in _NOUNS if comparison.entries.get(code) and code not in explained]
         if codes:
             entries = sorted(
                 (entry for code in codes for entry in comparison.entries[code]), key=attrgetter("serial")
@@ -245,7 +244,13 @@ class _Fleet:
 
         owners = _owners([*lines, *instead])
         return Change(
-            difference.code, what, signed_money(units, plan.decimals), owners, service, difference.authors
+            difference.code,
+            what,
+            signed_money(units, plan.decimals),
+            owners,
+            service,
+            difference.authors,
+            is_rest=comparison.is_rest(difference.code),
         )
 
 
@@ -266,7 +271,7 @@ def _rewound(share: Share, entries: EntriesByCode) -> Share:
     for code in (ConcernCode.WEIGHT, ConcernCode.GROUP, ConcernCode.TRANSFER):
         for entry in reversed(entries[code]):
             if entry.action == AuditAction.WEIGHT:
-                share = with_weight(share, Fraction(entry.old))
+                share = with_weight(share, entry.old)
             elif entry.action == AuditAction.GROUP:
                 share = replace(share, group=entry.old or "")
             elif entry.action == AuditAction.OWNER:

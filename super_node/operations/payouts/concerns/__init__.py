@@ -12,7 +12,7 @@ Everything is read from the ledger, so nothing depends on MongoDB. An ordinary m
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from datetime import date, datetime
 
 from super_node.ledger.money.payment_states import PaymentState
@@ -43,7 +43,7 @@ _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
     ("the approvals of earlier payouts", "+period|page", actions.unapproved_credits),
     ("the tokens of earlier payouts", "+period|page", actions.of_token),
     ("changes of the plan", "+period|shares", actions.of_plan),
-    ("excuses and changes of services and owners", "+fleet|audit", actions.in_audit_trail),
+    ("excuses and changes of services and owners", "+fleet|audit", actions.gap_in_audit_trail),
     ("earlier payments to these accounts", "+period|page and +owner|list", payees.unproven_accounts),
     ("the unsent payments of earlier payouts", "+period|page", payees.forgotten_payments),
     ("the current accounts", "+owner|list", payees.former_accounts),
@@ -55,14 +55,14 @@ _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
 
 
 def concerns(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet) -> list[Concern]:
-    """Return the concerns about a preview or a complete payout. Raises ClusterError.
+    """Return the concerns about a preview or a complete payout, without the actions. Raises ClusterError.
 
     A lookup that the user may not make becomes a concern itself. A settled payout has only its warnings."""
     with closing(Scope(cluster, payout)) as scope:
-        return concerns_in(scope, progress)
+        return concerns_in(scope, progress, with_actions=False)
 
 
-def concerns_in(scope: Scope, progress: Progress) -> list[Concern]:
+def concerns_in(scope: Scope, progress: Progress, *, with_actions: bool) -> list[Concern]:
     """As `concerns`, for a caller that reads more of the scope."""
     payout = scope.payout
     all_concerns = list(amounts.warnings(payout))
@@ -73,13 +73,16 @@ def concerns_in(scope: Scope, progress: Progress) -> list[Concern]:
         all_concerns += amounts.unpaid_services(payout)
         all_concerns += amounts.corrections(payout)
         all_concerns += _look_up(scope, progress)
+        if with_actions:
+            with suppress(NoPermissionError, OldRulesError):  # the lookup of a gap has reported that
+                all_concerns += actions.in_audit_trail(scope)
         is_new = payout.run.state != RunState.COMPLETE
         about_undone = before_paying(scope.cluster, payout.period.name, payout.name)
         all_concerns += [concern._replace(is_warning=is_new) for concern in about_undone]
 
     all_concerns += payees.due_payments(payout)
     all_concerns += payees.reopened_payments(payout)
-    return all_concerns
+    return [concern for concern in all_concerns if with_actions or not concern.is_action]
 
 
 def _look_up(scope: Scope, progress: Progress) -> Iterator[Concern]:

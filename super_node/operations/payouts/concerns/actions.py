@@ -204,23 +204,34 @@ def plan_difference(before: Plan, after: Plan, unit: str) -> str:
 # --- The audit trail
 
 
-def in_audit_trail(scope: Scope) -> Iterator[Concern]:
-    """Yield the excuses, and the changes of services and of the owners' accounts."""
-    payout = scope.payout
-    since = payout.period.begins_at
+def _audited_since(scope: Scope) -> tuple[int, int]:
+    """Return from when the audit trail matters, and when the previous payout began."""
+    since = scope.payout.period.begins_at
     previous_at = 0
     if scope.previous:
         previous_at = scope.previous.begun_at or 0
         if not since or previous_at < since:
             since = previous_at
+    return since, previous_at
 
-    entries, known_from = scope.audit(since)
+
+def gap_in_audit_trail(scope: Scope) -> Iterator[Concern]:
+    """Yield a concern if the trail has dropped entries that matter."""
+    since, _ = _audited_since(scope)
+    _, known_from = scope.audit(since)
     if known_from:
         yield Concern(
             ConcernCode.UNKNOWN,
             f"the cluster's audit trail begins on {moment_label(known_from)}, so earlier excuses and changes "
-            "of services and owners are not listed",
+            "of services and owners lack their authors, and may not be listed",
         )
+
+
+def in_audit_trail(scope: Scope) -> Iterator[Concern]:
+    """Yield the excuses, and the changes of services and of the owners' accounts."""
+    payout = scope.payout
+    since, previous_at = _audited_since(scope)
+    entries, _ = scope.audit(since)
     yield from _changed_payees(scope, entries, since=max(since, previous_at))
 
     # The other changes affect the amounts, so they count only until the payout was made.

@@ -146,9 +146,7 @@ def undo() -> Response:
 
     warnings = undo_entry(visit.cluster, transaction)
     entry = transaction.entries[-1]
-    message = (
-        f"The {display(entry.signed_amount, transaction.currency)} for {owner_label(entry.owner)} are undone."
-    )
+    message = f"The {display(entry.signed_amount, transaction.currency)} for {owner_label(entry.owner)} are cancelled."
     return done(" ".join([message, *map(sentence, warnings)]), _back_url())
 
 

@@ -57,7 +57,7 @@ def of_balances(baseline: Baseline) -> Changes:
         changes.rows.extend(rows)
     for (payout, owner), units in credits.items():
         if units and baseline.scope.covers(owner):
-            what = f"balance of {owner_label(owner)} from payout {payout}, which is undone or not approved"
+            what = f"balance of {owner_label(owner)} from payout {payout}, which is cancelled or not approved"
             amount = as_decimal(units, baseline.payout.plan.decimals)
             changes.rows.append(Change(ConcernCode.EARLIER_PERIODS, what, amount, [owner]))
     return changes

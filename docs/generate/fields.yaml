@@ -1073,6 +1073,7 @@ commands:
     arguments:
       cursor: *json_cursor
       OPEN: Only the payments that are due or exported.
+      RETURNED: Only the payments that have come back. Since 0.12.0.
       LATEST: Only the latest 1000 payments.
     reply: page
     fields:

@@ -79,6 +79,7 @@ class MoneyCommands(ClientSection):
         payout: str | None = None,
         owner: str | None = None,
         only_open: bool = False,
+        only_returned: bool = False,
         latest: bool = False,
     ) -> PaymentsPage:
         """Return a page of payments, oldest first. latest: only the newest payments that fit on a page."""
@@ -89,15 +90,24 @@ class MoneyCommands(ClientSection):
             options += ["OWNER", owner]
         if only_open:
             options.append("OPEN")
+        if only_returned:
+            options.append("RETURNED")
         if latest:
             options.append("LATEST")
         return self._json(PaymentsPage, "MONEY", "PAYMENTS", cursor, *options)
 
     def all_payments(
-        self, *, payout: str | None = None, owner: str | None = None, only_open: bool = False
+        self,
+        *,
+        payout: str | None = None,
+        owner: str | None = None,
+        only_open: bool = False,
+        only_returned: bool = False,
     ) -> list[ListedPayment]:
         """Return the payments of all pages, oldest first."""
-        read_page = partial(self.payments, payout=payout, owner=owner, only_open=only_open)
+        read_page = partial(
+            self.payments, payout=payout, owner=owner, only_open=only_open, only_returned=only_returned
+        )
         payments = []
         for page in all_pages("MONEY PAYMENTS", read_page):
             payments += page.payments

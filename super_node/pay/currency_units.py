@@ -21,6 +21,7 @@ def to_units(amount: str, decimals: int) -> int:
     return int(found[1] + fraction.ljust(decimals, "0"))
 
 
+@lru_cache(maxsize=256)  # most amounts of a payment are zero, and most factors are 1
 def to_money(units: int, decimals: int) -> str:
     """Return the decimal string with all decimals: "12.50" for 1250. Raises ValueError below zero."""
     if units < 0:

@@ -35,6 +35,7 @@ READ = ("REWARD PAYOUTS", "MONEY PAGE", "MONEY PAYMENTS", "MONEY BALANCES", "OWN
 STALE = "Nothing was done, because something has changed since you opened this page. Check it again."
 
 _CHANGES_A_PAGE = 25
+_HASHED_AT_ONCE = 1000  # rows; the encoder holds the interpreter
 
 _Row = TypeVar("_Row")
 
@@ -94,7 +95,7 @@ class Reviewed(Form):
         need. If not, the form is ready to be shown with them."""
         hashes = [_hash(group) for group in by_code(concerns).values()]
         if self.review and self.review.changes:
-            hashes.append(_hash_of_changes(self.review.changes))
+            hashes.append(_hash(self.review.changes))
         is_current = self.seen.data == current
         was_warned = set(hashes) <= set((self.warned.data or "").split())
         self.seen.data = current
@@ -111,15 +112,11 @@ class Reviewed(Form):
         return not self.errors
 
 
-def _hash(concerns: Sequence[Concern]) -> str:
+def _hash(rows: Sequence[Concern] | Sequence[Change]) -> str:
     digest = hashlib.sha256()
-    for each in concerns:
-        digest.update(ascii((each.text, each.owners)).encode())
+    for start in range(0, len(rows), _HASHED_AT_ONCE):
+        digest.update(msgspec.msgpack.encode(rows[start : start + _HASHED_AT_ONCE]))
     return digest.hexdigest()
-
-
-def _hash_of_changes(changes: Sequence[Change]) -> str:
-    return hashlib.sha256(msgspec.json.encode(changes)).hexdigest()
 
 
 @contextmanager

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from functools import cache
 
 from flask import current_app
@@ -9,21 +10,29 @@ from flask import current_app
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import read_names
+from super_node.runtime.asking import ClusterError
 from super_node.runtime.wording import PageWords
 from super_node.web.visit import visit
+
+_MAX_LOOKED_UP = 100  # services that are read one by one; for more, the whole fleet is read
 
 
 def page_words() -> PageWords:
     """Return the words for one request. Names are read as its user, and only if they are used."""
     owners = cache(lambda: {owner.id: owner.name for owner in LedgerClient(visit.cluster).owner.list_all()})
     services = cache(lambda: read_names(visit.cluster))
+    looked_up: dict[str, str] = {}
+    minute = cache(current_app.jinja_env.filters["moment"])
 
     def service(follower: str) -> str:
-        return services().get(follower, follower)
+        if follower not in looked_up and len(looked_up) < _MAX_LOOKED_UP:
+            with suppress(ClusterError):
+                looked_up[follower] = LedgerClient(visit.cluster).follower.info(follower).name or follower
+        return looked_up.get(follower) or services().get(follower, follower)
 
     def owner(payee: str) -> str:
         if payee.startswith(UNOWNED):
             return f"{service(payee.removeprefix(UNOWNED))} (no owner)"
         return owners().get(payee) or payee
 
-    return PageWords(current_app.jinja_env.filters["moment"], owner, service)
+    return PageWords(lambda at_ms: minute(at_ms - at_ms % 60_000), owner, service)

@@ -93,7 +93,7 @@ def _listed_balance(balance: Balance, decimals: int) -> ListedBalance:
 
 
 @_read(
-    "MONEY PAYMENTS cursor [PAYOUT name] [OWNER id] [OPEN] [LATEST]",
+    "MONEY PAYMENTS cursor [PAYOUT name] [OWNER id] [OPEN | RETURNED] [LATEST]",
     reach=Reach.FLEET,
     help="Returns up to 1000 payments as JSON, oldest first",
 )
@@ -105,6 +105,7 @@ def list_payments(
     payout: KnownBook | None = None,
     owner: LookupKey = "",
     open_: bool = False,
+    returned: bool = False,
     latest: bool = False,
 ) -> PaymentsPage:
     owner = context.actor.owner or owner
@@ -118,8 +119,15 @@ def list_payments(
     if latest:
         payments = payments[-ROWS_A_PAGE:]
 
-    cursor, page = _page(payments, raw_cursor, _is_open if open_ else None)
+    fits = None
+    if open_ or returned:
+        fits = _is_open if open_ else _is_returned
+    cursor, page = _page(payments, raw_cursor, fits)
     return PaymentsPage(cursor=cursor, payments=[_listed_payment(ledger, payment) for payment in page])
+
+
+def _is_returned(payment: BookedPayment) -> bool:
+    return payment.state == PaymentState.RETURNED
 
 
 def _is_open(payment: BookedPayment) -> bool:

@@ -96,8 +96,12 @@ class EarlierEarnings(NamedTuple):
     earned: dict[str, str]
 
 
-def read_earlier(cluster: Asker, period: ListedPeriod, currency: str) -> EarlierEarnings | None:
-    """Return the earnings of the latest earlier period that was paid in this currency."""
+def read_earlier(
+    cluster: Asker, period: ListedPeriod, currency: str, known: EarlierEarnings | None = None
+) -> EarlierEarnings | None:
+    """Return the earnings of the latest earlier period that was paid in this currency.
+
+    known: earnings that need not be read again."""
     client = LedgerClient(cluster)
     for earlier in client.period.all_periods():
         if not earlier.payout or earlier.until > period.begins_at:
@@ -107,6 +111,8 @@ def read_earlier(cluster: Asker, period: ListedPeriod, currency: str) -> Earlier
             continue
         totals = totals_of(payout)
         if totals and totals.currency == currency:
+            if known and known.period == earlier.name:
+                return known
             return EarlierEarnings(earlier.name, _earned_by_owner(cluster, payout))
     return None
 

@@ -146,7 +146,8 @@ def undo() -> Response:
 
     warnings = undo_entry(visit.cluster, transaction)
     entry = transaction.entries[-1]
-    message = f"The {display(entry.signed_amount, transaction.currency)} for {owner_label(entry.owner)} are cancelled."
+    amount = display(entry.signed_amount, transaction.currency)
+    message = f"The {amount} for {owner_label(entry.owner)} are cancelled."
     return done(" ".join([message, *map(sentence, warnings)]), _back_url())
 
 

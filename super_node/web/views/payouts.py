@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from decimal import Decimal
 from functools import partial
 from operator import attrgetter
 
@@ -171,14 +172,15 @@ def _page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> Respon
             refuse(form, None, STALE)
         return show("money/payout.html", form=form, **more)
 
-    earlier = reviews.read_earlier(visit.cluster, payout.period, payout.plan.currency)
+    known = form.review.previous if form.review else None
+    earlier = reviews.read_earlier(visit.cluster, payout.period, payout.plan.currency, known)
     earned_before = earlier.earned if earlier else {}
     payments = {payment.owner: payment for payment in payout.payments}
 
-    def urgency(row: Payment) -> tuple[int, int]:
+    def urgency(row: Payment) -> tuple[int, Decimal]:
         payment = payments.get(row.owner)
         rank = RANKS.get(payment.state, LAST_RANK) if payment else LAST_RANK
-        change = abs(exact(row.earned) - exact(earned_before.get(row.owner, "0")))
+        change = abs(Decimal(row.earned) - Decimal(earned_before.get(row.owner, 0)))
         return rank, -change
 
     paged = searched(sorted(payout.listed.payments, key=urgency), attrgetter("owner"))

@@ -13,9 +13,9 @@ The rows follow from the figures and the books, so they cover any command that h
 from __future__ import annotations
 
 from collections.abc import Sequence
+from decimal import Decimal
 from typing import NamedTuple
 
-from super_node.ledger.money.journal import exact
 from super_node.operations.payouts.changes.accounts import of_accounts
 from super_node.operations.payouts.changes.balances import of_balances
 from super_node.operations.payouts.changes.baseline import Baseline
@@ -26,6 +26,7 @@ from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns import concerns_in
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.review import EarlierEarnings
 from super_node.pay.compute import PlanError
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
@@ -43,20 +44,20 @@ _OF_SERVICES = {
 
 
 class Review(NamedTuple):
-    """All that a maker or an approver is shown. compared_with: the previous period; "" for the enrollment.
+    """All that a maker or an approver is shown. previous: None if it is compared with the enrollment.
 
     is_complete: the user may read all that the comparison needs."""
 
     concerns: list[Concern]
     changes: list[Change]
     cancelled: list[Change]
-    compared_with: str
+    previous: EarlierEarnings | None
     is_complete: bool
 
     @property
     def title(self) -> str:
         """The heading of the changes."""
-        return f"Changes since {self.compared_with or 'the enrollment'}"
+        return f"Changes since {self.previous.period if self.previous else 'the enrollment'}"
 
 
 def review(
@@ -69,7 +70,7 @@ def review(
     baseline = Baseline(scope)
     rows: list[Change] = []
     cancelled: list[Change] = []
-    compared_with = ""
+    previous = None
     is_complete = True
 
     has_inputs = not (payout.recorded and payout.recorded.is_from_list)
@@ -78,13 +79,13 @@ def review(
         progress("comparing with the previous payout", done, len(comparisons))
         try:
             changes = compare(baseline)
-            compared_with = baseline.previous.period if baseline.previous else ""
+            previous = baseline.previous_earnings
         except (NoPermissionError, OldRulesError, PlanError):
             is_complete = False
         else:
             rows += changes.rows
             cancelled += changes.cancelled
-    rows.sort(key=lambda row: abs(exact(row.amount)), reverse=True)
+    rows.sort(key=lambda row: Decimal(row.amount).copy_abs(), reverse=True)
 
     concerns = concerns_in(scope, progress, with_actions=with_actions or not (is_complete and has_inputs))
     if scope.is_open:
@@ -94,7 +95,7 @@ def review(
             text = "some changes are not compared: that requires +period|page, and 0.12.0 on this node"
             concerns.append(Concern(ConcernCode.UNKNOWN, text))
     scope.close()
-    return Review(concerns, rows, cancelled, compared_with, is_complete and has_inputs)
+    return Review(concerns, rows, cancelled, previous, is_complete and has_inputs)
 
 
 def _missing_concerns(concerns: Sequence[Concern], rows: Sequence[Change]) -> list[Concern]:

@@ -6,6 +6,8 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.journal import JournalEntry, as_decimal
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
@@ -49,7 +51,7 @@ def of_balances(baseline: Baseline) -> Changes:
             opposites.remove(first)
             what = f"{first.what}: {display(first.amount)} and back"
             authors = [*first.authors, *row.authors]
-            changes.cancelled.append(first._replace(what=what, amount="0", authors=authors, serial=0))
+            changes.cancelled.append(replace(first, what=what, amount="0", authors=authors, serial=0))
         else:
             standing[movement.key(1)].append(row)
 
@@ -81,12 +83,12 @@ def _read(baseline: Baseline) -> tuple[list[_Movement], Counter[tuple[str, str]]
 
         if transaction.action not in (JournalAction.BOOK, JournalAction.CANCEL):
             movements += _movements_in(transaction)
-        elif transaction.payout in reviewed:
-            for entry in transaction.entries:
-                paid_up_to[entry.owner] = transaction.serial
-        else:
+        elif transaction.payout not in reviewed:
             for entry in transaction.entries:
                 credits[transaction.payout, entry.owner] += entry.owed_units
+        elif movements:
+            for entry in transaction.entries:
+                paid_up_to[entry.owner] = transaction.serial
 
     def is_unpaid(movement: _Movement) -> bool:
         owners = [entry.owner for entry in movement.entries if scope.covers(entry.owner)]

@@ -15,6 +15,7 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts.changes.trail import Trail
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.lookups import frozen_plan
+from super_node.operations.payouts.review import EarlierEarnings
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PayoutResult
 from super_node.runtime.asking import NoPermissionError, OldRulesError
@@ -76,6 +77,15 @@ class Baseline:
         if self.previous is None:
             return None
         return Settlement(self.scope.cluster, self.payout.period).recorded(self.previous)
+
+    @cached_property
+    def previous_earnings(self) -> EarlierEarnings | None:
+        """What each owner has earned in `previous`."""
+        if self.previous is None or self.previous_result is None:
+            return None
+        return EarlierEarnings(
+            self.previous.period, {row.owner: row.earned for row in self.previous_result.payments}
+        )
 
     @cached_property
     def previous_shares(self) -> Sequence[Share] | None:

@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+import msgspec
+
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.runtime.wording import moment_label, service_label
 
 _MAX_AUTHORS = 3
 
 
-class Author(NamedTuple):
+class Author(msgspec.Struct, frozen=True, gc=False):
     """Who has caused a change, when and why. record_id: of a correction or an excuse that can undo it."""
 
     user: str
@@ -28,7 +30,7 @@ class Author(NamedTuple):
         return f"{text}: {self.reason}" if self.reason else text
 
 
-class Change(NamedTuple):
+class Change(msgspec.Struct, frozen=True, gc=False):
     """One row of the review.
 
     amount: what its owners get more by this difference alone; for a transfer or an account, what goes

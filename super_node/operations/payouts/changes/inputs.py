@@ -8,10 +8,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from super_node.ledger.money.payments import Share
+from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.payments import Line, Share
 
 _FIGURES = ("weight_ms", "up_ms", "down_ms", "maintenance_ms", "unmeasured_ms", "excused_ms", "points")
-_NOTHING = Share(
+NO_FIGURES = Share(
     follower="",
     owner="",
     weight_ms=0,
@@ -40,7 +41,7 @@ class Inputs:
     def __init__(self, shares: Sequence[Share], whole_ms: int) -> None:
         self.shares = shares
         self.whole_ms = whole_ms
-        self.total = joined(shares) if shares else _NOTHING
+        self.total = joined(shares) if shares else NO_FIGURES
         self.enrolled_ms = self.total.enrolled_ms
         self.announced_ms = self.total.maintenance_ms - self.total.excused_ms
         self.enrolled = ratio(self.enrolled_ms, whole_ms)
@@ -53,8 +54,13 @@ class Inputs:
             if enrolled_ms := share.enrolled_ms:
                 self.groups.add(share.group)
                 self.owners[share.owner] = ratio(enrolled_ms, self.enrolled_ms)
-                if share.weight_ms != self.weight * enrolled_ms:
+                if self.is_steady and share.weight_ms != self.weight * enrolled_ms:
                     self.is_steady = False
+
+
+def earns_nothing(shares: Sequence[Share]) -> bool:
+    """Whether these are lines of a payout, and none has an amount."""
+    return all(isinstance(share, Line) and is_zero(share.amount) for share in shares)
 
 
 def with_points(share: Share, points: int) -> Share:
@@ -78,11 +84,11 @@ def joined(shares: Sequence[Share]) -> Share:
 
 def with_weight(share: Share, weight: Ratio, bonus: int = 0) -> Share:
     """Return a share with another weight. bonus: those of its points that do not follow the weight."""
-    weight_ms = int(weight * share.enrolled_ms)
+    weight_ms = share.enrolled_ms * weight.numerator // weight.denominator
     points = share.points  # as they were earned, if a correction has set the weight 0
     if share.weight_ms:
         points = (share.points_to_pay - bonus) * weight_ms // share.weight_ms + bonus
-    return with_points(replace(share, weight_ms=weight_ms), points)
+    return replace(share, weight_ms=weight_ms, payable_points=max(0, points), corrected_points=0)
 
 
 def without_excuses(share: Share) -> Share:

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from fractions import Fraction
 from operator import attrgetter
-from typing import NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
@@ -42,7 +42,7 @@ def is_mostly(part: Ratio, whole: Ratio) -> bool:
     return 10 * part >= 9 * whole
 
 
-class Difference(NamedTuple):
+class Difference(msgspec.Struct, frozen=True):
     """instead: the service's shares without this difference."""
 
     code: ConcernCode
@@ -51,7 +51,7 @@ class Difference(NamedTuple):
     authors: Sequence[Author]
 
 
-class Comparison(NamedTuple):
+class Comparison(msgspec.Struct, frozen=True):
     """entries: those that concern the payout's period. earlier: those of the previous period."""
 
     plan: Plan
@@ -62,18 +62,30 @@ class Comparison(NamedTuple):
     added: ListedAuditEntry | None
     edited: EditedFollower | None
 
-    def differences(self) -> Iterator[Difference]:
-        """Yield each input that differs."""
-        yield from self._enrollment()
-        if self.now.enrolled_ms and self.before.enrolled_ms:
-            yield from self._weight()
-            yield from self._group()
-            yield from self._owner()
-        yield from self._removal()
-        yield from self._excused()
-        yield from self._maintenance()
+    def differences(self) -> list[Difference]:
+        """Return each input that differs."""
+        now = self.now
+        before = self.before
+        differences: list[Difference] = []
+        if now.enrolled != 1 or before.enrolled != 1:
+            differences += self._enrollment()
+        if now.enrolled_ms and before.enrolled_ms:
+            if now.weight != before.weight or not now.is_steady:
+                differences += self._weight()
+            if now.groups != before.groups:
+                differences += self._group()
+            if now.owners != before.owners or len(now.owners) > 1:
+                differences += self._owner()
+
+        if now.total.down_ms:
+            differences += self._removal()
+        if now.total.excused_ms:
+            differences.append(self._excused())
+        if now.announced_ms:
+            differences += self._maintenance()
         if self.plan.basis == "points":
-            yield from self._points()
+            differences += self._points()
+        return differences
 
     def is_rest(self, code: ConcernCode) -> bool:
         """Whether an input has changed within the previous period, and not since."""
@@ -93,8 +105,6 @@ class Comparison(NamedTuple):
         code = ConcernCode.ENROLLMENT
         now = self.now.enrolled
         before = self.before.enrolled
-        if now == before == 1:
-            return
         if not (self.now.weight or self.before.weight):  # as after a wrong addition that was corrected
             return
         is_known = not self.entries[code] and is_mostly(1 - _distance(now, before), 1)
@@ -133,25 +143,24 @@ class Comparison(NamedTuple):
         code = ConcernCode.WEIGHT
         now = self.now.weight
         before = self.before.weight
-        steps = [
-            _distance(now, entry.old) for entry in self.earlier[code] if entry.action == AuditAction.WEIGHT
-        ]
-        whole_change = 0 if self.entries[code] else max(steps, default=0)
-        if self.now.is_steady and is_mostly(whole_change - _distance(now, before), whole_change):
-            return
+        entries = self.entries[code]
+        if self.now.is_steady and not entries:
+            old_weights = [entry.old for entry in self.earlier[code] if entry.action == AuditAction.WEIGHT]
+            whole_change = max((_distance(now, old) for old in old_weights), default=0)
+            if is_mostly(whole_change - _distance(now, before), whole_change):
+                return
 
         what = f"weight {_weight(now)}, was {_weight(before)}"
-        typed = [entry.new for entry in self.entries[code] if entry.action == AuditAction.WEIGHT]
-        if typed and typed[-1] != now and not self.edited:
-            what = f"weight {typed[-1]:,}, was {_weight(before)}; {_number(now)} on average in this period"
+        if entries and entries[-1].action == AuditAction.WEIGHT and entries[-1].new != now:
+            what = (
+                f"weight {entries[-1].new:,}, was {_weight(before)}; {_number(now)} on average in this period"
+            )
         instead = [with_weight(share, before, self._bonus(share)) for share in self.now.shares]
         yield self._difference(code, what, instead)
 
     def _group(self) -> Iterator[Difference]:
         """Only a group with a budget affects the pay."""
         now = self.now.groups
-        if now == self.before.groups:
-            return
         budgets = self.plan.by_group()
         before = {group if group in budgets else "" for group in self.before.groups}
         if now == before or (now <= before and not self.entries[ConcernCode.GROUP]):
@@ -167,9 +176,9 @@ class Comparison(NamedTuple):
         code = ConcernCode.TRANSFER
         now = self.now.owners
         before = self.before.owners
-        if len(now) == 1:
+        if len(now) == 1 and not self.entries[code]:
             (owner,) = now
-            if now == before or (not self.entries[code] and is_mostly(before.get(owner, 0), 1)):
+            if is_mostly(before.get(owner, 0), 1):
                 return
 
         whole = self.now.total
@@ -179,8 +188,6 @@ class Comparison(NamedTuple):
     def _removal(self) -> Iterator[Difference]:
         """A service that an admin has removed stays enrolled, and counts as down."""
         down_ms = self.now.total.down_ms
-        if not down_ms:
-            return
         removals = [
             entry for entry in self.entries[ConcernCode.ENROLLMENT] if entry.action == AuditAction.REMOVE
         ]
@@ -195,13 +202,10 @@ class Comparison(NamedTuple):
                 authors_of(removals),
             )
 
-    def _excused(self) -> Iterator[Difference]:
-        code = ConcernCode.EXCUSE
-        if excused_ms := self.now.total.excused_ms:
-            instead = [without_excuses(share) for share in self.now.shares]
-            yield Difference(
-                code, f"{_duration(excused_ms)} of downtime excused", instead, authors_of(self.entries[code])
-            )
+    def _excused(self) -> Difference:
+        what = f"{_duration(self.now.total.excused_ms)} of downtime excused"
+        instead = [without_excuses(share) for share in self.now.shares]
+        return Difference(ConcernCode.EXCUSE, what, instead, authors_of(self.entries[ConcernCode.EXCUSE]))
 
     def _maintenance(self) -> Iterator[Difference]:
         """Nobody knows whether the service was up, so the effect is the pay for that time."""

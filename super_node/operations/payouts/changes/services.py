@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
+from itertools import chain
 from operator import attrgetter
 
 from msgspec.structs import replace
@@ -12,18 +13,22 @@ from msgspec.structs import replace
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.correction_replies import EditedFollower
-from super_node.ledger.money.journal import is_zero
-from super_node.ledger.money.payments import BackPay, Line, Share
+from super_node.ledger.money.payments import BackPay, Share
 from super_node.ledger.money.periods import PeriodState
 from super_node.operations.payouts.changes.baseline import Baseline
 from super_node.operations.payouts.changes.change import Change, Changes
-from super_node.operations.payouts.changes.inputs import Inputs, always_up, joined, with_weight
-from super_node.operations.payouts.changes.service_differences import Comparison, Difference, is_mostly
+from super_node.operations.payouts.changes.inputs import (
+    NO_FIGURES,
+    Inputs,
+    earns_nothing,
+    joined,
+    with_weight,
+)
+from super_node.operations.payouts.changes.pricing import Pricing
+from super_node.operations.payouts.changes.service_differences import Comparison, is_mostly
 from super_node.operations.payouts.changes.trail import EntriesByCode, authors_of
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.payouts.settlement import Settlement
-from super_node.pay.currency_units import display, signed_money
-from super_node.pay.what_if import WhatIf
 
 _NOUNS = {
     ConcernCode.WEIGHT: "weight",
@@ -43,23 +48,40 @@ def of_services(baseline: Baseline) -> Changes:
         return changes
 
     fleet = _Fleet(baseline)
+    pricing = Pricing(payout)
     for service in fleet.candidates():
         comparison = fleet.comparison(service)
-        differences = list(comparison.differences())
-        changes.rows.extend(fleet.priced(service, comparison, difference) for difference in differences)
+        lines = comparison.now.shares
+        unexplained = dict(comparison.entries)
+        for difference in comparison.differences():
+            amount, addition = pricing.effect(lines, difference)
+            row = Change(
+                code=difference.code,
+                what=difference.what + addition,
+                amount=amount,
+                owners=_owners([*lines, *difference.instead]),
+                service=service,
+                authors=difference.authors,
+                is_rest=comparison.is_rest(difference.code),
+            )
+            changes.rows.append(row)
+            unexplained.pop(difference.code, None)
 
-        explained = {difference.code for difference in differences}
-        codes = [code for code in _NOUNS if comparison.entries.get(code) and code not in explained]
-        if codes:
-            entries = sorted(
-                (entry for code in codes for entry in comparison.entries[code]), key=attrgetter("serial")
-            )
-            what = f"{', '.join(_NOUNS[code] for code in codes)} changed"
-            zero = signed_money(0, payout.plan.decimals)
-            changes.cancelled.append(
-                Change(codes[0], what, zero, _owners(comparison.now.shares), service, authors_of(entries))
-            )
+        is_enrolled_anew = (
+            comparison.now.enrolled_ms and not comparison.before.enrolled_ms and comparison.now.weight
+        )
+        if any(unexplained.values()) and not is_enrolled_anew:  # that row has all of its pay
+            changes.cancelled.extend(_cancelled(service, lines, unexplained))
     return changes
+
+
+def _cancelled(service: str, lines: Sequence[Share], entries: EntriesByCode) -> Iterator[Change]:
+    """Yield one line for all changes of a service that have left no difference."""
+    codes = [code for code in _NOUNS if entries.get(code)]
+    if codes:
+        in_order = sorted(chain.from_iterable(entries[code] for code in codes), key=attrgetter("serial"))
+        what = f"{', '.join(_NOUNS[code] for code in codes)} changed"
+        yield Change(codes[0], what, "0", _owners(lines), service, authors_of(in_order))
 
 
 def _back_pay(baseline: Baseline) -> Iterator[Change]:
@@ -142,7 +164,7 @@ class _Fleet:
             (old.owner, old.group) == (line.owner, line.group)
             and old.weight_ms * enrolled_ms == line.weight_ms * old.enrolled_ms
             and is_mostly(old.enrolled_ms, self._whole_before_ms)
-            and not (self._is_new(service) and _earns_nothing(before))
+            and not (self._is_new(service) and earns_nothing(before))
         )
 
     def _is_new(self, service: str) -> bool:
@@ -164,18 +186,17 @@ class _Fleet:
         earlier: EntriesByCode = defaultdict(list)
         if previous:
             earlier = self._trail.of_period(service, previous, previous.begins_at)
-        if any(line.maintenance_ms > line.excused_ms for line in lines):
-            entries[ConcernCode.MAINTENANCE] += self._windows(service)
 
         now = Inputs(lines, self._whole_ms)
-        is_known_to_be_whole = not entries[ConcernCode.ENROLLMENT] and not self._is_new(service)
-        if self._is_running and is_known_to_be_whole:  # each service is counted up to its own last turn
-            now = Inputs(lines, now.enrolled_ms)
+        if self._is_running and not entries[ConcernCode.ENROLLMENT] and not self._is_new(service):
+            now = Inputs(lines, now.enrolled_ms or self._whole_ms)  # each is counted up to its own last turn
+        if now.announced_ms:
+            entries[ConcernCode.MAINTENANCE] += self._windows(service)
 
         before = Inputs(self._before.get(service, []), self._whole_before_ms)
         if previous is None:
             now, before = self._since_enrollment(service, now, entries)
-        elif _earns_nothing(before.shares) and not _earns_nothing(lines):
+        elif earns_nothing(before.shares) and not earns_nothing(lines):
             # The previous review could show no effect, so its changes count again.
             shares = [] if self._is_new(service) else [_rewound(share, earlier) for share in before.shares]
             before = Inputs(shares, self._whole_before_ms)
@@ -190,11 +211,21 @@ class _Fleet:
 
         edited = self._edits.get(service)
         measured = edited.measured[::-1] if edited and edited.measured else now.shares
+        measured = [share for share in measured if share.enrolled_ms]
         has_left = bool(entries[ConcernCode.ENROLLMENT])
         whole_ms = self._since_added_ms(service) or (self._whole_ms if has_left else now.enrolled_ms)
         if self._is_running and not has_left:
             whole_ms = now.enrolled_ms
         now = Inputs(now.shares, max(whole_ms, now.enrolled_ms))
+        added = self._trail.added.get(service)
+        if added and has_left and not measured:  # it was retired before any of its time counted
+            share = replace(
+                NO_FIGURES,
+                follower=service,
+                owner=added.new.get("owner", ""),
+                group=added.new.get("group", ""),
+            )
+            measured = [with_weight(replace(share, up_ms=max(0, whole_ms)), added.new.get("weight", 1))]
         if not measured:
             return now, Inputs([], 0)
 
@@ -221,49 +252,6 @@ class _Fleet:
             return {}
         shares = Settlement(self._baseline.scope.cluster, self._period).shares()
         return {share.follower: share.group for share in shares}
-
-    @cached_property
-    def _what_if(self) -> WhatIf:
-        return WhatIf(self._plan, self._period.length_ms, self._baseline.payout.result)
-
-    def priced(self, service: str, comparison: Comparison, difference: Difference) -> Change:
-        """Return a difference with its effect on the amounts of the service's owners."""
-        plan = self._plan
-        lines = comparison.now.shares
-        instead = difference.instead
-        what = difference.what
-        units = _effect(difference, self._what_if.gains(lines, instead))
-
-        if not units and (uncapped := _effect(difference, self._what_if.gains(lines, instead, capped=False))):
-            what += f"; {display(signed_money(uncapped, plan.decimals), plan.currency)} without the cap"
-        elif not units and _earns_nothing(lines) and difference.code == ConcernCode.WEIGHT:
-            with_new = self._what_if.gains(lines, [always_up(line) for line in lines])
-            with_old = self._what_if.gains(lines, [always_up(share) for share in instead])
-            if if_up := sum(with_old.values()) - sum(with_new.values()):
-                what += f"; {display(signed_money(if_up, plan.decimals), plan.currency)} if it were up"
-
-        owners = _owners([*lines, *instead])
-        return Change(
-            difference.code,
-            what,
-            signed_money(units, plan.decimals),
-            owners,
-            service,
-            difference.authors,
-            is_rest=comparison.is_rest(difference.code),
-        )
-
-
-def _effect(difference: Difference, gains: Mapping[str, int]) -> int:
-    """A transfer's gains and losses would cancel, so its effect is the larger side."""
-    if difference.code != ConcernCode.TRANSFER:
-        return sum(gains.values())
-    won = sum(units for units in gains.values() if units > 0)
-    return max(won, won - sum(gains.values()))
-
-
-def _earns_nothing(shares: Sequence[Share]) -> bool:
-    return all(isinstance(share, Line) and is_zero(share.amount) for share in shares)
 
 
 def _rewound(share: Share, entries: EntriesByCode) -> Share:

@@ -30,6 +30,14 @@ _CODE_OF_VALUE = {
     "enrolled": ConcernCode.ENROLLMENT,
 }
 _OF_SERVICES = {*_CODE_OF_ACTION, AuditAction.CORRECT, AuditAction.WITHDRAW}
+_FROM_THEN_ON = {
+    AuditAction.WEIGHT,
+    AuditAction.GROUP,
+    AuditAction.RETIRE,
+    AuditAction.ENROLL,
+    AuditAction.REMOVE,
+}
+_OF_OWNERS = {AuditAction.OWNER_ACCOUNT, AuditAction.OWNER_HOLDER}
 _CAN_BE_WITHDRAWN = (AuditAction.CORRECT, AuditAction.EXCUSE, AuditAction.POINTS_ADJUST)
 
 EntriesByCode = dict[ConcernCode, list[ListedAuditEntry]]
@@ -49,7 +57,7 @@ class Trail:
         for entry in entries:
             if entry.at < since:
                 continue
-            if entry.action in (AuditAction.OWNER_ACCOUNT, AuditAction.OWNER_HOLDER):
+            if entry.action in _OF_OWNERS:
                 self.by_owner[entry.owner or ""].append(entry)
             elif entry.at <= made_at:
                 self._add(entry)
@@ -73,12 +81,12 @@ class Trail:
         by_code: EntriesByCode = defaultdict(list)
         codes_by_id: dict[str, list[ConcernCode]] = {}
         for entry in self.by_service.get(service, ()):
-            if entry.action == AuditAction.WITHDRAW:
-                codes = codes_by_id.get(entry.new["id"], [])
+            if entry.action in _CODE_OF_ACTION:
+                codes = [_CODE_OF_ACTION[entry.action]]
             elif entry.action == AuditAction.CORRECT:
                 codes = [_CODE_OF_VALUE[name] for name in entry.new["values"]]
-            else:
-                codes = [_CODE_OF_ACTION[entry.action]]
+            else:  # a withdrawal
+                codes = codes_by_id.get(entry.new["id"], [])
             if entry.action in _CAN_BE_WITHDRAWN:
                 codes_by_id[entry.new["id"]] = codes
 
@@ -88,6 +96,8 @@ class Trail:
         return by_code
 
     def _concerns(self, entry: ListedAuditEntry, period: ListedPeriod, since: int) -> bool:
+        if entry.action in _FROM_THEN_ON:
+            return since <= entry.at < period.until
         match entry.action:
             case AuditAction.CORRECT | AuditAction.WITHDRAW | AuditAction.MAINTENANCE:
                 return entry.new is not None and entry.concerns(period)
@@ -96,19 +106,23 @@ class Trail:
                 return excuse is not None and excuse.concerns(period)
             case AuditAction.POINTS_ADJUST:
                 return period.begins_at <= entry.at < period.until
-            case AuditAction.OWNER if not entry.old:  # a first owner also gets the time before
-                return since <= entry.at
-        return since <= entry.at < period.until
+        is_first_owner = not entry.old  # who also gets the time before
+        return since <= entry.at and (is_first_owner or entry.at < period.until)
 
 
 def authors_of(entries: Sequence[ListedAuditEntry]) -> list[Author]:
     """Return the authors of some entries. A correction's own changes of the terms are left out."""
-    withdrawn = {entry.new["id"] for entry in entries if entry.action == AuditAction.WITHDRAW}
-    authors = {}
-    for entry in entries:
-        details = entry.new if isinstance(entry.new, dict) else {}
-        is_in_force = entry.action in _CAN_BE_WITHDRAWN and details["id"] not in withdrawn
-        author = Author(entry.user, entry.at, details.get("reason", ""), details["id"] if is_in_force else "")
-        if author.reason or (entry.user, entry.at) not in authors:
-            authors[entry.user, entry.at] = author
-    return list(authors.values())
+    authors: dict[tuple[str, int], Author] = {}
+    withdrawn = set()
+    for entry in reversed(entries):
+        reason = ""
+        record_id = ""
+        if isinstance(entry.new, dict):
+            reason = entry.new.get("reason", "")
+            if entry.action == AuditAction.WITHDRAW:
+                withdrawn.add(entry.new["id"])
+            elif entry.action in _CAN_BE_WITHDRAWN and entry.new["id"] not in withdrawn:
+                record_id = entry.new["id"]
+        if reason or (entry.user, entry.at) not in authors:
+            authors[entry.user, entry.at] = Author(entry.user, entry.at, reason, record_id)
+    return list(reversed(authors.values()))

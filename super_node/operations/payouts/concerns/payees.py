@@ -20,6 +20,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.requests import all_open_requests
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
+from super_node.runtime.asking import ClusterError
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import moment_label, owner_label, service_label, worded
 
@@ -179,17 +180,28 @@ def _latest_transfers(scope: Scope) -> dict[str, ListedPayment]:
 
     missing = scope.unsent.keys() - latest.keys()
     if len(missing) > _MAX_ASKED:
+        missing -= _changed_without_a_return(scope)
+    if len(missing) > _MAX_ASKED:
         return _to_same_account(scope, money.all_payments())
     for owner in missing:
         latest |= _to_same_account(scope, money.all_payments(owner=owner))
     return latest
 
 
+def _changed_without_a_return(scope: Scope) -> set[str]:
+    """Return the owners whose older payments cannot add to the warning about their changed account."""
+    try:
+        returned = {payment.owner for payment in scope.client.money.all_payments(only_returned=True)}
+    except ClusterError:  # a node before 0.12.0 lacks that filter
+        return set()
+    return {row.owner for row in scope.payout.result.payments if row.account_changed_at} - returned
+
+
 def _to_same_account(scope: Scope, payments: Iterable[ListedPayment]) -> dict[str, ListedPayment]:
     """Return, by owner, the last of these payments that was sent to the account that this payout pays."""
     by_owner = {}
     for payment in payments:
-        if _was_sent(payment) and scope.unsent.get(payment.owner) == payment.account:
+        if scope.unsent.get(payment.owner) == payment.account and _was_sent(payment):
             by_owner[payment.owner] = payment
     return by_owner
 

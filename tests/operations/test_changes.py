@@ -1,0 +1,158 @@
+"""The rows of a review, with their amounts. test_pay_properties.py shows that no row is missing."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+from super_node.operations.effects import earned
+from super_node.pay.what_if import WhatIf
+from tests.operations.histories import PLANS, History
+from tests.operations.test_corrections import Fleet
+
+
+def paid_fleet(**plan: Any) -> Fleet:
+    """Return three equal services whose first period is paid."""
+    fleet = Fleet(**plan or {"pool": "900"})
+    fleet.pay(0)
+    return fleet
+
+
+def review(fleet: Fleet, number: int, *options: str) -> Any:
+    return fleet.command(
+        "payout", f"payout-{number}", "--period", fleet.period(number).name, "--json", *options
+    ).json
+
+
+def rows(payout: Any) -> list[tuple[str | None, list[str], int]]:
+    return [(row["service"], row["owners"], round(Decimal(row["amount"]))) for row in payout["changes"]]
+
+
+@pytest.mark.parametrize("has_audit_trail", [True, False])
+@pytest.mark.parametrize(
+    ("command", "row"),
+    [
+        ("FOLLOWER WEIGHT a 7", ("a", ["ann"], 400)),
+        ("FOLLOWER SET a GROUP dale", ("a", ["ann"], -250)),
+        ("FOLLOWER SET a OWNER cy", ("a", ["ann", "cy"], 300)),
+        ("FOLLOWER RETIRE a", ("a", ["ann"], -300)),
+        ("FOLLOWER SET d ENROLL OWNER cy", ("d", ["cy"], 150)),
+        ("FLEET ANNOUNCE id now 12h works FOLLOWER a", ("a", ["ann"], 120)),
+        ("OWNER SET bob ACCOUNT eve@example.org", (None, ["bob"], 300)),
+        ("MONEY ADJUST bob -25 EUR fee id", (None, ["bob"], -25)),
+    ],
+)
+def test_a_difference_is_one_row_with_its_effect(command: str, row: object, has_audit_trail: bool) -> None:
+    fleet = paid_fleet(pool="900", budgets={"dale": {"pool": "50"}})
+    fleet.ask(*command.split())
+    fleet.close_period()
+    if not has_audit_trail:
+        fleet.machine.ledger.audit_trail.entries.clear()
+
+    printed = fleet.command("payout", "preview", "--period", fleet.period(1).name, "--dry-run").out
+    payout = review(fleet, 1)
+    assert rows(payout) == [row]
+    assert payout["changes"][0]["text"] in printed
+    assert ("by olaf" in printed) == (has_audit_trail or "MONEY" in command)
+    assert review(fleet, 1)["changes"] == payout["changes"]  # as its approver sees it
+
+    fleet.now_ms += 1
+    fleet.close_period()
+    assert rows(review(fleet, 2)) == []
+
+
+def test_adjusted_points_are_a_row_without_the_audit_trail() -> None:
+    fleet = paid_fleet(rate="1", basis="points")
+    fleet.ask("REWARD", "ADJUST", "b", "500", "the mast", "id")
+    fleet.close_period()
+    fleet.machine.ledger.audit_trail.entries.clear()
+    assert rows(review(fleet, 1)) == [("b", ["bob"], 500)]
+
+
+def test_a_late_change_is_listed_again_with_the_rest_of_its_effect() -> None:
+    fleet = paid_fleet(rate="30")
+    fleet.live(2)
+    fleet.ask("FOLLOWER", "WEIGHT", "a", "11")
+    fleet.live(7)
+    assert [rows(review(fleet, number)) for number in (1, 2, 3)] == [
+        [("a", ["ann"], 100)],
+        [("a", ["ann"], 200)],
+        [],
+    ]
+
+
+def test_a_typo_of_a_service_that_earns_nothing_is_listed_again_once_it_earns() -> None:
+    fleet = paid_fleet(rate="30", steps={"90": "1"})
+    fleet.ask("FOLLOWER", "WEIGHT", "a", "11")
+    fleet.live(1, "a")
+    fleet.live(5)
+    assert "300.00 EUR if it were up" in review(fleet, 1)["changes"][0]["text"]
+    payout = review(fleet, 2)
+    assert rows(payout) == [("a", ["ann"], 300)]
+    assert "weight" in [concern["code"] for concern in payout["concerns"]]
+
+
+def test_the_first_payout_compares_with_the_enrollment() -> None:
+    fleet = Fleet(rate="30")
+    assert rows(review(fleet, 0, "--dry-run")) == []
+    for command in ("WEIGHT a 3", "RETIRE b", "SET d ENROLL OWNER cy WEIGHT 9"):
+        fleet.ask("FOLLOWER", *command.split())
+    fleet.close_period()
+    assert rows(review(fleet, 1)) == [("a", ["ann"], 60), ("b", ["bob"], -30)]
+
+
+def test_a_mistake_and_its_correction_are_one_folded_line() -> None:
+    fleet = paid_fleet()
+    fleet.live(1)
+    fleet.ask("FOLLOWER", "SET", "a", "WEIGHT", "11", "OWNER", "cy")
+    fleet.ask("FOLLOWER", "RETIRE", "b")
+    fleet.live(1)
+    fleet.ask("FLEET", "CORRECT", "fix", "a", fleet.period(1).name, "typo", "WEIGHT", "1", "OWNER", "ann")
+    fleet.ask("FLEET", "CORRECT", "fix", "b", fleet.period(1).name, "typo", "ENROLLED")
+    fleet.close_period()
+    payout = review(fleet, 1)
+    assert (rows(payout), [line["service"] for line in payout["cancelled"]]) == ([], ["a", "b"])
+    assert {"weight", "transfer", "correction"} <= {concern["code"] for concern in payout["concerns"]}
+
+
+def test_an_unapproved_payout_does_not_hide_a_change() -> None:
+    fleet = paid_fleet()
+    fleet.ask("REWARD", "PAID", "payout-0")
+    fleet.ask("SETTINGS", "SET", "payouts.approval", "true")
+    fleet.ask("FOLLOWER", "WEIGHT", "a", "7")
+    fleet.live(6)
+    assert rows(review(fleet, 1)) == rows(review(fleet, 2)) == [("a", ["ann"], 400)]
+
+
+def test_a_balance_that_passes_to_a_new_owner_is_a_row_and_a_concern() -> None:
+    fleet = Fleet(rate="30")
+    fleet.ask("FOLLOWER", "SET", "spare", "ENROLL")
+    fleet.close_period()
+    fleet.pay(1)
+    fleet.ask("FOLLOWER", "SET", "spare", "OWNER", "bob")
+    payout = fleet.command("payout", "extra", "--owed", "--json").json
+    assert rows(payout) == [(None, ["service:spare", "bob"], 30)]
+    assert any(concern["code"] == "move" and "spare" in concern["text"] for concern in payout["concerns"])
+
+
+@pytest.mark.parametrize("seed", range(2 * len(PLANS)))
+def test_the_effect_of_one_service_is_that_of_computing_everything_again(seed: int) -> None:
+    history = History(seed)
+    history.wander(12)
+    payout = history.payout(history.close_period(), dry_run=True)
+    lines = payout.result.lines
+    length_ms = payout.period.length_ms
+    plan = replace(payout.plan, rate="100") if seed >= len(PLANS) else payout.plan  # with a pool, a ceiling
+
+    for line in lines:
+        other = replace(
+            line, follower="other", owner="bob", group="hill", weight_ms=9 * line.weight_ms, payable_points=77
+        )
+        others = [other if share is line else share for share in lines]
+        now = earned(plan, length_ms, lines, payout.result.back_pay)
+        instead = earned(plan, length_ms, others, payout.result.back_pay)
+        expected = {payee: now.get(payee, 0) - instead.get(payee, 0) for payee in (line.payee, "bob")}
+        assert WhatIf(plan, length_ms, payout.result).gains([line], [other]) == expected

@@ -155,7 +155,7 @@ outputs:
       note: (string) The state as a sentence
       claimed_before: (integer) How many of the claims an earlier run has made
       changes: (array) [What differs from the previous payout](../guides/payouts.md#review-a-payout), largest effect first. Each has `service` (null for a balance, an account or the plan), `owners`, `text` and `amount`
-      cancelled: (array) The changes that cancelled out or moved no money, with the same fields
+      cancelled: (array) The changes that cancelled out or made no difference, with the same fields
       concerns: (array) The `code`, `owners` and `text` of [all that the payer must know](../guides/payouts.md#review-a-payout)
       period: (string or null) The period's name; null with `--owed`. `from`, `until` and `timezone` describe it
       serial: (integer) The Unix time at which the payout began, by which `restore` orders lists; 0 in a dry run

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any, NamedTuple
 
 import msgspec
@@ -12,10 +13,11 @@ from super_node.ledger.money.periods import PeriodState, unit_of
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import PlanFile, PlanSource
 from super_node.ledger_client import LedgerClient
-from super_node.operations.effects import Effect
+from super_node.operations.effects import Effect, Preview
 from super_node.operations.payouts.lookups import read_groups
 from super_node.operations.payouts.periods import CURRENT, period_name
 from super_node.operations.payouts.settlement import Settlement
+from super_node.operations.previews import Previewer
 from super_node.pay.compute import PlanError
 from super_node.pay.plan import Plan, file_of, in_words, plan_of, with_pool
 from super_node.pay.variables import NO_VARIABLES, PlanVariables
@@ -175,6 +177,7 @@ class PlanUpdate(NamedTuple):
     effects: list[Effect]
     warnings: list[str]
     sample: str = ""
+    later: Sequence[Preview] = ()  # for the unpaid periods after `sample` that get the plan too
 
     @property
     def is_change(self) -> bool:
@@ -247,7 +250,25 @@ def _with_effects(
     effects = _effects(Settlement(cluster, sample, progress), update.before.plan, plan)
     if sample.payout and sample.name == update.before.period:
         update.warnings.append(f"period {sample.name} has the payout '{sample.payout}', so its plan is fixed")
-    return update._replace(sample=sample.name, effects=effects)
+    return update._replace(
+        sample=sample.name, effects=effects, later=_later_effects(cluster, update, plan, progress)
+    )
+
+
+def _later_effects(cluster: Asker, update: PlanUpdate, plan: Plan, progress: Progress) -> list[Preview]:
+    """Amounts in another currency, or with other decimals, have no difference to show."""
+    previewer = Previewer(cluster, progress)
+    previews = []
+    is_later = False
+    for period in previewer.periods:
+        if period.name == update.before.next_period:
+            break
+        old = previewer.plan_of(period) if is_later and not period.payout else None
+        if old and (old.currency, old.decimals) == (plan.currency, plan.decimals):
+            with suppress(PlanError):
+                previews.append(previewer.under_plan(period, old, plan))
+        is_later = is_later or period.name == update.before.period
+    return [preview for preview in previews if preview.owners]
 
 
 def _approval(

@@ -190,6 +190,13 @@ class Previewer:
             previews = [preview for preview in previews if preview.basis != Basis.SO_FAR]
         return [preview for preview in previews if preview.owners]
 
+    def under_plan(self, period: ListedPeriod, old: Plan, new: Plan) -> Preview:
+        """Return who gains and loses if an unpaid period gets another plan. Also raises PlanError."""
+        shares = self.shares(period)
+        before = earned(old, period.length_ms, shares, self.borne_by(period, old, self.back_pay))
+        after = earned(new, period.length_ms, shares, self.borne_by(period, new, self.back_pay))
+        return compared(period.name, _unpaid_basis(period), new, before, after, self.names)
+
     def _of_period(
         self, change: PreviewedChange, period: ListedPeriod, plan: Plan, back_pay: Mapping[str, list[BackPay]]
     ) -> Iterator[Preview]:
@@ -198,7 +205,7 @@ class Previewer:
             before = _back_pay_by_owner(period, plan, self.back_pay[plan.currency])
             after = _back_pay_by_owner(period, plan, back_pay[plan.currency])
         else:
-            basis = Basis.SO_FAR if period.state == PeriodState.RUNNING else Basis.CLOSED
+            basis = _unpaid_basis(period)
             shares = self.shares_around(change, period)
             before = self._earned_before(period, plan, shares.before)
             after = earned(plan, period.length_ms, shares.after, self.borne_by(period, plan, back_pay))
@@ -237,6 +244,10 @@ class Previewer:
             yield compared(
                 "", Basis.BALANCE, Plan(currency=currency, decimals=decimals), before, after, self.names
             )
+
+
+def _unpaid_basis(period: ListedPeriod) -> Basis:
+    return Basis.SO_FAR if period.state == PeriodState.RUNNING else Basis.CLOSED
 
 
 def _back_pay_by_owner(period: ListedPeriod, plan: Plan, back_pay: Sequence[BackPay]) -> dict[str, int]:

@@ -3,25 +3,18 @@
 from __future__ import annotations
 
 from super_node.ledger.money.book_replies import ListedTransaction
-from super_node.ledger.money.journal import as_decimal
+from super_node.ledger.money.journal import UNDO_OF, as_decimal, undo_key
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger_client import LedgerClient
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import owner_label
 
-_UNDO = "undo of entry "
-
-
-def undo_key(serial: int) -> str:
-    """Return the id of the opposite entry, which makes sure that a transaction is undone only once."""
-    return f"{_UNDO}{serial}"
-
 
 def can_be_undone(transaction: ListedTransaction) -> bool:
     """Whether a person has entered this adjustment or move, other than as an undo."""
     is_by_hand = transaction.action in (JournalAction.ADJUST, JournalAction.MOVE) and transaction.key != ""
-    return is_by_hand and not transaction.key.startswith(_UNDO)
+    return is_by_hand and not transaction.key.startswith(UNDO_OF)
 
 
 def entry_with_id(cluster: Asker, key: str, progress: Progress = quiet) -> ListedTransaction:

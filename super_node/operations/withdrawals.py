@@ -17,10 +17,11 @@ from super_node.ledger.field_types import LAST_MS, Spans
 from super_node.ledger.measurement.uptime import without
 from super_node.ledger.money.correction_replies import FollowerCorrection
 from super_node.ledger.money.corrections import CorrectedValues, Correction, WithdrawnKind
+from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.fleet import revert_command, withdraw_command
 from super_node.ledger_client.section import CommandWords
-from super_node.operations.corrections import Outlook, abbreviated, preview_commands, send, unpaid_periods
+from super_node.operations.corrections import Outlook, abbreviated, preview_commands, send
 from super_node.operations.fleet.maintenance import has_window
 from super_node.operations.fleet.roster import NotFoundError, Roster
 from super_node.operations.payouts.money_list import abridged
@@ -126,13 +127,14 @@ def list_corrections(cluster: Asker) -> list[ExcuseOrCorrection]:
 
 def find_correction(cluster: Asker, record_id: str, services: Collection[str] = ()) -> ExcuseOrCorrection:
     """Return a correction or an excuse, or else an adjustment of points. services: by default all of its."""
-    rows = _records(cluster, record_id)
+
+    def selected(rows: list[FollowerCorrection]) -> list[FollowerCorrection]:
+        return [row for row in rows if not services or row.follower in services]
+
+    rows = selected(_records(cluster, record_id))
     if all(row.record.points for row in rows):
         with suppress(OldRulesError, NoPermissionError):
-            rows += _unpaid_adjustments(cluster, record_id)
-
-    if services:
-        rows = [row for row in rows if row.follower in services]
+            rows += selected(_adjustments(cluster, record_id))
     if not rows:
         raise NotFoundError(
             f"there is no excuse or correction {record_id!r}, or a payout already includes it"
@@ -150,12 +152,18 @@ def _records(cluster: Asker, record_id: str) -> list[FollowerCorrection]:
     return [row for row in fleet.all_corrections() if row.record.id == record_id]
 
 
-def _unpaid_adjustments(cluster: Asker, record_id: str) -> list[FollowerCorrection]:
+def _adjustments(cluster: Asker, record_id: str) -> list[FollowerCorrection]:
+    """Return the adjustments of points with this id that are not withdrawn."""
+    client = LedgerClient(cluster)
     rows = []
-    for period in unpaid_periods(cluster):
-        for edited in LedgerClient(cluster).period.all_edits(period.name):
-            records = [adjusted.record for adjusted in edited.adjustments if adjusted.record.id == record_id]
-            rows += [FollowerCorrection(edited.follower, record, final=()) for record in records]
+    for period in client.period.all_periods():
+        if period.state == PeriodState.EXPIRED:
+            continue
+        for edited in client.period.all_edits(period.name):
+            for record in (adjusted.record for adjusted in edited.adjustments):
+                if record.id == record_id:
+                    final = record.in_force if period.payout else ()
+                    rows.append(FollowerCorrection(edited.follower, record, final))
     return rows
 
 
@@ -199,8 +207,8 @@ def preview_withdrawal(
         warnings.append(
             "the maintenance that was planned with this excuse ends too. Its time so far stays maintenance"
         )
-    if listed.kind == WithdrawnKind.ADJUSTMENT:
-        warnings.append("the points stay in the balance, but the period's payout pays no money for them")
+    if commands and listed.kind == WithdrawnKind.ADJUSTMENT:
+        warnings.append("withdrawn points stay in the balance, but their period pays no money for them")
     warnings += _remaining_settings(roster, listed, onward=onward)
     if onward and listed.keeps_settings:
         warnings += _repeated_settings(cluster, listed)

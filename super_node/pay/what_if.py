@@ -71,6 +71,11 @@ class WhatIf:
             gains[payee] = earned - self._earned(scores, other_totals, capped)
         return gains
 
+    def above_cap(self, payee: str) -> int:
+        """Return what the cap takes from a payee."""
+        scores = self._scores[payee]
+        return self._earned(scores, self._totals, False) - self._earned(scores, self._totals, True)
+
     def _earned(self, scores: Mapping[str, int], totals: Mapping[str, int], capped: bool) -> int:
         numerator = 0
         denominator = 1

@@ -95,13 +95,51 @@ def test_a_typo_of_a_service_that_earns_nothing_is_listed_again_once_it_earns() 
     assert "weight" in [concern["code"] for concern in payout["concerns"]]
 
 
+def test_a_correction_that_an_empty_pool_has_hidden_is_listed_once_it_costs_money() -> None:
+    fleet = paid_fleet()
+    fleet.live(4)
+    fleet.ask("FLEET", "CORRECT", "fix", "a", fleet.period(1).name, "why", "WEIGHT", "7", "ONWARD")
+    review(fleet, 1, "--pool", "0")
+    fleet.close_period()
+    assert ("a", ["ann"], 400) in rows(review(fleet, 2))
+
+
+def test_two_gains_do_not_hide_each_other_under_a_cap() -> None:
+    fleet = Fleet(rate="100", cap="500")
+    fleet.ask("FOLLOWER", "SET", "b", "OWNER", "ann")
+    fleet.close_period()
+    fleet.pay(1)
+    for service in "ab":
+        fleet.ask("FOLLOWER", "WEIGHT", service, "9")
+    fleet.close_period()
+    assert [amount for _, _, amount in rows(review(fleet, 2))] == [300, 0]
+
+
+def test_a_changed_uptime_is_a_row_only_after_a_change_of_the_measurement() -> None:
+    fleet = paid_fleet(rate="30")
+    for service in "ab":
+        fleet.ask("FOLLOWER", "CHECK", service, "https://example.org/")
+    fleet.live(2)
+    fleet.live(4, "b", "c")
+    assert [rows(review(fleet, number)) for number in (1, 2)] == [
+        [("b", ["bob"], -10)],
+        [("b", ["bob"], -20)],
+    ]
+
+
+def test_the_approver_sees_another_name_for_the_payment_file() -> None:
+    fleet = paid_fleet()
+    fleet.ask("OWNER", "SET", "ann", "NAME", "Mallory")
+    assert rows(review(fleet, 0)) == [(None, ["ann"], 300)]
+
+
 def test_the_first_payout_compares_with_the_enrollment() -> None:
     fleet = Fleet(rate="30")
     assert rows(review(fleet, 0, "--dry-run")) == []
     for command in ("WEIGHT a 3", "RETIRE b", "SET d ENROLL OWNER cy WEIGHT 9"):
         fleet.ask("FOLLOWER", *command.split())
     fleet.close_period()
-    assert rows(review(fleet, 1)) == [("a", ["ann"], 60), ("b", ["bob"], -30)]
+    assert rows(review(fleet, 1)) == [("d", ["cy"], 270), ("a", ["ann"], 60), ("b", ["bob"], -30)]
 
 
 def test_a_mistake_and_its_correction_are_one_folded_line() -> None:

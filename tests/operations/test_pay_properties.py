@@ -114,7 +114,7 @@ def meddle(history: History) -> None:
     record_id = history.new_id()
     owner = choice(OWNERS)
     payments = [payment.id for payment in LedgerClient(history).money.all_payments()]
-    match history.random.randrange(14):
+    match history.random.randrange(15):
         case 0:
             history.cli(*history.any_correction(record_id))
         case 1:
@@ -137,6 +137,8 @@ def meddle(history: History) -> None:
             history.set_plan(**history.plan | choice([{"cap": "20"}, {"minimum": "500"}, {"pool": "800"}]))
         case 9:
             history.attempt("FOLLOWER", "SET", choice(["old", "new"]), "ENROLL")
+        case 10:
+            history.attempt("FOLLOWER", "LEAVE", history.any_service())
         case _:
             history.attempt(*history.any_setting())
 

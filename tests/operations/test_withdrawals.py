@@ -14,6 +14,7 @@ from super_node.operations.fleet.roster import read_roster
 from super_node.operations.payouts import recompute, runs
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.settlement import Settlement
+from super_node.operations.plans import set_plan
 from super_node.runtime.rules import NEWEST, Rules
 from tests.operations.test_corrections import TURN_MS, Fleet
 from tests.support.local_cluster import SLOW_POLICY, LocalCluster
@@ -181,6 +182,30 @@ def test_a_bonus_is_undone_once_and_a_payout_with_it_is_named() -> None:
         assert "payout-0 includes it" in fleet.command("money", "undo", "bonus").err
     assert owed(fleet) == {"ann": "-2500.00"}
     assert fleet.command("money", "undo", "other").code == 1
+    assert "new id" in fleet.do("MONEY", "ADJUST", "ann", "2500", "EUR", "typo", "bonus")
+
+
+def test_adjusted_points_that_a_payout_includes_are_named() -> None:
+    fleet = Fleet(rate="1", basis="points")
+    for service in "ab":
+        fleet.ask("REWARD", "ADJUST", service, "500", "typo", "bonus")
+    fleet.live(3)
+    fleet.withdraw("bonus", "a")
+    fleet.pay(1)
+    result = fleet.command("fleet", "withdraw", "bonus", "--reason", "typo")
+    assert "in part" in result.out and "stays for b," in result.err
+
+
+def test_the_preview_of_a_plan_has_all_unpaid_periods() -> None:
+    fleet = Fleet(rate="30")
+    fleet.live(7)
+    plan = {"payouts": {"currency": "EUR", "rate": "60"}}
+    later = set_plan(fleet, plan, "test", fleet.period(1).name, dry_run=True).later
+    set_plan(fleet, plan, "test", fleet.period(1).name)
+    assert [{row.owner: row.after for row in preview.owners} for preview in later] == [
+        fleet.earned(2),
+        fleet.earned(3),
+    ]
 
 
 @pytest.mark.parametrize("backup_at", [0, 3, 5])

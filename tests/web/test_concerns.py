@@ -198,6 +198,7 @@ BEFORE_THE_PAYOUT: Causes = {
     ConcernCode.GROUP: ("s-2.* gold by eve", ["FOLLOWER SET s-2 GROUP gold", day()]),
     ConcernCode.TRANSFER: ("s-2.*transferred.* eve", ["FOLLOWER SET s-2 OWNER o-1", day()]),
     ConcernCode.ENROLLMENT: ("s-3.*weight 9 by eve", ["FOLLOWER SET s-3 ENROLL OWNER o-2 WEIGHT 9", day()]),
+    ConcernCode.MEASUREMENT: ("s-2: removed; uptime.* eve", ["FOLLOWER LEAVE s-2", day()]),
     ConcernCode.PAYEE: ("holder.*Mallory by eve", [day(), "OWNER SET o-2 HOLDER Mallory"]),
     ConcernCode.SETTLED_BY_HAND: ("200.00 EUR.* eve .*closed", [RETURN, day()]),
     ConcernCode.FAILED_ACCOUNT: (f"{BOB} .closed", [RETURN, day()]),
@@ -287,7 +288,7 @@ AS_A_CHANGE = {
     ConcernCode.EXCUSE: "s-2: .* excused eve.*storm",
     ConcernCode.POINTS: r"s-2: \+500 points.* eve.*gift",
     ConcernCode.WEIGHT: r"s-2: weight 11, was 2.* eve.*\+7[45]\.",
-    ConcernCode.GROUP: "moved no money s-2: group changed .by eve",
+    ConcernCode.GROUP: "made no difference s-2: group changed .by eve",
     ConcernCode.TRANSFER: f"s-2: owned by .*, was {BOB} eve",
     ConcernCode.ENROLLMENT: "s-3: enrolled with weight 9.* eve",
     ConcernCode.PAYEE: "holder.*Mallory, was none eve.* 200.00",
@@ -334,6 +335,21 @@ def test_the_payments_page_settles_a_late_rejection(desk: Desk, tess: Visitor) -
     payment = LedgerClient(desk.club).money.all_payments()[-1]
     tess.send(f"/payouts/payment?id={payment.id}", "Save the state", outcome="paid", reason="Bob has it")
     assert ConcernCode.LATE_REJECTION not in codes(tess.get(desk.review()))
+
+
+def test_an_account_that_has_refused_an_older_payment_is_named(desk: Desk) -> None:
+    first = LedgerClient(desk.club).money.all_payments()[-1].id
+    desk.do(debit("200", 1), reject, day())
+    assert "failed_account" in codes(desk.make())
+    desk.pay("second", "--paid")
+    credit = BankReport(
+        outcome="returned", payment_id=first, amount="200.00", currency="EUR", date="2027-01-09"
+    )
+    with mock.patch(
+        "super_node.pay.bank_archives.read_replies", return_value=[BankReply("camt.053", [credit])]
+    ):
+        reconcile(desk.club, b"")
+    assert codes(desk.pay("rest", "--owed")) == ["failed_account"]
 
 
 def test_an_ordinary_period_has_no_concerns_even_after_an_eventful_one(desk: Desk, tess: Visitor) -> None:

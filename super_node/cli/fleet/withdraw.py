@@ -42,8 +42,7 @@ def run(options: argparse.Namespace) -> int:
         raise ConfigError("", "add --reason", "fleet withdraw")
     with connect(client_settings(options.config), RETRY_S) as cluster:
         if options.record is None:
-            in_force = [each for each in withdrawals.list_corrections(cluster) if each.can_be_withdrawn]
-            _print_list(in_force, as_json=options.json)
+            _print_list(withdrawals.list_corrections(cluster), as_json=options.json)
             return 0
         with step_bar() as bar:
             roster = read_roster(cluster)
@@ -61,10 +60,16 @@ def run(options: argparse.Namespace) -> int:
     return 0
 
 
-def _print_list(listed: Sequence[withdrawals.ExcuseOrCorrection], *, as_json: bool) -> None:
+def _print_list(all_listed: Sequence[withdrawals.ExcuseOrCorrection], *, as_json: bool) -> None:
+    listed = [record for record in all_listed if record.can_be_withdrawn]
     if as_json:
         print_json({"corrections": [{"id": each.first.id, "followers": each.records} for each in listed]})
         return
     rows = [(it.first.id, abridged([*it.records]), it.what, it.first.user, it.first.reason) for it in listed]
     print_table(("id", "services", "change", "user", "reason"), rows)
-    print(f"{len(rows):,} can be withdrawn")
+    print(f"{len(rows):,} can be withdrawn. For adjusted points, `audit` has the ids")
+    for record in all_listed:
+        if record.keeps_settings and not record.can_be_withdrawn:
+            print(
+                f"{record.first.id} is withdrawn, except for its values from then on: --onward undoes those"
+            )

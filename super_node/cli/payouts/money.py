@@ -166,7 +166,7 @@ def _undo(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> N
         print_json({"id": options.key, **undone, "warnings": warnings})
     else:
         amount = display(entry.signed_amount, transaction.currency)
-        print(printable(f"{options.key} is undone: {amount} to {entry.owner}"))
+        print(printable(f"{options.key} is undone: {entry.owner} no longer has that entry of {amount}"))
 
 
 def _print_posted(posted: books.Posted, verb: str, options: argparse.Namespace) -> None:

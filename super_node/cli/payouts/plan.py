@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from pathlib import Path
 
+from super_node.cli.fleet.effects import print_previews
 from super_node.cli.options import add_config, add_json
 from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts.common import RETRY_S, warn, warn_if_empty, with_advice
@@ -102,7 +103,7 @@ def _print_update(update: PlanUpdate, options: argparse.Namespace) -> None:
     if options.json:
         shown = {"period": before.period, "plan": plan, "approval": file.approval, "before": before.plan}
         shown |= {"changed": update.is_change and not options.dry_run, "next_change": before.next_period}
-        print_json(shown | {"owners": update.effects, "warnings": update.warnings})
+        print_json(shown | {"owners": update.effects, "later": update.later, "warnings": update.warnings})
         return
     if update.is_change and before.plan and before.change:
         print(printable(f"before: {in_words(before.plan, before.change.unit)}"))
@@ -114,6 +115,7 @@ def _print_update(update: PlanUpdate, options: argparse.Namespace) -> None:
     ]
     title = f"earned in {update.sample} by its figures so far" if rows else ""
     print_table(("owner", "before", "after"), rows, right=("before", "after"), title=title)
+    print_previews(update.later)
     print(
         "dry run, nothing changed"
         if options.dry_run

@@ -23,7 +23,7 @@ def print_changes(review: Review) -> None:
     if smaller := review.changes[_MAX_PRINTED:]:
         print(f"  and {counted(len(smaller), 'smaller change')} (see --json)")
     if review.cancelled:
-        print(f"{counted(len(review.cancelled), 'change')} cancelled out or moved no money (see --json)")
+        print(f"{counted(len(review.cancelled), 'change')} cancelled out or made no difference (see --json)")
 
 
 def changes_as_json(changes: Iterable[Change]) -> list[dict[str, object]]:

@@ -121,7 +121,7 @@ def adjust(
     decimals = ledger.books.decimals.get(currency, journal.decimals_of(amount))
     entries = [journal.credit(JournalEntryKind.ADJUSTMENT, owner, BookAccount.ADJUSTMENTS, units, decimals)]
 
-    if not _is_repeated(ledger, raw_id, currency, entries):
+    if not _is_repeated(ledger, context, raw_id, currency, entries):
         if units < 0:
             booking.require_no_unfinished_payout(ledger)
         reason = arguments.reason(raw_reason)
@@ -163,7 +163,7 @@ def move(
         units = owed
 
     entries = booking.move_entries(source, target, units, decimals)
-    if _is_repeated(ledger, raw_id, currency, entries):
+    if _is_repeated(ledger, context, raw_id, currency, entries):
         return as_decimal(units, decimals)
 
     booking.require_no_unfinished_payout(ledger)
@@ -183,7 +183,9 @@ def move(
     return as_decimal(units, decimals)
 
 
-def _is_repeated(ledger: Ledger, raw_id: bytes, currency: str, entries: Sequence[JournalEntry]) -> bool:
+def _is_repeated(
+    ledger: Ledger, context: Context, raw_id: bytes, currency: str, entries: Sequence[JournalEntry]
+) -> bool:
     """Whether the id was used for the same entries. Raises RefusedError if it was used for others."""
     booking.require_current(ledger)
     earlier = ledger.books.by_key.get(arguments.claim_id(raw_id, "entry"))
@@ -191,6 +193,8 @@ def _is_repeated(ledger: Ledger, raw_id: bytes, currency: str, entries: Sequence
         return False
     if earlier.currency != currency or _movements(earlier.entries()) != _movements(entries):
         raise RefusedError(f"ERR the id '{earlier.key}' was used for another entry: take a new id")
+    if context.rules >= Rules.FULL_WITHDRAWALS and journal.undo_key(earlier.serial) in ledger.books.by_key:
+        raise RefusedError(f"ERR the entry '{earlier.key}' was cancelled: take a new id")
     return True
 
 

@@ -22,8 +22,8 @@ EXPLANATIONS = {
         "list's balance applies: compare the payments with the bank's statements"
     ),
     JournalEntryKind.UNKNOWN_BALANCE: (
-        "a list does not say whether its amounts include returned payments, so they count as earnings: "
-        "compare the earlier payments with the bank's statements"
+        "a list does not say whether its amounts include returned payments or withheld debts, so they count "
+        "as earnings: compare the earlier payments with the bank's statements"
     ),
     JournalEntryKind.OTHER_ACCOUNT: (
         "a list and the backup have different accounts, and either may be newer. The backup's account "

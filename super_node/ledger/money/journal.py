@@ -28,6 +28,7 @@ from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, Jo
 from super_node.runtime.rules import Rules
 
 WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
+UNDO_OF = "undo of entry "  # with a serial number, the key of the ADJUST or MOVE that undoes another
 WITH_OWN_IDS = "/own-ids"  # in the run of an export whose file has own ids
 
 MAX_EXPORTS = 100  # of one payout
@@ -191,6 +192,11 @@ def credit(
     if units > 0:
         return JournalEntry(kind, owner, debit=source, credit=BookAccount.OWED, amount=amount)
     return JournalEntry(kind, owner, debit=BookAccount.OWED, credit=source, amount=amount)
+
+
+def undo_key(serial: int) -> str:
+    """Return the id of the opposite entry, which makes sure that a transaction is undone only once."""
+    return f"{UNDO_OF}{serial}"
 
 
 def identifier(length: int, payout: str, detail: str | int, seed: str = "") -> str:

@@ -25,6 +25,7 @@ class ConcernCode(StrEnum):
     GROUP = auto()
     TRANSFER = auto()
     ENROLLMENT = auto()
+    MEASUREMENT = auto()
     PAYEE = auto()
     CHANGED_TOKEN = auto()
     SETTLED_BY_HAND = auto()
@@ -91,6 +92,7 @@ _ACTIONS = {
     ConcernCode.GROUP,
     ConcernCode.TRANSFER,
     ConcernCode.ENROLLMENT,
+    ConcernCode.MEASUREMENT,
     ConcernCode.PAYEE,
 }
 _NEED_CONSENT = {

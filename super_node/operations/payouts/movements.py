@@ -6,12 +6,11 @@ from collections import defaultdict
 
 from super_node.commands import MOST
 from super_node.ledger.money.book_replies import ListedTransaction
-from super_node.ledger.money.journal import JournalEntry
+from super_node.ledger.money.journal import JournalEntry, undo_key
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import totals_of
-from super_node.operations.undo_entries import undo_key
 from super_node.pay.statement import Movement
 from super_node.runtime.asking import Asker
 

@@ -17,13 +17,14 @@ from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.ledger.field_types import MAX_LONG
 from super_node.ledger.money.book_replies import ListedPayment
+from super_node.ledger.money.journal import undo_key
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations import books
 from super_node.operations.payouts import downloads
 from super_node.operations.reconcile import PaymentChange, Reconciliation, reconcile
-from super_node.operations.undo_entries import can_be_undone, entry_with_serial, undo_entry, undo_key
+from super_node.operations.undo_entries import can_be_undone, entry_with_serial, undo_entry
 from super_node.pay.bank_archives import MAX_BYTES_IN_NODE
 from super_node.pay.bank_replies import BankReplyError
 from super_node.pay.currency_units import display

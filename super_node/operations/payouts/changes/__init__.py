@@ -1,8 +1,9 @@
 """The review of a payout: what differs from the previous payout, largest effect first, and the concerns.
 
     baseline.py               the previous payout
-    services.py               each service's inputs on both sides, and the price of a difference
+    services.py               each service's inputs (inputs.py) on both sides
     service_differences.py    weight, group, owner, enrollment, excused time, maintenance and points
+    pricing.py                the effect of such a difference
     plan.py, accounts.py      the plan, and where the money goes
     balances.py               every movement of a balance
     trail.py                  who has caused a difference, when and why
@@ -40,6 +41,7 @@ _OF_SERVICES = {
     ConcernCode.ENROLLMENT,
     ConcernCode.EXCUSE,
     ConcernCode.POINTS,
+    ConcernCode.MEASUREMENT,
 }
 
 

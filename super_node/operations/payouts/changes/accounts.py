@@ -35,16 +35,20 @@ def of_accounts(baseline: Baseline) -> Changes:
         elif _is_reverted(recent := [entry for entry in entries if entry.at >= since]):
             changes.cancelled.append(_row(payment, f"account of {payment.name} changed", "0", recent))
 
-        holders = [
-            entry for entry in all_entries if entry.action == AuditAction.OWNER_HOLDER and entry.at >= since
-        ]
-        if _is_reverted(holders):
-            changes.cancelled.append(_row(payment, f"account holder of {payment.name} changed", "0", holders))
-        elif holders:
-            old_holder = holders[0].old or "none"
-            what = f"account holder of {payment.name}: {holders[-1].new or 'none'}, was {old_holder}"
-            changes.rows.append(_row(payment, what, payment.amount, holders))
+        if len(all_entries) > len(entries):
+            _add_names(changes, payment, [entry for entry in all_entries if entry.at >= since])
     return changes
+
+
+def _add_names(changes: Changes, payment: Payment, entries: Sequence[ListedAuditEntry]) -> None:
+    """A payment file names the account holder, or else the owner. Only the audit trail has their past."""
+    for action, field in ((AuditAction.OWNER_HOLDER, "account holder"), (AuditAction.OWNER_NAME, "name")):
+        steps = [entry for entry in entries if entry.action == action and (entry.old or entry.new)]
+        if _is_reverted(steps):
+            changes.cancelled.append(_row(payment, f"{field} of {payment.name} changed", "0", steps))
+        elif steps:
+            what = f"{field} of {payment.name}: {steps[-1].new or 'none'}, was {steps[0].old or 'none'}"
+            changes.rows.append(_row(payment, what, payment.amount, steps))
 
 
 def _previous_accounts(baseline: Baseline) -> dict[str, str]:

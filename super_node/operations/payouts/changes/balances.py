@@ -9,12 +9,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from super_node.ledger.money.book_replies import ListedTransaction
-from super_node.ledger.money.journal import JournalEntry, as_decimal
+from super_node.ledger.money.journal import JournalEntry, as_decimal, undo_key
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.operations.payouts.changes.baseline import Baseline
 from super_node.operations.payouts.changes.change import Author, Change, Changes
 from super_node.operations.payouts.concern import ConcernCode
-from super_node.operations.undo_entries import can_be_undone, undo_key
+from super_node.operations.undo_entries import can_be_undone
 from super_node.pay.currency_units import display
 from super_node.runtime.wording import owner_label
 

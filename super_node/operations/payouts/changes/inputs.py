@@ -57,6 +57,11 @@ class Inputs:
                 if self.is_steady and share.weight_ms != self.weight * enrolled_ms:
                     self.is_steady = False
 
+    @property
+    def uptime(self) -> Ratio:
+        """The part of the measured time in which it was up; 0 without any."""
+        return ratio(self.total.up_ms, self.total.up_ms + self.total.down_ms)
+
 
 def earns_nothing(shares: Sequence[Share]) -> bool:
     """Whether these are lines of a payout, and none has an amount."""
@@ -99,6 +104,17 @@ def without_excuses(share: Share) -> Share:
         down_ms=share.down_ms + excused_ms,
         maintenance_ms=share.maintenance_ms - excused_ms,
         excused_ms=0,
+    )
+
+
+def measured_like(share: Share, other: Share, bonus: int) -> Share:
+    """Return a share that was up, down and unmeasured, and earned points, as often as another."""
+    times = scaled(other, ratio(share.enrolled_ms, other.enrolled_ms))
+    points = share.points_to_pay
+    if share.up_ms * other.enrolled_ms != other.up_ms * share.enrolled_ms:
+        points = int(other.points_to_pay * ratio(share.weight_ms, other.weight_ms)) + bonus
+    return with_points(
+        replace(times, owner=share.owner, group=share.group, weight_ms=share.weight_ms), points
     )
 
 

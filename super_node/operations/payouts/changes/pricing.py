@@ -10,7 +10,7 @@ from super_node.operations.payouts.changes.inputs import always_up, earns_nothin
 from super_node.operations.payouts.changes.service_differences import Difference
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.pay.currency_units import display, signed_money
+from super_node.pay.currency_units import display, signed_money, to_units
 from super_node.pay.what_if import WhatIf
 
 
@@ -20,6 +20,7 @@ class Pricing:
     def __init__(self, payout: PeriodPayout) -> None:
         self._payout = payout
         self._plan = payout.plan
+        self._above_cap: dict[str, int] = {}  # by payee, less the gains that the cap has hidden so far
 
     @cached_property
     def _what_if(self) -> WhatIf:
@@ -28,19 +29,28 @@ class Pricing:
     def effect(self, lines: Sequence[Share], difference: Difference) -> tuple[str, str]:
         """Return the effect on the owners' amounts, and an addition to the text if something hides it."""
         units = _total(difference, self._what_if.gains(lines, difference.instead))
-        addition = "" if units else self._hidden_effect(lines, difference)
-        return signed_money(units, self._plan.decimals), addition
-
-    def _hidden_effect(self, lines: Sequence[Share], difference: Difference) -> str:
-        if earns_nothing(lines) and difference.code == ConcernCode.WEIGHT:
+        addition = ""
+        if not units and earns_nothing(lines) and difference.code == ConcernCode.WEIGHT:
             with_new = self._what_if.gains(lines, [always_up(line) for line in lines])
             with_old = self._what_if.gains(lines, [always_up(share) for share in difference.instead])
-            units = sum(with_old.values()) - sum(with_new.values())
-            condition = "if it were up"
-        else:
-            units = _total(difference, self._what_if.gains(lines, difference.instead, capped=False))
-            condition = "without the cap"
+            addition = self._addition(sum(with_old.values()) - sum(with_new.values()), "if it were up")
+        elif not units and self._plan.cap:
+            uncapped = self._what_if.gains(lines, difference.instead, capped=False)
+            addition = self._addition(_total(difference, uncapped), "without the cap")
+            units = min(self._below_cap(uncapped), to_units(self._plan.cap, self._plan.decimals))
+        return signed_money(units, self._plan.decimals), addition
 
+    def _below_cap(self, uncapped_gains: Mapping[str, int]) -> int:
+        """Two gains that each reach the cap would hide each other. So it hides only as much as it takes."""
+        units = 0
+        for payee, gain in uncapped_gains.items():
+            if gain > 0:
+                above = self._above_cap.get(payee, self._what_if.above_cap(payee))
+                units += max(0, gain - above)
+                self._above_cap[payee] = max(0, above - gain)
+        return units
+
+    def _addition(self, units: int, condition: str) -> str:
         amount = display(signed_money(units, self._plan.decimals), self._plan.currency)
         return f"; {amount} {condition}" if units else ""
 

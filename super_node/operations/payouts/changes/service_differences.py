@@ -22,6 +22,7 @@ from super_node.operations.payouts.changes.change import Author
 from super_node.operations.payouts.changes.inputs import (
     Inputs,
     Ratio,
+    measured_like,
     ratio,
     scaled,
     with_points,
@@ -35,6 +36,12 @@ from super_node.runtime.wording import owner_label
 
 _LONG_MAINTENANCE = Fraction(1, 10)  # of the time enrolled; it is listed even if it is as before
 _MORE_MAINTENANCE = Fraction(3, 2)  # a month can have five weekly windows instead of four
+_CAUSES = {
+    AuditAction.REMOVE: "removed",
+    AuditAction.CHECK: "health check changed",
+    AuditAction.PUSH: "push reports changed",
+    AuditAction.PARDON: "pardoned",
+}
 
 
 def is_mostly(part: Ratio, whole: Ratio) -> bool:
@@ -76,9 +83,9 @@ class Comparison(msgspec.Struct, frozen=True):
                 differences += self._group()
             if now.owners != before.owners or len(now.owners) > 1:
                 differences += self._owner()
+            if ConcernCode.MEASUREMENT in self.entries or ConcernCode.MEASUREMENT in self.earlier:
+                differences += self._measurement()
 
-        if now.total.down_ms:
-            differences += self._removal()
         if now.total.excused_ms:
             differences.append(self._excused())
         if now.announced_ms:
@@ -96,6 +103,8 @@ class Comparison(msgspec.Struct, frozen=True):
                 return 0 < self.before.enrolled < 1
             case ConcernCode.WEIGHT:
                 return not self.before.is_steady
+            case ConcernCode.MEASUREMENT:
+                return True
         return code == ConcernCode.TRANSFER and len(self.before.owners) > 1
 
     def _difference(self, code: ConcernCode, what: str, instead: Sequence[Share]) -> Difference:
@@ -185,22 +194,21 @@ class Comparison(msgspec.Struct, frozen=True):
         instead = [replace(scaled(whole, part), owner=owner) for owner, part in before.items()]
         yield self._difference(code, f"owned by {_owners(now)}, was {_owners(before)}", instead)
 
-    def _removal(self) -> Iterator[Difference]:
-        """A service that an admin has removed stays enrolled, and counts as down."""
-        down_ms = self.now.total.down_ms
-        removals = [
-            entry for entry in self.entries[ConcernCode.ENROLLMENT] if entry.action == AuditAction.REMOVE
-        ]
-        if removals:
-            instead = [
-                replace(share, up_ms=share.up_ms + share.down_ms, down_ms=0) for share in self.now.shares
-            ]
-            yield Difference(
-                ConcernCode.ENROLLMENT,
-                f"removed, and down for {_duration(down_ms)}",
-                instead,
-                authors_of(removals),
-            )
+    def _measurement(self) -> Iterator[Difference]:
+        """An uptime may differ by itself, so it is a difference only if somebody has had a hand in it."""
+        code = ConcernCode.MEASUREMENT
+        entries = self.entries[code]
+        now = self.now.uptime
+        before = self.before.uptime
+        if not entries and not is_mostly(1 - _distance(now, before), 1):
+            entries = self.earlier[code]
+        if not entries:
+            return
+
+        instead = [measured_like(share, self.before.total, self._bonus(share)) for share in self.now.shares]
+        causes = ", ".join(dict.fromkeys(_CAUSES[entry.action] for entry in entries))
+        what = f"{causes}; uptime {_percent(now)}, was {_percent(before)}"
+        yield Difference(code, what, instead, authors_of(entries))
 
     def _excused(self) -> Difference:
         what = f"{_duration(self.now.total.excused_ms)} of downtime excused"

@@ -12,14 +12,18 @@ from msgspec.structs import replace
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.money.correction_replies import EditedFollower
+from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import BackPay, Share
+from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.operations.payouts.changes.baseline import Baseline
 from super_node.operations.payouts.changes.change import Change, Changes
 from super_node.operations.payouts.changes.inputs import (
     NO_FIGURES,
     Inputs,
+    always_up,
     earns_nothing,
     joined,
     with_weight,
@@ -37,6 +41,7 @@ _NOUNS = {
     ConcernCode.ENROLLMENT: "enrollment",
     ConcernCode.EXCUSE: "excused time",
     ConcernCode.POINTS: "points",
+    ConcernCode.MEASUREMENT: "measurement",
 }
 
 
@@ -55,6 +60,8 @@ def of_services(baseline: Baseline) -> Changes:
         unexplained = dict(comparison.entries)
         for difference in comparison.differences():
             amount, addition = pricing.effect(lines, difference)
+            if difference.code == ConcernCode.MEASUREMENT and is_zero(amount) and not addition:
+                continue
             row = Change(
                 code=difference.code,
                 what=difference.what + addition,
@@ -121,11 +128,7 @@ class _Fleet:
         self._before = _by_service(baseline.previous_shares or ())
         self._previous = None if baseline.previous_shares is None else baseline.previous_period
 
-        self._edits: dict[str, EditedFollower] = {}
-        if period.state != PeriodState.EXPIRED:
-            self._edits = {
-                edit.follower: edit for edit in baseline.scope.client.period.all_edits(period.name)
-            }
+        self._edits = self._edits_in(period)
 
         self._is_running = period.state in (PeriodState.RUNNING, PeriodState.CLOSING)
         self._whole_ms = _longest_ms(self._now) if self._is_running else period.until - period.begins_at
@@ -167,11 +170,29 @@ class _Fleet:
             and not (self._is_new(service) and earns_nothing(before))
         )
 
-    def _is_new(self, service: str) -> bool:
-        """Whether a service was added after the first paid period."""
-        added = self._trail.added.get(service)
+    def _edits_in(self, period: ListedPeriod | None) -> dict[str, EditedFollower]:
+        if period is None or period.state == PeriodState.EXPIRED:
+            return {}
+        return {edit.follower: edit for edit in self._baseline.scope.client.period.all_edits(period.name)}
+
+    @cached_property
+    def _previous_edits(self) -> dict[str, EditedFollower]:
+        return self._edits_in(self._previous)
+
+    @cached_property
+    def _enrolled_until(self) -> int:
+        """The end of the fleet's enrollment. If that began in the first paid period, it has a tenth of it."""
         payouts = self._baseline.of_earlier_periods
-        return bool(added and payouts and added.at >= self._baseline.periods[payouts[-1].period].until)
+        first_period = self._baseline.periods[payouts[-1].period] if payouts else self._period
+        first_added = min((entry.at for entry in self._trail.added.values()), default=LAST_MS)
+        if first_added < first_period.begins_at:
+            return first_period.begins_at
+        return min(first_period.until, first_added + first_period.length_ms // 10)
+
+    def _is_new(self, service: str) -> bool:
+        """Whether a service was added after the fleet's enrollment."""
+        added = self._trail.added.get(service)
+        return added is not None and added.at >= self._enrolled_until
 
     def _since_added_ms(self, service: str) -> int:
         """Return the period's time since a service was added; 0 if that moment is not known."""
@@ -198,7 +219,9 @@ class _Fleet:
             now, before = self._since_enrollment(service, now, entries)
         elif earns_nothing(before.shares) and not earns_nothing(lines):
             # The previous review could show no effect, so its changes count again.
-            shares = [] if self._is_new(service) else [_rewound(share, earlier) for share in before.shares]
+            edited = self._previous_edits.get(service)
+            measured = edited.measured if edited and before.shares else before.shares
+            shares = [] if self._is_new(service) else [_rewound(share, earlier) for share in measured]
             before = Inputs(shares, self._whole_before_ms)
 
         added = self._trail.added.get(service)
@@ -208,6 +231,9 @@ class _Fleet:
         """Return a service's inputs in its time since it was added, and the inputs that it was added with."""
         if self._is_new(service):
             return now, Inputs([], 0)
+
+        # Its first health check or push token is part of its enrollment.
+        entries[ConcernCode.MEASUREMENT] = [entry for entry in entries[ConcernCode.MEASUREMENT] if entry.old]
 
         edited = self._edits.get(service)
         measured = edited.measured[::-1] if edited and edited.measured else now.shares
@@ -229,8 +255,7 @@ class _Fleet:
         if not measured:
             return now, Inputs([], 0)
 
-        share = _rewound(joined(measured), entries)
-        share = replace(share, up_ms=share.up_ms + share.maintenance_ms, maintenance_ms=0, excused_ms=0)
+        share = always_up(_rewound(joined(measured), entries))
         return now, Inputs([share], share.enrolled_ms)
 
     def _windows(self, service: str) -> list[ListedAuditEntry]:

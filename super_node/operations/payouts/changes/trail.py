@@ -18,7 +18,10 @@ _CODE_OF_ACTION = {
     AuditAction.OWNER: ConcernCode.TRANSFER,
     AuditAction.RETIRE: ConcernCode.ENROLLMENT,
     AuditAction.ENROLL: ConcernCode.ENROLLMENT,
-    AuditAction.REMOVE: ConcernCode.ENROLLMENT,
+    AuditAction.REMOVE: ConcernCode.MEASUREMENT,
+    AuditAction.CHECK: ConcernCode.MEASUREMENT,
+    AuditAction.PUSH: ConcernCode.MEASUREMENT,
+    AuditAction.PARDON: ConcernCode.MEASUREMENT,
     AuditAction.POINTS_ADJUST: ConcernCode.POINTS,
     AuditAction.EXCUSE: ConcernCode.EXCUSE,
     AuditAction.MAINTENANCE: ConcernCode.MAINTENANCE,
@@ -36,8 +39,11 @@ _FROM_THEN_ON = {
     AuditAction.RETIRE,
     AuditAction.ENROLL,
     AuditAction.REMOVE,
+    AuditAction.CHECK,
+    AuditAction.PUSH,
+    AuditAction.PARDON,
 }
-_OF_OWNERS = {AuditAction.OWNER_ACCOUNT, AuditAction.OWNER_HOLDER}
+_OF_OWNERS = {AuditAction.OWNER_ACCOUNT, AuditAction.OWNER_HOLDER, AuditAction.OWNER_NAME}
 _CAN_BE_WITHDRAWN = (AuditAction.CORRECT, AuditAction.EXCUSE, AuditAction.POINTS_ADJUST)
 
 EntriesByCode = dict[ConcernCode, list[ListedAuditEntry]]

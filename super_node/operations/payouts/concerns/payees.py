@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
 
 from super_node.ledger.enrollment.account_syntax import OTHER
 from super_node.ledger.enrollment.requests import RequestKind
 from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.doubts import EXPLANATIONS
 from super_node.ledger.money.journal import exact, is_zero
-from super_node.ledger.money.journal_kinds import JournalAction
+from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, HoldReason
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
@@ -20,7 +21,7 @@ from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.requests import all_open_requests
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
-from super_node.runtime.asking import ClusterError
+from super_node.runtime.asking import ClusterError, NoPermissionError, OldRulesError
 from super_node.runtime.formatting import counted
 from super_node.runtime.wording import moment_label, owner_label, service_label, worded
 
@@ -134,15 +135,17 @@ def forgotten_payments(scope: Scope) -> Iterator[Concern]:
 def unproven_accounts(scope: Scope) -> Iterator[Concern]:
     """Yield the accounts that were never paid, or whose latest payment came back."""
     latest = _latest_transfers(scope)
+    refused = _refused_lately(scope, latest)
     new = []
     for row in scope.payout.result.payments:
-        if payment := latest.get(row.owner):
-            if payment.state == PaymentState.RETURNED:
-                text = "the last payment came back, but the account is still the same"
-                yield Concern(
-                    ConcernCode.FAILED_ACCOUNT, f"{text}: {row.name} ({payment.reason})", [row.owner]
-                )
-        elif scope.unsent.get(row.owner) == row.account and not row.account_changed_at:
+        payment = latest.get(row.owner)
+        if payment and payment.state == PaymentState.RETURNED:
+            text = "the last payment came back, but the account is still the same"
+            yield Concern(ConcernCode.FAILED_ACCOUNT, f"{text}: {row.name} ({payment.reason})", [row.owner])
+        elif payment and row.owner in refused:
+            text = f"the bank has refused an earlier payment, but the account is still the same: {row.name}"
+            yield Concern(ConcernCode.FAILED_ACCOUNT, text, [row.owner])
+        elif not payment and scope.unsent.get(row.owner) == row.account and not row.account_changed_at:
             new.append(row)  # any other row has a warning already
     if not new:
         return
@@ -159,6 +162,28 @@ def unproven_accounts(scope: Scope) -> Iterator[Concern]:
     if not scope.sent:
         text = f"no earlier payout was sent, so check {counted(len(new), 'account')} for the first time"
         yield Concern(ConcernCode.NEW_ACCOUNT, text, [row.owner for row in new])
+
+
+def _refused_lately(scope: Scope, latest: Mapping[str, ListedPayment]) -> set[str]:
+    """Return the owners with a late rejection, or a return after its latest payment was made."""
+    refused = set()
+    with suppress(OldRulesError, NoPermissionError):  # the lookup of the bank's bookings reports that
+        for payment in scope.client.money.all_rejections():
+            refused.add((payment.owner, payment.account))
+
+        for transaction in scope.transactions(scope.previous_serial):
+            if transaction.action not in (JournalAction.RETURN, JournalAction.REJECT):
+                continue
+            for entry in transaction.entries:
+                last = latest.get(entry.owner)
+                books = scope.books_of(last.payout) if last and last.id != entry.payment else None
+                if (
+                    entry.kind == JournalEntryKind.RETURNED
+                    and books
+                    and books.opened.serial < transaction.serial
+                ):
+                    refused.add((entry.owner, entry.account))
+    return {owner for owner, account in refused if scope.unsent.get(owner) == account}
 
 
 def _latest_transfers(scope: Scope) -> dict[str, ListedPayment]:

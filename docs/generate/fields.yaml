@@ -1711,6 +1711,7 @@ commands:
     notes: >-
       Time that no other excuse covers becomes downtime again, and a dispute that led to the excuse is rejected. The follower keeps its current
       settings until `FLEET REVERT`. For the id of a `REWARD ADJUST`, the points stay in the balance, but their period pays no money for them.
+      If the follower has a correction or an excuse with the same id, the command means that.
       What a payout includes stays; once that payout is undone, the same command withdraws the rest. The audit trail has the action
       `withdraw`. Excuses from before 0.11.0 are final.
     reply: OK
@@ -1720,7 +1721,7 @@ commands:
   FLEET REVERT:
     notes: >-
       The values that the correction replaced count again from its moment on, except in periods with a payout. A value that was changed
-      to another value since then stays. A balance that has passed to a new owner moves back, unless that owner has had a payment since.
+      to another value since then stays. A balance that has passed to a new owner moves back, as far as that owner still has it.
       The command is idempotent, and the audit trail has the action `withdraw`.
     reply: OK
     errors:

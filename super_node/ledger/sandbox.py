@@ -24,6 +24,14 @@ _WITH_ID = (b"FLEET CORRECT", b"FLEET EXCUSE", b"FLEET WITHDRAW", b"FLEET REVERT
 ALLOWED = (b"FOLLOWER SET", b"FOLLOWER RETIRE", b"OWNER SET", *_WITH_ID)
 
 
+def _payees(ledger: Ledger, names: Sequence[str]) -> set[str]:
+    """Return the balances that a command about these followers can take from."""
+    payees = {UNOWNED + name for name in names}
+    for name in names:
+        payees.update(record.heir for record in ledger.corrections.of(name))
+    return payees
+
+
 class Sandbox:
     """`ledger` has those of the named followers that exist in the real ledger."""
 
@@ -46,7 +54,7 @@ class Sandbox:
         # Copied
         ledger.owners = cast("dict[str, Owner]", ChainMap({}, real.owners))  # writes go to the first dict
         ledger.terms = real.terms.copy_for(names)
-        ledger.books = real.books.copy_for(UNOWNED + name for name in names)
+        ledger.books = real.books.copy_for(_payees(real, names))
         ledger.periods = real.periods.copy()
         ledger.timeline = replace(real.timeline, gaps=real.timeline.gaps.copy())
         for name in names:

@@ -220,14 +220,17 @@ def preview_withdrawal(
 def _paid_parts(cluster: Asker, listed: ExcuseOrCorrection, *, onward: bool) -> list[str]:
     """Return a warning for each period in which a payout keeps some of it in force."""
     warnings = []
-    for period in reversed(LedgerClient(cluster).period.all_periods()):
+    client = LedgerClient(cluster)
+    made_at = {payout.name: payout.complete_at for payout in client.reward.all_payouts()} if onward else {}
+    for period in reversed(client.period.all_periods()):
         if period.payout is None:
             continue
         services = []
         for service, record in listed.records.items():
             spans = list(listed.final.get(service, ()))
-            if onward and record.replaced:
-                spans += without([(record.at, LAST_MS)], record.reversal.spans if record.reversal else ())
+            if onward and record.replaced and record.at <= (made_at.get(period.payout) or LAST_MS):
+                reverted = record.reversal.spans if record.reversal else ()
+                spans += without([(record.settings_from, LAST_MS)], reverted)
             if any(begin < period.until and period.begins_at < end for begin, end in spans):
                 services.append(service)
         if services:

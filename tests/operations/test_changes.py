@@ -133,6 +133,31 @@ def test_the_approver_sees_another_name_for_the_payment_file() -> None:
     assert rows(review(fleet, 0)) == [(None, ["ann"], 300)]
 
 
+def test_an_earlier_typo_does_not_hide_the_rest_of_a_change() -> None:
+    fleet = paid_fleet(rate="30")
+    fleet.live(2)
+    for weight in ("1000", "1", "11"):
+        fleet.ask("FOLLOWER", "WEIGHT", "a", weight)
+    fleet.live(4)
+    review(fleet, 1)
+    assert rows(review(fleet, 2)) == [("a", ["ann"], 200)]
+
+
+def test_a_weight_that_counts_only_for_the_points_of_one_turn_is_a_row(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    fleet = Fleet(rate="1", basis="points")
+    fleet.close_period()
+    fleet.pay(1)
+    fleet.ask("FOLLOWER", "WEIGHT", "a", "10")
+    open_interval = fleet.open_interval
+    monkeypatch.setattr(
+        fleet, "open_interval", lambda: (open_interval(), fleet.ok("FOLLOWER", "WEIGHT", "a", 1))
+    )
+    fleet.close_period()
+    assert rows(review(fleet, 2)) == [("a", ["ann"], 90)]
+
+
 def test_the_first_payout_compares_with_the_enrollment() -> None:
     fleet = Fleet(rate="30")
     assert rows(review(fleet, 0, "--dry-run")) == []

@@ -102,6 +102,53 @@ def test_a_first_owner_is_previewed_with_the_balance_and_can_be_undone() -> None
     assert (of_ann(fleet, 2), owed(fleet)) == ([30], {"service:spare": "30.00"})
 
 
+@pytest.fixture
+def given_away() -> Fleet:
+    """A correction has given Ann a service without an owner, and thereby the 30 EUR of its paid period."""
+    fleet = Fleet(rate="30")
+    fleet.ask("FOLLOWER", "SET", "spare", "ENROLL")
+    fleet.live(3)
+    fleet.pay(1)
+    fleet.live(1)
+    fleet.ask("FLEET", "CORRECT", "fix", "spare", fleet.period(2).name, "hers", "OWNER", "ann")
+    return fleet
+
+
+def test_a_withdrawn_first_owner_gets_nothing_when_an_earlier_payout_is_made_again(given_away: Fleet) -> None:
+    given_away.withdraw("fix", onward=True)
+    runs.undo(given_away, "payout-1")
+    assert (of_ann(given_away, 1), owed(given_away), given_away.warnings) == ([30], {}, [])
+
+
+def test_a_withdrawal_takes_only_the_balance_that_the_owner_still_has(given_away: Fleet) -> None:
+    given_away.ask("MONEY", "MOVE", "ann", "cy", "10", "EUR", "a gift", "move")
+    given_away.withdraw("fix", onward=True)
+    assert owed(given_away) == {"cy": "10.00", "service:spare": "20.00"}
+
+
+def test_a_repeated_withdrawal_leaves_a_later_assignment(given_away: Fleet) -> None:
+    given_away.withdraw("fix", onward=True)
+    given_away.live(1)
+    for owner in ("ann", ""):
+        given_away.ask("FOLLOWER", "SET", "spare", "OWNER", owner)
+    given_away.withdraw("fix", onward=True)
+    assert owed(given_away) == {"ann": "30.00"}
+
+
+def test_a_weight_is_reverted_in_a_period_with_many_parts() -> None:
+    fleet = Fleet(rate="30")
+    fleet.live(1)
+    for owner in ["cy", "ann"] * 4:
+        fleet.now_ms += 1
+        fleet.ask("FOLLOWER", "SET", "a", "OWNER", owner)
+    fleet.correct(CorrectedValues(weight=100))
+    fleet.live(1)
+    fleet.ask("FOLLOWER", "WEIGHT", "a", "1")
+    fleet.live(1)
+    fleet.withdraw("fix", onward=True)
+    assert of_ann(fleet, 1) == [30]
+
+
 def test_the_preview_has_the_unpaid_time_between_two_owners() -> None:
     fleet = Fleet(rate="30")
     fleet.ask("FOLLOWER", "SET", "a", "OWNER", "")

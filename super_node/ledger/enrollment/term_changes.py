@@ -10,6 +10,7 @@ from super_node.ledger import timekeeping
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.terms import audited
+from super_node.ledger.money import cuts
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -41,6 +42,8 @@ def put_terms(ledger: Ledger, context: Context, follower: Follower, **changes: A
         if context.rules >= Rules.WEIGHTS_IN_TIME:
             timekeeping.count_before_new_terms(ledger, context, follower)
         timekeeping.cut_running(ledger, context, follower)
+        if terms.weight != before.weight:
+            cuts.end_corrected_weight(ledger, context, follower)
 
     ledger.terms.put(terms)
     ledger.outbox.add_terms(terms)

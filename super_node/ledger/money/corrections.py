@@ -128,6 +128,13 @@ class Correction(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """The moment from which its settings count. A first owner also gets all earlier time."""
         return 0 if self.names_first_owner else self.at
 
+    @property
+    def heir(self) -> str:
+        """The owner whom it has given a follower without an owner, and so that follower's balance; or ""."""
+        if self.values and self.replaced and not self.replaced.owner:
+            return self.values.owner or ""
+        return ""
+
     def withdrawn(self, withdrawal: Withdrawal, kind: WithdrawnKind) -> Correction:
         """Return the record with a withdrawal, of itself or of its settings."""
         if kind == WithdrawnKind.SETTING:

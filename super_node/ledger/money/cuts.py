@@ -13,7 +13,7 @@ from super_node.ledger.enrollment.followers import MEMBER, Follower
 from super_node.ledger.field_types import Spans
 from super_node.ledger.measurement.uptime import Timesheet
 from super_node.ledger.money.periods import Period
-from super_node.ledger.money.tally import DETAILED_PERIODS, FiguresRow, Tally
+from super_node.ledger.money.tally import DETAILED_PERIODS, MAX_STEADY_PARTS, FiguresRow, Part, Tally
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -67,6 +67,28 @@ def _join_unless_corrected(ledger: Ledger, follower: Follower, tally: Tally, per
         if has_set_terms or correction.corrects(period):
             return False
     return tally.join_parts(period, ledger.terms.of(follower.id))
+
+
+def begin_part(ledger: Ledger, context: Context, follower: Follower, period: Period, at_ms: int) -> None:
+    """After a cut at this moment, keep the later time out of the parts so far."""
+    tally = Tally.of(follower, ledger.periods)
+    terms = ledger.terms.of(follower.id)
+    figures = tally.figures(period, terms)
+    figures.parts.append(Part(terms.owner, at_ms, group=terms.group))
+    tally.keep(period, figures)
+    keep_tally(ledger, context, follower, tally, [period])
+
+
+def end_corrected_weight(ledger: Ledger, context: Context, follower: Follower) -> None:
+    """Keep the time with a correction's weight apart beyond MAX_STEADY_PARTS, so that it can be reverted."""
+    period = ledger.periods.running(context.at_ms)
+    corrected_at = [record.at for record in ledger.corrections.of(follower.id) if record.replaced]
+    if period is None or not corrected_at:
+        return
+
+    parts = Tally.of(follower, ledger.periods).figures(period, ledger.terms.of(follower.id)).parts
+    if len(parts) >= MAX_STEADY_PARTS and parts[-1].enrolled_ms and parts[-2].until in corrected_at:
+        begin_part(ledger, context, follower, period, parts[-1].until)
 
 
 def excuse_in_periods(ledger: Ledger, context: Context, follower: Follower, spans: Spans, sign: int) -> None:

@@ -40,18 +40,21 @@ class PaidTime:
             elif not is_zero(result.totals.back_pay):
                 self._of_owed.append((payout.complete_at, payout))
 
-    def final_periods(self, begin: int, end: int) -> Spans:
-        """Return the periods in a span that have a payout or have expired."""
-        periods = self._periods(begin, end)
-        final = [period for period in periods if period.expired_at or period.name in self._payouts]
-        return tuple((period.begins_at, period.until) for period in final)
+    def final_periods(self, begin: int, end: int, since_ms: int) -> Spans:
+        """Return the periods in a span that have expired, or have got their payout since a moment."""
+        spans = []
+        for period in self._periods(begin, end):
+            payout = self._payouts.get(period.name)
+            if period.expired_at or (payout and (payout.complete_at or LAST_MS) >= since_ms):
+                spans.append((period.begins_at, period.until))
+        return tuple(spans)
 
     def including(self, follower: Follower, record: Correction) -> Spans:
         """Return the time in which one of a follower's records cannot be withdrawn."""
         if self._rules < Rules.FULL_WITHDRAWALS:
             return self._including_before_rules_12(record)
         if not record.outages:
-            return self.final_periods(record.begins_at, record.until)
+            return self.final_periods(record.begins_at, record.until, 0)
 
         spans = []
         for period in self._periods(record.begins_at, record.until):

@@ -41,12 +41,11 @@ from super_node.ledger.money.corrections import (
     spans_of,
 )
 from super_node.ledger.money.excuse_commands import CorrectionId
-from super_node.ledger.money.journal import JournalEntry, exact
+from super_node.ledger.money.journal import JournalEntry
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.paid_time import PaidTime
 from super_node.ledger.money.payments import UNOWNED
-from super_node.ledger.money.shares import PeriodReader
-from super_node.ledger.money.tally import Part, Tally
+from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.points.claims import Adjustment, key
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -154,8 +153,10 @@ def _keep(
 
 
 def _mark_corrected(ledger: Ledger, context: Context, spans: Spans) -> None:
+    payouts = payouts_by_period(ledger)
     for span in spans:
-        cuts.mark_corrected(ledger, context, ledger.periods.overlapping((span,)))
+        unpaid = [period for period in ledger.periods.overlapping((span,)) if period.name not in payouts]
+        cuts.mark_corrected(ledger, context, unpaid)
 
 
 def _withdraw_excuse(
@@ -224,7 +225,7 @@ def revert(
     _require_revertible(ledger, context, follower, record)
 
     earlier = record.reversal
-    final = PaidTime(ledger, context.rules).final_periods(record.settings_from, context.at_ms)
+    final = PaidTime(ledger, context.rules).final_periods(record.settings_from, context.at_ms, record.at)
     stays = tuple(without(final, earlier.spans if earlier else ()))
     begin = max(record.settings_from, ledger.periods.in_order[0].begins_at)
     reversal = _new_withdrawal(context, reason, begin, stays)
@@ -237,16 +238,9 @@ def revert(
         _keep(ledger, context, follower, record, replace(reversal, at=earlier.at), WithdrawnKind.SETTING)
     _mark_corrected(ledger, context, tuple(without(reversal.spans, earlier.spans if earlier else ())))
 
-    if heir := _heir_by(record):
-        _return_balances(ledger, context, follower, heir, record.at, reason)
+    if heir := record.heir:
+        _return_balances(ledger, context, follower, heir, (record.at, (earlier or reversal).at), reason)
     return OK
-
-
-def _heir_by(record: Correction) -> str:
-    """Return the owner whom a correction has given a follower without an owner, or ""."""
-    if record.values and record.replaced and not record.replaced.owner:
-        return record.values.owner or ""
-    return ""
 
 
 def _require_revertible(ledger: Ledger, context: Context, follower: Follower, record: Correction) -> None:
@@ -259,7 +253,7 @@ def _require_revertible(ledger: Ledger, context: Context, follower: Follower, re
     if len(terms.former_owners) >= MAX_TRANSFERS:
         raise RefusedError(f"ERR {follower.id} has been transferred {MAX_TRANSFERS} times: enroll a new id")
 
-    if heir := _heir_by(record):
+    if heir := record.heir:
         booking.require_current(ledger)
         booking.require_no_unfinished_payout(ledger)
         if terms.owner != heir and not record.reversal:
@@ -273,35 +267,34 @@ def _reset_terms(ledger: Ledger, context: Context, follower: Follower) -> None:
     if not terms.enrolled:
         admission.retire(ledger, context, follower)
 
-    # Later time must not join a reverted part.
     period = ledger.periods.in_order[ledger.periods.number_at(context.at_ms)]
-    tally = Tally.of(follower, ledger.periods)
-    figures = tally.figures(period, ledger.terms.of(follower.id))
-    figures.parts.append(Part(terms.owner, context.at_ms, group=terms.group))
-    tally.keep(period, figures)
-    cuts.keep_tally(ledger, context, follower, tally, [period])
+    cuts.begin_part(ledger, context, follower, period, context.at_ms)
 
 
 def _return_balances(
-    ledger: Ledger, context: Context, follower: Follower, heir: str, since_ms: int, reason: str
+    ledger: Ledger, context: Context, follower: Follower, heir: str, span: tuple[int, int], reason: str
 ) -> None:
-    """Move back what the follower had earned without an owner, unless a payout has paid the heir since."""
+    """Move back the follower's balances that have passed to the heir in a span, as far as they are unpaid."""
+    since_ms, until_ms = span
     books = ledger.books
     payee = UNOWNED + follower.id
     passed = Counter[str]()  # by currency
     first_serial = MAX_LONG
     for transaction, entry in books.entries_of(payee, 0, MAX_LONG):
+        if transaction.at < since_ms or (transaction.at > until_ms and entry.lowers_owed):
+            continue
         is_automatic = transaction.action == JournalAction.MOVE and not transaction.key
-        if is_automatic and transaction.at >= since_ms and _counterpart(transaction.entries(), payee) == heir:
-            passed[transaction.currency] -= exact(entry.signed_amount)
+        if is_automatic and _counterpart(transaction.entries(), payee) == heir:
+            passed[transaction.currency] -= entry.owed_units
             first_serial = min(first_serial, transaction.serial)
 
     for book in books.payouts.values():
         if book.opened.serial > first_serial and heir in book.payments and not book.undone:
             del passed[book.opened.currency]
 
-    for currency, units in passed.items():
-        if units:
+    for currency in passed:
+        units = min(passed[currency], books.owed(heir, currency))
+        if units > 0:
             decimals = books.decimals[currency]
             entries = booking.move_entries(heir, payee, units, decimals)
             booking.post_transaction(

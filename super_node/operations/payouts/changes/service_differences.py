@@ -79,6 +79,8 @@ class Comparison(msgspec.Struct, frozen=True):
         if now.enrolled_ms and before.enrolled_ms:
             if now.weight != before.weight or not now.is_steady:
                 differences += self._weight()
+            elif self.plan.basis == "points" and self.entries[ConcernCode.WEIGHT]:
+                differences += self._weight_of_turns()
             if now.groups != before.groups:
                 differences += self._group()
             if now.owners != before.owners or len(now.owners) > 1:
@@ -156,6 +158,7 @@ class Comparison(msgspec.Struct, frozen=True):
         if self.now.is_steady and not entries:
             old_weights = [entry.old for entry in self.earlier[code] if entry.action == AuditAction.WEIGHT]
             whole_change = max((_distance(now, old) for old in old_weights), default=0)
+            whole_change = min(whole_change, max(now, before))  # a typo among them must not hide the rest
             if is_mostly(whole_change - _distance(now, before), whole_change):
                 return
 
@@ -166,6 +169,21 @@ class Comparison(msgspec.Struct, frozen=True):
             )
         instead = [with_weight(share, before, self._bonus(share)) for share in self.now.shares]
         yield self._difference(code, what, instead)
+
+    def _weight_of_turns(self) -> Iterator[Difference]:
+        """A turn's points have the weight at its start, which need not show in the time."""
+        before = self.before.total
+        instead = []
+        for share in self.now.shares:
+            points = int(before.points_to_pay * ratio(share.weight_ms, before.weight_ms))
+            instead.append(with_points(share, points + self._bonus(share)))
+
+        is_corrected = any(entry.action == AuditAction.CORRECT for entry in self.entries[ConcernCode.WEIGHT])
+        usual_points = sum(share.points_to_pay for share in instead)
+        if not (is_corrected and is_mostly(usual_points, self.now.total.points_to_pay)):
+            yield self._difference(
+                ConcernCode.WEIGHT, "weight changed and set back, which can affect a turn", instead
+            )
 
     def _group(self) -> Iterator[Difference]:
         """Only a group with a budget affects the pay."""

@@ -94,6 +94,7 @@ def _listed_balance(balance: Balance, decimals: int) -> ListedBalance:
 
 @_read(
     "MONEY PAYMENTS cursor [PAYOUT name] [OWNER id] [OPEN | RETURNED] [LATEST]",
+    words=(3, 9),
     reach=Reach.FLEET,
     help="Returns up to 1000 payments as JSON, oldest first",
 )

@@ -10,13 +10,13 @@ The parts keep their points, because a payout claims those. `added_points` has t
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
-from copy import copy
+from collections import defaultdict
+from collections.abc import Sequence
 from fractions import Fraction
 from itertools import accumulate, pairwise
 from typing import Any, Literal
 
+import msgspec
 from msgspec.structs import replace
 
 from super_node.ledger.field_types import MAX_LONG, Spans
@@ -34,7 +34,7 @@ _Term = Literal["weight", "group", "owner", "enrolled"]
 
 def reverted(figures: PeriodFigures, records: Sequence[Correction]) -> PeriodFigures:
     """Return a copy of the figures, as if no correction with a reversal had changed the follower's terms."""
-    parts = [copy(part) for part in figures.parts]
+    parts = [replace(part) for part in figures.parts]
     if any(record.reversal for record in records):
         parts = [_reverted_part(part, records) for part in parts]
     return replace(figures, parts=parts)
@@ -154,47 +154,57 @@ def position_at(figures: PeriodFigures, at_ms: int) -> int:
     return bisect_right(ends, at_ms)
 
 
-def _by_position(figures: PeriodFigures, bonuses: Iterable[Bonus]) -> Counter[int]:
-    sums = Counter[int]()
-    for at_ms, points in bonuses:
-        sums[position_at(figures, at_ms)] += points
-    return sums
+class _Points(msgspec.Struct, gc=False):
+    """The sums of one owner's parts. of_turns is exact, so that divided parts lose no point."""
+
+    recorded: int = 0
+    of_turns: Fraction | int = 0
+    of_bonuses: int = 0
+    old_weight_ms: int = 0
+    new_weight_ms: int = 0
 
 
 def added_points(
     measured: PeriodFigures, figures: PeriodFigures, records: Sequence[Correction], bonuses: Sequence[Bonus]
-) -> Counter[str]:
+) -> dict[str, int]:
     """Return the points that each owner gains for the pay. figures: the result of `corrected`.
 
     The points of turns follow the weight and the time enrolled. A bonus stays unless it is withdrawn."""
-    withdrawn = [(record.begins_at, record.points) for record in records if record.points]
-    all_bonuses = _by_position(measured, bonuses)
-    withdrawn_bonuses = _by_position(measured, [bonus for bonus in withdrawn if bonus in bonuses])
+    if not figures.parts:
+        return {}
 
-    recorded = Counter[str]()
-    of_turns: dict[str, Fraction | int] = defaultdict(int)  # exact, so that divided parts lose no point
-    of_bonuses = Counter[str]()
-    old_weights = Counter[str]()
-    new_weights = Counter[str]()
+    by_owner: dict[str, _Points] = defaultdict(_Points)
+    of_turns = [part.points for part in measured.parts]
+    for at_ms, points in bonuses:
+        position = position_at(figures, at_ms)
+        of_turns[position] -= points
+        by_owner[figures.parts[position].owner].of_bonuses += points
+    for record in records:
+        if record.points and (record.begins_at, record.points) in bonuses:
+            by_owner[figures.parts[position_at(figures, record.begins_at)].owner].of_bonuses -= record.points
+
     for position, old in enumerate(reverted(measured, records).parts):
         new = figures.parts[position]
-        measured_weight = measured.parts[position].exact_weight_ms
-        recorded[new.owner] += old.points
-        of_turns[new.owner] += _scaled(
-            old.points - all_bonuses[position], measured_weight, old.exact_weight_ms
+        sums = by_owner[new.owner]
+        sums.recorded += old.points
+        sums.of_turns += _scaled(
+            of_turns[position], measured.parts[position].exact_weight_ms, old.exact_weight_ms
         )
-        of_bonuses[new.owner] += all_bonuses[position] - withdrawn_bonuses[position]
-        old_weights[new.owner] += old.exact_weight_ms
-        new_weights[new.owner] += new.exact_weight_ms
+        sums.old_weight_ms += old.exact_weight_ms
+        sums.new_weight_ms += new.exact_weight_ms
 
-    added = Counter[str]()
-    for owner, points in recorded.items():
-        to_pay = _scaled(of_turns[owner], old_weights[owner], new_weights[owner]) + of_bonuses[owner]
-        added[owner] = min(max(0, int(to_pay)) - max(0, points), MAX_LONG)
+    added = {}
+    for owner, sums in by_owner.items():
+        scaled = (
+            sums.of_turns * sums.new_weight_ms // sums.old_weight_ms
+            if sums.old_weight_ms
+            else int(sums.of_turns)
+        )
+        added[owner] = min(max(0, scaled + sums.of_bonuses) - max(0, sums.recorded), MAX_LONG)
     return added
 
 
-def _scaled(points: Fraction | int, old_weight: int, new_weight: int) -> Fraction | int:
+def _scaled(points: int, old_weight: int, new_weight: int) -> Fraction | int:
     if old_weight in (0, new_weight):
         return points
     return points * Fraction(new_weight, old_weight)

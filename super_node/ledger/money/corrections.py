@@ -120,8 +120,8 @@ class Correction(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @property
     def in_force(self) -> Spans:
         """The time for which it is not withdrawn."""
-        withdrawn = self.withdrawal.spans if self.withdrawal else ()
-        return tuple(without([(self.begins_at, self.until)], withdrawn))
+        whole = ((self.begins_at, self.until),)
+        return tuple(without(whole, self.withdrawal.spans)) if self.withdrawal else whole
 
     @property
     def settings_from(self) -> int:

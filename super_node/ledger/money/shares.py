@@ -32,7 +32,9 @@ def payouts_by_period(ledger: Ledger) -> dict[str, PayoutRecord]:
 
 def adjustments_in(ledger: Ledger, follower_id: str, period: Period) -> list[Adjustment]:
     """Return the adjustments that count for a follower's points in a period."""
-    adjustments = ledger.adjustments_by_follower.get(follower_id, [])
+    adjustments = ledger.adjustments_by_follower.get(follower_id)
+    if not adjustments:
+        return []
     begins_at = max(period.begins_at, ledger.periods.points_from)
     first = bisect_left(adjustments, begins_at, key=attrgetter("at"))
     end = bisect_left(adjustments, period.until, key=attrgetter("at"))

@@ -278,3 +278,15 @@ def test_a_restore_recovers_every_kind_of_withdrawal(server: EmbeddedServer, bac
         fleet.project()
         fleet.restore()
     assert (fleet.figures(), withdrawals.list_corrections(fleet)) == before
+
+
+def test_a_restore_does_not_join_the_parts_that_a_correction_has_divided(server: EmbeddedServer) -> None:
+    with new_client(server.uri) as client:
+        fleet = Fleet(server.uri, client, rate="30")
+        fleet.live(10)
+        fleet.ask("FOLLOWER", "RETIRE", "a")
+        fleet.correct(CorrectedValues(owner="cy"), begin=fleet.period(1).begins_at + 2 * TURN_MS)
+        fleet.live(3)
+        fleet.project()
+        fleet.restore()
+    assert of_ann(fleet, 1) == [20]

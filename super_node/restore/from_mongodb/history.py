@@ -50,11 +50,12 @@ def apply_history(ledger: Ledger, later: LaterRows, context: Context) -> None:
     later_uptime.take_timesheets(ledger, later, context)
     _take_pushes(ledger, later, context)
     later_uptime.take_excuses(ledger, later)
-    later_periods.take_periods(ledger, later, context)
-    later_uptime.continue_daily_totals(ledger, later, timesheets_in_backup)
-
+    later_periods.take_calendar(ledger, later)
     later_payouts.take_claims(ledger, later)
     later_corrections.take_corrections(ledger, later.audit, later.excuses)
+    later_periods.take_figures(ledger, later, context)  # it joins old parts unless a correction needs them
+    later_uptime.continue_daily_totals(ledger, later, timesheets_in_backup)
+
     later_payouts.take_payouts(ledger, later, context)
     later_books.take_books(ledger, later.plans, later.journal, context)
     later_books.doubt_missing_entries(ledger, later, context)

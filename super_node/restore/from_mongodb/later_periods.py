@@ -19,10 +19,9 @@ from super_node.ledger.state import Context, Ledger
 from super_node.restore.from_mongodb.later import LaterRows
 
 
-def take_periods(ledger: Ledger, later: LaterRows, context: Context) -> None:
-    """Take over the periods and each follower's figures. Then count the time that a follower's row lacks."""
+def take_figures(ledger: Ledger, later: LaterRows, context: Context) -> None:
+    """Take over each follower's figures. Then count the time that a follower's row lacks."""
     periods = ledger.periods
-    _take_calendar(ledger, later)
     period_by_name = {period.name: period for period in periods.in_order}
 
     rows_by_follower: dict[str, list[FiguresRow]] = {}
@@ -47,7 +46,8 @@ def take_periods(ledger: Ledger, later: LaterRows, context: Context) -> None:
         _count_missing_time(ledger, context, follower)
 
 
-def _take_calendar(ledger: Ledger, later: LaterRows) -> None:
+def take_calendar(ledger: Ledger, later: LaterRows) -> None:
+    """Take over the periods."""
     periods = ledger.periods
     for period in sorted(later.periods, key=attrgetter("number")):
         if period.number <= len(periods.in_order):

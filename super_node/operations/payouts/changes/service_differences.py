@@ -22,6 +22,7 @@ from super_node.operations.payouts.changes.change import Author
 from super_node.operations.payouts.changes.inputs import (
     Inputs,
     Ratio,
+    always_up,
     measured_like,
     ratio,
     scaled,
@@ -56,6 +57,7 @@ class Difference(msgspec.Struct, frozen=True):
     what: str
     instead: Sequence[Share]
     authors: Sequence[Author]
+    needs_effect: bool = False  # it is a row only if it changes an amount
 
 
 class Comparison(msgspec.Struct, frozen=True):
@@ -97,9 +99,11 @@ class Comparison(msgspec.Struct, frozen=True):
         return differences
 
     def is_rest(self, code: ConcernCode) -> bool:
-        """Whether an input has changed within the previous period, and not since."""
+        """Whether an input was changed within the previous period, or corrected for it, and not since."""
         if self.entries[code]:
             return False
+        if any(entry.action == AuditAction.CORRECT for entry in self.earlier[code]):
+            return True
         match code:
             case ConcernCode.ENROLLMENT:
                 return 0 < self.before.enrolled < 1
@@ -226,7 +230,11 @@ class Comparison(msgspec.Struct, frozen=True):
         instead = [measured_like(share, self.before.total, self._bonus(share)) for share in self.now.shares]
         causes = ", ".join(dict.fromkeys(_CAUSES[entry.action] for entry in entries))
         what = f"{causes}; uptime {_percent(now)}, was {_percent(before)}"
-        yield Difference(code, what, instead, authors_of(entries))
+        is_removed = any(entry.action == AuditAction.REMOVE for entry in self.entries[code])
+        if is_removed and now < 1:  # its time since then counts as down, whatever its uptime was before
+            yield Difference(code, what, [always_up(share) for share in instead], authors_of(entries))
+        else:
+            yield Difference(code, what, instead, authors_of(entries), needs_effect=True)
 
     def _excused(self) -> Difference:
         what = f"{_duration(self.now.total.excused_ms)} of downtime excused"

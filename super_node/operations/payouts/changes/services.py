@@ -60,7 +60,7 @@ def of_services(baseline: Baseline) -> Changes:
         unexplained = dict(comparison.entries)
         for difference in comparison.differences():
             amount, addition = pricing.effect(lines, difference)
-            if difference.code == ConcernCode.MEASUREMENT and is_zero(amount) and not addition:
+            if difference.needs_effect and is_zero(amount) and not addition:
                 continue
             row = Change(
                 code=difference.code,

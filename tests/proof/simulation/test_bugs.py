@@ -21,12 +21,17 @@ from super_node.ledger.money import (
 )
 from super_node.ledger.money.books import Books
 from super_node.ledger.money.corrections import Correction
+from super_node.ledger.money.periods import Period
 from super_node.ledger.settings import SettingsFile, SharedSettings, Values
 from super_node.raft.worker import placement
 from super_node.raft.worker.member_clocks import MemberClocks
 from tests.proof.simulation.cold_starts import has_cold_starts
 from tests.proof.simulation.schedule import Schedule, execute
 from tests.proof.simulation.simulation import is_distant, is_for_checks
+
+
+def _ignores_withdrawal(record: Correction, period: Period) -> bool:
+    return record.values is not None and record.begins_at < period.until and period.begins_at < record.until
 
 
 def _any_file(_before: Values, files: dict[str, SettingsFile], _members: int) -> Values:
@@ -48,12 +53,7 @@ BUGS: dict[str, tuple[Callable[[int], bool], Any, str, Any]] = {
         "_require_correctable",
         lambda *_: None,
     ),
-    "the corrected figures": (
-        is_for_checks,
-        Correction,
-        "in_force",
-        property(lambda record: ((record.begins_at, record.until),)),
-    ),
+    "the corrected figures": (is_for_checks, Correction, "corrects", _ignores_withdrawal),
     "of the erased owner": (is_for_checks, erasure, "erase_history", lambda *_: None),
     "a minority's files": (is_for_checks, shared_settings, "_agreed", _any_file),
     "after a restore the settings": (is_for_checks, SharedSettings, "recover", lambda *_: None),

@@ -179,6 +179,8 @@ class Previewer:
         for period in self.periods:
             if self.is_paid(period):
                 may_bear_back_pay = back_pay != self.back_pay
+            if period.state == PeriodState.RUNNING and not (so_far or change.heirs):
+                continue
             is_affected = period.name in change.periods or change.heirs or may_bear_back_pay
             if is_affected and (plan := self.plan_of(period)):
                 self.progress(STEP, 0, 0)

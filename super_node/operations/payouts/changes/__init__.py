@@ -101,7 +101,7 @@ def review(
 
 
 def _missing_concerns(concerns: Sequence[Concern], rows: Sequence[Change]) -> list[Concern]:
-    """Return the rows that no concern has, for programs that read only the concerns."""
+    """Return a concern for each change that lacks one, because older programs do not read `changes`."""
     covered = {(concern.code, service) for concern in concerns for service in concern.services}
     moves = {tuple(concern.owners) for concern in concerns if concern.code == ConcernCode.MOVE}
     missing = []

@@ -47,8 +47,8 @@ def _add_names(changes: Changes, payment: Payment, entries: Sequence[ListedAudit
         if _is_reverted(steps):
             changes.cancelled.append(_row(payment, f"{field} of {payment.name} changed", "0", steps))
         elif steps:
-            what = f"{field} of {payment.name}: {steps[-1].new or 'none'}, was {steps[0].old or 'none'}"
-            changes.rows.append(_row(payment, what, payment.amount, steps))
+            summary = f"{field} of {payment.name}: {steps[-1].new or 'none'}, was {steps[0].old or 'none'}"
+            changes.rows.append(_row(payment, summary, payment.amount, steps))
 
 
 def _previous_accounts(baseline: Baseline) -> dict[str, str]:
@@ -70,13 +70,13 @@ def _is_reverted(entries: Sequence[ListedAuditEntry]) -> bool:
 
 
 def _other_account(payment: Payment, before: str | None, entries: Sequence[ListedAuditEntry]) -> Change:
-    what = f"account of {payment.name}: {payment.account or 'none'}, "
-    what += "which the previous payout did not pay" if before is None else f"was {before or 'none'}"
+    summary = f"account of {payment.name}: {payment.account or 'none'}, "
+    summary += "which the previous payout did not pay" if before is None else f"was {before or 'none'}"
     amount = payment.amount
     if not payment.account:
         amount = as_decimal(-exact(payment.amount) - exact(payment.carried), decimals_of(payment.amount))
-    return _row(payment, what, amount, entries)
+    return _row(payment, summary, amount, entries)
 
 
-def _row(payment: Payment, what: str, amount: str, entries: Sequence[ListedAuditEntry]) -> Change:
-    return Change(ConcernCode.PAYEE, what, amount, [payment.owner], authors=authors_of(entries))
+def _row(payment: Payment, summary: str, amount: str, entries: Sequence[ListedAuditEntry]) -> Change:
+    return Change(ConcernCode.PAYEE, summary, amount, [payment.owner], authors=authors_of(entries))

@@ -49,9 +49,9 @@ def of_balances(baseline: Baseline) -> Changes:
             undone = [other for other in opposites if undo_key(other.serial) == movement.transaction.key]
             first = (undone or opposites)[-1]
             opposites.remove(first)
-            what = f"{first.what}: {display(first.amount)} and back"
+            summary = f"{first.summary}: {display(first.amount)} and back"
             authors = [*first.authors, *row.authors]
-            changes.cancelled.append(replace(first, what=what, amount="0", authors=authors, serial=0))
+            changes.cancelled.append(replace(first, summary=summary, amount="0", authors=authors, serial=0))
         else:
             standing[movement.key(1)].append(row)
 
@@ -59,9 +59,11 @@ def of_balances(baseline: Baseline) -> Changes:
         changes.rows.extend(rows)
     for (payout, owner), units in credits.items():
         if units and baseline.scope.covers(owner):
-            what = f"balance of {owner_label(owner)} from payout {payout}, which is cancelled or not approved"
+            summary = (
+                f"balance of {owner_label(owner)} from payout {payout}, which is cancelled or not approved"
+            )
             amount = as_decimal(units, baseline.payout.plan.decimals)
-            changes.rows.append(Change(ConcernCode.EARLIER_PERIODS, what, amount, [owner]))
+            changes.rows.append(Change(ConcernCode.EARLIER_PERIODS, summary, amount, [owner]))
     return changes
 
 
@@ -111,18 +113,18 @@ def _row(movement: _Movement) -> Change:
     owner = owner_label(entry.owner)
     if entry.kind == JournalEntryKind.ADJUSTMENT:
         code = ConcernCode.ADJUSTMENT
-        what = f"{'deduction' if entry.lowers_owed else 'bonus'} for {owner}"
+        summary = f"{'deduction' if entry.lowers_owed else 'bonus'} for {owner}"
     elif entry.kind == JournalEntryKind.MOVED:
         code = ConcernCode.MOVE
         source = owner_label(movement.entries[0].owner)
-        what = f"{'debt' if entry.lowers_owed else 'balance'} moved from {source} to {owner}"
+        summary = f"{'debt' if entry.lowers_owed else 'balance'} moved from {source} to {owner}"
     else:
         code = ConcernCode.SETTLED_BY_HAND
-        what = f"payout {transaction.payout} for {owner}: {_WORDS.get(entry.kind, entry.kind)}"
+        summary = f"payout {transaction.payout} for {owner}: {_WORDS.get(entry.kind, entry.kind)}"
 
     return Change(
         code=code,
-        what=what,
+        summary=summary,
         amount=entry.signed_amount,
         owners=[moved.owner for moved in movement.entries],
         authors=[Author(transaction.user, transaction.at, transaction.reason)],

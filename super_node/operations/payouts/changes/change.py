@@ -37,7 +37,7 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     elsewhere. serial: of a bonus, a deduction or a move that can be undone."""
 
     code: ConcernCode
-    what: str
+    summary: str
     amount: str
     owners: Sequence[str] = ()
     service: str | None = None
@@ -48,7 +48,7 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     @property
     def subject(self) -> str:
         """What differs, with the name of any service."""
-        return f"{service_label(self.service)}: {self.what}" if self.service else self.what
+        return f"{service_label(self.service)}: {self.summary}" if self.service else self.summary
 
     @property
     def latest_authors(self) -> Sequence[Author]:

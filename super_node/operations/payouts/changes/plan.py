@@ -47,7 +47,7 @@ def of_plan(baseline: Baseline) -> Changes:
     lost = sum(gains.values()) - won
     row = Change(
         code=ConcernCode.CHANGED_PLAN,
-        what=f"plan: {plan_difference(before, payout.plan, period.kind)}",
+        summary=f"plan: {plan_difference(before, payout.plan, period.kind)}",
         amount=as_decimal(max(won, lost, key=abs), payout.plan.decimals),
         owners=sorted(owner for owner, units in gains.items() if units),
         authors=authors,

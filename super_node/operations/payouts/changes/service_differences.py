@@ -54,7 +54,7 @@ class Difference(msgspec.Struct, frozen=True):
     """instead: the service's shares without this difference."""
 
     code: ConcernCode
-    what: str
+    summary: str
     instead: Sequence[Share]
     authors: Sequence[Author]
     needs_effect: bool = False  # it is a row only if it changes an amount
@@ -113,8 +113,8 @@ class Comparison(msgspec.Struct, frozen=True):
                 return True
         return code == ConcernCode.TRANSFER and len(self.before.owners) > 1
 
-    def _difference(self, code: ConcernCode, what: str, instead: Sequence[Share]) -> Difference:
-        return Difference(code, what, instead, authors_of(self.entries[code] or self.earlier[code]))
+    def _difference(self, code: ConcernCode, summary: str, instead: Sequence[Share]) -> Difference:
+        return Difference(code, summary, instead, authors_of(self.entries[code] or self.earlier[code]))
 
     def _enrollment(self) -> Iterator[Difference]:
         code = ConcernCode.ENROLLMENT
@@ -129,20 +129,20 @@ class Comparison(msgspec.Struct, frozen=True):
         entries = self.entries[code] or self.earlier[code]
         if self.added and not entries:
             entries = [self.added]
-        what = f"enrolled for {_percent(now)} of the period, was {_percent(before)}"
+        summary = f"enrolled for {_percent(now)} of the period, was {_percent(before)}"
         if not before:
-            what = f"enrolled with weight {_weight(self.now.weight)}, for {_percent(now)} of the period"
+            summary = f"enrolled with weight {_weight(self.now.weight)}, for {_percent(now)} of the period"
             weights = self.earlier[ConcernCode.WEIGHT] + self.entries[ConcernCode.WEIGHT]
             entries = sorted(weights + entries, key=attrgetter("serial"))
         elif not now:
-            what = f"not enrolled, was enrolled for {_percent(before)} of the period"
+            summary = f"not enrolled, was enrolled for {_percent(before)} of the period"
 
         if now:
             instead = [self._with_time(share, ratio(before, now)) for share in self.now.shares]
         else:
             lengths = ratio(self.now.whole_ms, self.before.whole_ms)
             instead = [*self.now.shares, *(scaled(share, lengths) for share in self.before.shares)]
-        yield Difference(code, what, instead, authors_of(entries))
+        yield Difference(code, summary, instead, authors_of(entries))
 
     def _bonus(self, share: Share) -> int:
         if self.edited is None:
@@ -166,13 +166,13 @@ class Comparison(msgspec.Struct, frozen=True):
             if is_mostly(whole_change - _distance(now, before), whole_change):
                 return
 
-        what = f"weight {_weight(now)}, was {_weight(before)}"
+        summary = f"weight {_weight(now)}, was {_weight(before)}"
         if entries and entries[-1].action == AuditAction.WEIGHT and entries[-1].new != now:
-            what = (
+            summary = (
                 f"weight {entries[-1].new:,}, was {_weight(before)}; {_number(now)} on average in this period"
             )
         instead = [with_weight(share, before, self._bonus(share)) for share in self.now.shares]
-        yield self._difference(code, what, instead)
+        yield self._difference(code, summary, instead)
 
     def _weight_of_turns(self) -> Iterator[Difference]:
         """A turn's points have the weight at its start, which need not show in the time."""
@@ -198,9 +198,9 @@ class Comparison(msgspec.Struct, frozen=True):
             return
 
         old_group = min(before - now or before)
-        what = f"paid from {' and '.join(map(_budget, sorted(now)))}, was {_budget(old_group)}"
+        summary = f"paid from {' and '.join(map(_budget, sorted(now)))}, was {_budget(old_group)}"
         yield self._difference(
-            ConcernCode.GROUP, what, [replace(share, group=old_group) for share in self.now.shares]
+            ConcernCode.GROUP, summary, [replace(share, group=old_group) for share in self.now.shares]
         )
 
     def _owner(self) -> Iterator[Difference]:
@@ -229,17 +229,17 @@ class Comparison(msgspec.Struct, frozen=True):
 
         instead = [measured_like(share, self.before.total, self._bonus(share)) for share in self.now.shares]
         causes = ", ".join(dict.fromkeys(_CAUSES[entry.action] for entry in entries))
-        what = f"{causes}; uptime {_percent(now)}, was {_percent(before)}"
+        summary = f"{causes}; uptime {_percent(now)}, was {_percent(before)}"
         is_removed = any(entry.action == AuditAction.REMOVE for entry in self.entries[code])
         if is_removed and now < 1:  # its time since then counts as down, whatever its uptime was before
-            yield Difference(code, what, [always_up(share) for share in instead], authors_of(entries))
+            yield Difference(code, summary, [always_up(share) for share in instead], authors_of(entries))
         else:
-            yield Difference(code, what, instead, authors_of(entries), needs_effect=True)
+            yield Difference(code, summary, instead, authors_of(entries), needs_effect=True)
 
     def _excused(self) -> Difference:
-        what = f"{_duration(self.now.total.excused_ms)} of downtime excused"
+        summary = f"{_duration(self.now.total.excused_ms)} of downtime excused"
         instead = [without_excuses(share) for share in self.now.shares]
-        return Difference(ConcernCode.EXCUSE, what, instead, authors_of(self.entries[ConcernCode.EXCUSE]))
+        return Difference(ConcernCode.EXCUSE, summary, instead, authors_of(self.entries[ConcernCode.EXCUSE]))
 
     def _maintenance(self) -> Iterator[Difference]:
         """Nobody knows whether the service was up, so the effect is the pay for that time."""
@@ -259,9 +259,9 @@ class Comparison(msgspec.Struct, frozen=True):
         if self.plan.basis == "points" and factor:  # that time has earned no points
             factor = 1 / factor
         instead = [self._with_time(share, factor) for share in self.now.shares]
-        what = f"{_duration(announced_ms)} of maintenance, which is {_percent(part)} of its time"
+        summary = f"{_duration(announced_ms)} of maintenance, which is {_percent(part)} of its time"
         yield Difference(
-            code, what, instead, authors_of(self.entries[code] or self.entries[ConcernCode.ENROLLMENT])
+            code, summary, instead, authors_of(self.entries[code] or self.entries[ConcernCode.ENROLLMENT])
         )
 
     def _points(self) -> Iterator[Difference]:
@@ -277,8 +277,8 @@ class Comparison(msgspec.Struct, frozen=True):
                 with_points(share, share.points_to_pay + min(0, share.points) - self._bonus(share))
                 for share in shares
             ]
-            what = f"{sum(record.points for record in records):+,} points by adjustment"
-            yield Difference(ConcernCode.POINTS, what, instead, authors)
+            summary = f"{sum(record.points for record in records):+,} points by adjustment"
+            yield Difference(ConcernCode.POINTS, summary, instead, authors)
 
         claimed = sum(max(0, share.points - share.payable_points) for share in shares)
         if claimed:

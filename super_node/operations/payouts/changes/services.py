@@ -64,7 +64,7 @@ def of_services(baseline: Baseline) -> Changes:
                 continue
             row = Change(
                 code=difference.code,
-                what=difference.what + addition,
+                summary=difference.summary + addition,
                 amount=amount,
                 owners=_owners([*lines, *difference.instead]),
                 service=service,
@@ -87,17 +87,17 @@ def _cancelled(service: str, lines: Sequence[Share], entries: EntriesByCode) -> 
     codes = [code for code in _NOUNS if entries.get(code)]
     if codes:
         in_order = sorted(chain.from_iterable(entries[code] for code in codes), key=attrgetter("serial"))
-        what = f"{', '.join(_NOUNS[code] for code in codes)} changed"
-        yield Change(codes[0], what, "0", _owners(lines), service, authors_of(in_order))
+        summary = f"{', '.join(_NOUNS[code] for code in codes)} changed"
+        yield Change(codes[0], summary, "0", _owners(lines), service, authors_of(in_order))
 
 
 def _back_pay(baseline: Baseline) -> Iterator[Change]:
     for row in baseline.payout.result.back_pay:
         period = baseline.periods.get(row.period)
         entries = baseline.trail.of_period(row.follower, period, 0)[ConcernCode.EXCUSE] if period else []
-        what = f"back pay for {row.period}"
+        summary = f"back pay for {row.period}"
         yield Change(
-            ConcernCode.BACK_PAY, what, row.amount, _owners([row]), row.follower, authors_of(entries)
+            ConcernCode.BACK_PAY, summary, row.amount, _owners([row]), row.follower, authors_of(entries)
         )
 
 

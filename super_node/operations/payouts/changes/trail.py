@@ -1,4 +1,4 @@
-"""Finds who has caused a difference, when and why. A difference is a row with or without such an entry."""
+"""Looks up the user, the time and the reason of each change in the audit trail."""
 
 from __future__ import annotations
 

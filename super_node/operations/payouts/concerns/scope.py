@@ -114,7 +114,7 @@ class Scope:
 
     @cached_property
     def earlier(self) -> list[PayoutDescription]:
-        """Those in the payout's currency."""
+        """The earlier payouts in force that have this payout's currency, newest first."""
         earlier = []
         for payout in self.in_any_currency:
             totals = totals_of(payout)

@@ -14,6 +14,11 @@ def printable(text: str) -> str:
     return _CONTROLS.sub(lambda found: ascii(found[0])[1:-1], text)
 
 
+def capitalized(text: str) -> str:
+    """Return the text with its first letter in upper case, and the others as they are."""
+    return text[:1].upper() + text[1:]
+
+
 def counted(number: int, thing: str) -> str:
     """Return the number with its noun, as in "1 follower" and "1,200 followers"."""
     return f"{number:,} {thing}{'' if number == 1 else 's'}"
@@ -51,7 +56,10 @@ def duration(seconds: str) -> str:
 
 
 def short_duration(seconds: int) -> str:
-    """Format 1800 as "30 min": as `duration`, but without a unit that is zero."""
+    """Format a duration for a sentence, as in "30 min", "2 h 5 min" and "4 days"."""
+    days, hours = divmod(seconds // 3600, 24)
+    if days > 0:
+        return f"{counted(days, 'day')} {hours} h" if hours else counted(days, "day")
     return duration(str(seconds)).partition(" 0 ")[0]
 
 

@@ -12,6 +12,7 @@ from contextvars import ContextVar
 from typing import NamedTuple
 
 from super_node.runtime.formatting import utc_minute
+from super_node.runtime.titles import payout_title, period_title
 
 
 class PageWords(NamedTuple):
@@ -43,6 +44,17 @@ def worded(terminal: str, *, page: str) -> str:
 def moment_label(at_ms: int) -> str:
     """Return a moment for the current reader."""
     return words.moment(at_ms) if (words := _page.get()) else utc_minute(at_ms)
+
+
+def period_label(name: str) -> str:
+    """Return a period's name, or on a page its title, such as "November 2027"."""
+    return worded(name, page=period_title(name))
+
+
+def payout_label(name: str) -> str:
+    """Return "payout 'NAME'", or on a page "the payout for November 2027"."""
+    title = payout_title(name)
+    return worded(f"payout '{name}'", page=f"payout “{name}”" if title == name else f"the payout for {title}")
 
 
 def owner_label(owner: str) -> str:

@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 
 import flask
 import h11
-from flask import Flask, Response, request, url_for
+from flask import Flask, Response, request
 from werkzeug.exceptions import HTTPException, MethodNotAllowed
 
 from super_node.clients.request import BUSY
@@ -21,12 +21,15 @@ from super_node.commands import RefusedError
 from super_node.operations.effects import MAX_EFFECTS
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import ClusterError, OldRulesError
-from super_node.runtime.formatting import counted, figure, short_duration
+from super_node.runtime.bidi import isolated_html
+from super_node.runtime.formatting import capitalized, counted, figure, short_duration
 from super_node.runtime.program import PROGRAM
-from super_node.web import for_people, gate, sessions, work
+from super_node.runtime.titles import payout_title, period_title
+from super_node.web import for_people, gate, sessions
 from super_node.web.charts import day_name
 from super_node.web.forms import sentence
 from super_node.web.jobs import DETACH_S, PageJob
+from super_node.web.navigation import may, navigation
 from super_node.web.pages import (
     HTML,
     INTERNAL_ERROR,
@@ -40,7 +43,7 @@ from super_node.web.pages import (
     PageError,
     refusal,
 )
-from super_node.web.routes import PUBLIC, Route
+from super_node.web.routes import Route
 from super_node.web.site import Site
 from super_node.web.views import ROUTES
 from super_node.web.visit import ENVIRON_KEY, Visit, visit
@@ -107,11 +110,10 @@ def flask_app() -> Flask:
     jinja.trim_blocks = jinja.lstrip_blocks = True
     jinja.filters.update(money=display, moment=_moment, day=_day, counted=counted, sentence=sentence)
     jinja.filters.update(clock=_clock, figure=figure, percent=_percent, utc_day=day_name)
-    jinja.filters.update(lasting=_lasting)
+    jinja.filters.update(lasting=_lasting, period=period_title, payout=payout_title, capitalized=capitalized)
+    jinja.globals.update(may=may, navigation=navigation)
     jinja.globals["MAX_EFFECTS"] = MAX_EFFECTS
-    jinja.globals.update(
-        program=PROGRAM, visit=visit, may=_may, menu=_menu, page_url=_page_url, csrf_token=sessions.csrf_token
-    )
+    jinja.globals.update(program=PROGRAM, visit=visit, page_url=_page_url, csrf_token=sessions.csrf_token)
     return app
 
 
@@ -211,6 +213,7 @@ def _refused(error: Exception) -> Page:
 def _finished(given: Response) -> Any:
     response = for_people.explained(given)
     if response.content_type == HTML:
+        response.set_data(isolated_html(response.get_data(as_text=True)))
         response.headers.setdefault("Content-Security-Policy", POLICY)
         response.headers.setdefault("Referrer-Policy", "no-referrer")
     tag, _ = response.get_etag()
@@ -220,30 +223,6 @@ def _finished(given: Response) -> Any:
 
 
 # --- For templates ---
-
-
-def _may(endpoint: str, **arguments: Any) -> bool:
-    """Whether the user may open a route."""
-    route = ROUTES[endpoint][0]
-    if route.needs is PUBLIC:
-        return True
-    return (route.dashboard or visit.is_logged_in) and route.needs.denial(visit.user, arguments) is None
-
-
-def _menu() -> list[tuple[str, str, int]]:
-    """Return the text, the URL and the count of pending work for each link in the navigation."""
-    counts = work.menu_counts()
-    owner, links = visit.user.owner, []
-    for route in (each for routes in ROUTES.values() for each in routes if each.menu):
-        arguments = {"owner": owner} if "<owner>" in route.rule else {}
-        if not all(arguments.values()) or not _may(route.endpoint, **arguments):
-            continue
-        if owner and route.rule == "/":
-            links.append(("My services", url_for("owners.page", typed=owner), 0))
-        else:
-            url = url_for(route.endpoint, **arguments)  # type: ignore[arg-type]
-            links.append((route.menu, url, counts[route.rule]))
-    return links
 
 
 def _page_url(page: int, parameter: str = "page") -> str:

@@ -52,8 +52,8 @@ WHOLE_FLEET = Needs("FOLLOWER LIST")
 
 
 class Route(NamedTuple):
-    """dashboard: see Routes. slow: the work grows with the fleet. upload: the body may be large. menu: the
-    text of its link in the navigation. csrf: a POST must come from one of our forms."""
+    """dashboard: see Routes. slow: the work grows with the fleet. upload: the body may be large.
+    csrf: a POST must come from one of our forms."""
 
     endpoint: str
     rule: str
@@ -63,7 +63,6 @@ class Route(NamedTuple):
     dashboard: bool
     slow: bool = False
     upload: bool = False
-    menu: str = ""
     csrf: bool = True
 
 

@@ -17,12 +17,12 @@ _ROLES = {
     LoginRole.OPERATOR: Needs(*READ, "OWNER SET", "ACL SETUSER"),
     LoginRole.TREASURER: Needs(*READ, "MONEY APPROVE"),
 }
-_MENUS = {  # all other steps belong to /payouts
-    TaskKind.PROBLEMS: "/cluster",
-    TaskKind.REQUESTS: "/requests",
-    TaskKind.PLAN: "/plan",
-    TaskKind.FIND_APPROVER: "/people",
-    TaskKind.INVITE: "/people",
+_MENUS = {  # all other steps belong to the payouts
+    TaskKind.PROBLEMS: "monitoring.cluster",
+    TaskKind.REQUESTS: "requests.index",
+    TaskKind.PLAN: "plan.edit",
+    TaskKind.FIND_APPROVER: "people.index",
+    TaskKind.INVITE: "people.index",
 }
 
 
@@ -30,9 +30,9 @@ def _has(needs: Needs) -> bool:
     return visit.is_logged_in and needs.denial(visit.user, {}) is None
 
 
-def _role() -> str:
-    """The permissions decide, because a user with a password or a certificate has no recorded role."""
-    return next((role for role, needs in _ROLES.items() if _has(needs)), "")
+def role() -> str:
+    """Return the role that the user's permissions amount to. A user with a password has no recorded role."""
+    return next((name for name, needs in _ROLES.items() if _has(needs)), "")
 
 
 def current_facts() -> WorkFacts | None:
@@ -42,17 +42,17 @@ def current_facts() -> WorkFacts | None:
 
 def own_tasks(facts: WorkFacts | None) -> list[Task] | None:
     """Return what waits for the user; None if that is unknown, or if the user has no such work."""
-    role = _role()
-    if facts is None or not role:
+    own_role = role()
+    if facts is None or not own_role:
         return None
     tasks = pending_work(facts, len(visit.site.problems()))
-    return [each for each in tasks if each.is_for(visit.user.name, role)]
+    return [task for task in tasks if task.is_for(visit.user.name, own_role)]
 
 
 def menu_counts() -> Counter[str]:
-    """Return how much waits behind each link of the navigation, by its path."""
+    """Return how much waits behind each link of the navigation, by its endpoint."""
     counts: Counter[str] = Counter()
-    facts = visit.site.work.get(COUNTS_S) if _role() else None
+    facts = visit.site.work.get(COUNTS_S) if role() else None
     for task in own_tasks(facts) or ():
-        counts[_MENUS.get(task.step, "/payouts")] += task.weight
+        counts[_MENUS.get(task.step, "payouts.index")] += task.weight
     return counts

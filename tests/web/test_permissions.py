@@ -34,7 +34,7 @@ ALL = {*USERS, "nobody"}
 ADMITTED = {
     "dashboard.static dashboard.logo api.description monitoring.health push.receive": ALL,
     "login.log_in login.link login.log_out public.page public.feed public.badge public.data": ALL,
-    "dashboard.fleet api.me api.fleet jobs.watch": USERS,
+    "dashboard.fleet dashboard.services api.me api.fleet jobs.watch": USERS,
     "dashboard.service api.one_follower api.records api.turns": {*READERS, "ann"},
     "owners.page owners.statement owners.figures": {*READERS, "ann"},
     "api.overview api.problems api.members api.followers api.newest api.rewards": READERS,

@@ -8,7 +8,6 @@ const PENDING_MS = 1000; // while the node is still reading a part of the page
 const COMPLETE_MS = 60_000; // in between, the node may leave out the parts that are costly and seldom change
 
 const address = location.pathname + location.search; // the table of services changes the page's own address
-const header = document.getElementById("top");
 let timer;
 let completeAt = Date.now();
 
@@ -25,8 +24,7 @@ async function refresh() {
     update(new DOMParser().parseFromString(text, "text/html"));
     if (!isBrief) completeAt = Date.now();
   } catch (error) {
-    header.className = "unknown stale"; // the page keeps its last figures, and their time
-    show("health", error.message);
+    show("stale", error.message); // the page keeps its last figures, and their time
   }
   schedule();
 }
@@ -36,7 +34,7 @@ function update(fresh) {
   if (problem) throw new Error(problem.textContent);
   for (const { id, open } of document.querySelectorAll("details[id]")) fresh.getElementById(id)?.toggleAttribute("open", open);
   document.title = fresh.title;
-  header.className = fresh.getElementById("top").className;
+  show("stale");
   for (const part of fresh.querySelectorAll("[data-live]")) show(part.id, ...part.childNodes);
 }
 

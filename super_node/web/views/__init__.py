@@ -6,7 +6,6 @@ from importlib import import_module
 
 from super_node.web.routes import Route
 
-# In the order of the navigation.
 MODULES = (
     "dashboard",
     "owners",

@@ -32,7 +32,7 @@ def _back(message: str) -> Response:
     return done(message, url_for("announcements.index"))
 
 
-@pages.form("/announcements", _POST, menu="Announcements")
+@pages.form("/announcements", _POST)
 def index() -> Response:
     form = AnnouncementForm()
     if form.validate_on_submit() and _posted(form, visit.key):

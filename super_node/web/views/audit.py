@@ -60,7 +60,7 @@ class _Trail:
         return msgspec.convert(documents, list[ListedAuditEntry])
 
 
-@pages.get("/audit", Needs("FLEET AUDIT", "FLEET LIST", "OWNER LIST"), slow=True, menu="Audit")
+@pages.get("/audit", Needs("FLEET AUDIT", "FLEET LIST", "OWNER LIST"), slow=True)
 def index() -> Response:
     filters = {name: value for name in _FILTERS if (value := request.args.get(name, "").strip())}
     trail = _Trail(number(request.args, "before", 0))

@@ -32,7 +32,7 @@ def frame(template: str, **context: Any) -> Page:
     return Page(200, HTML, body) if visit.has_session else tagged(HTML, body)
 
 
-@pages.get("/", OWN_FLEET, menu="Fleet")
+@pages.get("/", OWN_FLEET)
 def fleet() -> Page | Response:
     if visit.user.owner:
         return redirect(url_for("owners.page", typed=visit.user.owner))
@@ -43,6 +43,11 @@ def fleet() -> Page | Response:
     with suppress(RefusedError):
         visit.site.boards.recent(patience_s=0)  # the worker scans while the browser loads the scripts
     return page
+
+
+@pages.get("/services", OWN_FLEET)
+def services() -> Page | Response:
+    return fleet()
 
 
 @pages.get("/f/<follower>", ONE_FOLLOWER)

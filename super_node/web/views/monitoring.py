@@ -21,7 +21,7 @@ _INFO = Needs("INFO", owner=["INFO"])
 pages = Routes("monitoring", dashboard=True)
 
 
-@pages.get("/cluster", WHOLE_FLEET, menu="Cluster")
+@pages.get("/cluster", WHOLE_FLEET)
 def cluster() -> Page:
     return frame("cluster.html")
 

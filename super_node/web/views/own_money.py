@@ -46,7 +46,7 @@ class AccountForm(Form):
     note = wtforms.TextAreaField("Note for the operator (optional)", **one_line(MAX_NOTE_BYTES))
 
 
-@pages.get("/owners/<owner>/payments", BOOKS, menu="Payments")
+@pages.get("/owners/<owner>/payments", BOOKS)
 def payments(owner: str) -> Response:
     money = LedgerClient(visit.site.reader).money
     return show(

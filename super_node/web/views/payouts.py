@@ -83,7 +83,7 @@ class ApprovalForm(Reviewed):
     needs_consent = False
 
 
-@pages.get("/payouts", Needs(*READ), slow=True, menu="Payouts")
+@pages.get("/payouts", Needs(*READ), slow=True)
 def index() -> Response:
     overview = read_overview(visit.cluster, visit.progress)
     rows: list[ListedPeriod | PayoutDescription] = [*overview.payouts, *overview.unpaid_periods]

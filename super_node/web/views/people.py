@@ -47,7 +47,7 @@ class StaffForm(Form):
     )
 
 
-@pages.form("/people", _NEEDS, slow=True, menu="People")
+@pages.form("/people", _NEEDS, slow=True)
 def index() -> Response:
     form = StaffForm()
     staff = people.read_people(visit.cluster)

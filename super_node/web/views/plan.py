@@ -147,7 +147,7 @@ class PlanForm(Form, Amounts):
         return section, fields
 
 
-@pages.get("/plan", Needs("PLAN SHOW", "MONEY PAGE"), menu="Plan")
+@pages.get("/plan", Needs("PLAN SHOW", "MONEY PAGE"))
 def edit() -> Response:
     planned = find_plan(visit.cluster, request.args.get("period"))
     values = (

@@ -39,7 +39,7 @@ class Decision(Form):
     )
 
 
-@pages.get("/requests", READ, menu="Requests")
+@pages.get("/requests", READ)
 def index() -> Response:
     query = flask.request.args.to_dict()
     waiting = requests.read_requests(

@@ -57,7 +57,7 @@ class SettingsForm(Form, PayerFields):
         return {key: value for key, value in typed.items() if value != shown.get(key)}
 
 
-@pages.form("/settings", Needs("SETTINGS SET", "SETTINGS SHOW", "PLAN SET", "ACL SETUSER"), menu="Settings")
+@pages.form("/settings", Needs("SETTINGS SET", "SETTINGS SHOW", "PLAN SET", "ACL SETUSER"))
 def edit() -> Response:
     shared = read_shared(visit.cluster)
     settings = visit.site.settings  # the read has brought this node up to date

@@ -117,7 +117,7 @@ class SheetForm(Form):
     shown = HiddenField()
 
 
-@pages.form("/sheet", _APPLY, slow=True, upload=True, menu="Sheet")
+@pages.form("/sheet", _APPLY, slow=True, upload=True)
 def upload() -> Response:
     form = SheetForm()
     choices = [SelectChoice("", "From now on")]

@@ -8,46 +8,17 @@ from functools import lru_cache
 from typing import NamedTuple
 
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.measurement.daily import DailyTotals, first_day
-from super_node.ledger.measurement.uptime import percent
-from super_node.ledger.views.board import BoardRow
 from super_node.ledger.views.follower_replies import DayUptime, ResponseTiming
 
 _WIDTH, _HEIGHT = 1000, 100
 _MIN_WIDTH = 6  # a narrower column can vanish on a phone
-_BAD_PERCENT = 99
 _SPANS_S = (20, 60, 240, 600, 1800, 3600, 7200, 21600, 43200, 86400)  # their halves are round too
-
-
-class DayBar(DayUptime, frozen=True):
-    """A day in the chart of a service's daily uptime."""
-
-    @property
-    def kind(self) -> str:
-        """The class of its bar."""
-        if self.uptime_percent is None:
-            return "none"
-        if self.uptime_percent == 100:
-            return "up"
-        return "partly" if self.uptime_percent >= _BAD_PERCENT else "down"
 
 
 @lru_cache(maxsize=256)
 def day_name(at_ms: int) -> str:
     """Return a day (UTC) as in "3 Nov"."""
     return f"{datetime.fromtimestamp(at_ms // 1000, UTC):%-d %b}"
-
-
-def days_of(row: BoardRow, at_ms: int, count: int) -> list[DayBar]:
-    """Return a service's last days, without those of its former owners; none if the ledger has none."""
-    if not row.follower.daily:
-        return []
-    kept = DailyTotals.decode(row.follower.daily).by_day(row.timesheet)
-    days = []
-    for start in range(first_day(at_ms, count), at_ms + 1, DAY_MS):
-        day = kept.get(start) if start > row.owned_since else None
-        days.append(DayBar(start, percent(day.up_ms, day.down_ms) if day else None))
-    return days
 
 
 class TimeChart(NamedTuple):

@@ -10,7 +10,7 @@ from typing import Any
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.views.board import RETIRED
-from super_node.web.charts import days_of
+from super_node.web.day_bars import days_of
 from super_node.web.forms import Paged
 from super_node.web.overview import is_measuring
 from super_node.web.pages import PageError
@@ -52,7 +52,7 @@ def _money(owner: str) -> dict[str, Any]:
     services = []
     for share in paged.rows:
         row = earnings.row_of(share)
-        days = days_of(row, earnings.counted_at, SHOWN_DAYS) if row else []
+        days = days_of(row, earnings.counted_at, SHOWN_DAYS, visit.zone) if row else []
         outlook = earnings.outlook(share)
         services.append(earnings.service(share) | {"is_own": bool(row), "outlook": outlook, "days": days})
     return {"figures": figures, "paged": paged, "services": services, "unpaid_services": unpaid_services}

@@ -14,12 +14,12 @@ from flask import current_app, request
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.enrollment.followers import TurnOutcome
-from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement.daily import DAYS, first_day
-from super_node.ledger.views.follower_replies import DayUptime, ExplainedTurn
+from super_node.ledger.views.follower_replies import ExplainedTurn
 from super_node.runtime.wording import PageWords, on_page
 from super_node.web.audit_text import AuditDescription, describe_entry
-from super_node.web.charts import DayBar, TimeChart
+from super_node.web.charts import TimeChart
+from super_node.web.day_bars import DayBar, Measurements
 from super_node.web.history import HistoryQuery, StoredHistory
 from super_node.web.outlook import Outlook
 from super_node.web.owners import OWNERS
@@ -105,15 +105,13 @@ def _days(service: ServiceView, stored: StoredHistory, now: int) -> list[DayBar]
     """Return the ledger's days, and MongoDB's in place of those that it lacks."""
     if not service.days and not stored.uptimes:
         return []
-    days = service.days or [DayUptime(start) for start in range(first_day(now), now + 1, DAY_MS)]
-
-    bars = []
-    for day in days:
-        uptime_percent = day.uptime_percent
-        if uptime_percent is None:
-            uptime_percent = stored.uptimes.get(day.day)
-        bars.append(DayBar(day.day, uptime_percent, day.mean_ms))
-    return bars
+    uptimes = dict(stored.uptimes)
+    uptimes.update(
+        {day.day: day.uptime_percent for day in service.days or () if day.uptime_percent is not None}
+    )
+    outages = [(outage.begins_at, outage.until or now) for outage in reversed(service.outages)]
+    down_ms = round(1000 * (service.down_s or 0))
+    return Measurements(uptimes, outages, down_ms, service.joined_at).bars(now, DAYS, visit.zone)
 
 
 def _chart(service: ServiceView, days: int, now: int) -> TimeChart | None:

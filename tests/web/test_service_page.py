@@ -115,7 +115,7 @@ def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
     expect(page.locator("#rules")).to_contain_text(
         "weight 3. An answered turn earns 30 points, and a missed turn costs 15."
     )
-    picture = page.get_by_role("img", name="4 turns checked, 1 missed; mean 84 ms")
+    picture = page.get_by_role("img", name="4 checks, 1 failed; mean 84 ms")
     assert [picture.locator(part).count() for part in (".missed", ".away", ".limit")] == [1, 1, 1]
     expect(page.locator(".scale span")).to_have_text(["200 ms", "100 ms", "0 ms"])
     assert float(picture.locator(".limit").get_attribute("y1") or 0) == 25
@@ -205,7 +205,7 @@ def test_an_owner_reads_uptime_and_outages(page: Page) -> None:
         ["2 s so far: wrong status 500", "4 s: connection refused"]
     )
     expect(page.locator("#percentages dd")).to_have_text(["40.00%16.67% unmeasured"] * 4)
-    expect(page.locator("#days .strip rect")).to_have_count(90)
+    expect(page.get_by_role("img", name="Down under 1 h: 1 day. Not measured: 89 days")).to_be_visible()
     book.ledger.known("web").daily = b""  # as before the upgrade
     week = line(uptime_percent=99.99, unmeasured_percent=0.01, uptime_basis="mixed")
     visit(page, book, "web", Database([line(), week, line(uptime_percent=None, unmeasured_percent=100.0)]))
@@ -266,7 +266,7 @@ def test_an_owner_reads_why_a_follower_that_reports_has_lost_points(page: Page) 
     expect(page.locator("#reasons")).to_contain_text("2 turns missed: no report arrived")
     expect(page.locator("#points")).to_contain_text("7 days+20")
     expect(page.locator("#rules")).to_contain_text(f"more than 30% of at least {FEWEST_TURNS} turns")
-    expect(page.get_by_role("img", name="Less than 99% up: 90 days")).to_be_visible()
+    expect(page.get_by_role("img", name="Down 1 h or more: 90 days")).to_be_visible()
     assert page.locator("img").count() == 0
     assert re.findall(r"\d:\d\d:\d\d(?! JST)", page.content()) == []
     visit(page, book, "w-1")
@@ -344,7 +344,7 @@ def test_response_times_have_three_ranges_without_mongodb(page: Page) -> None:
     for link, caption in (
         ("Month", "30 days (UTC) measured: mean 20 ms"),
         ("90 days", "40 days (UTC) measured: mean 30 ms, slowest day 100 ms"),
-        ("Day", "2 turns checked, 0 missed; mean 20 ms"),
+        ("Day", "2 checks, 0 failed; mean 20 ms"),
     ):
         page.get_by_role("link", name=link, exact=True).click()
         expect(page.get_by_role("img", name=caption)).to_be_visible()

@@ -90,6 +90,30 @@ class FailingPage(Struct, frozen=True, array_like=True):
     followers: list[FailingFollower]
 
 
+class DownService(Struct, frozen=True, array_like=True, gc=False):
+    """A service that is down. until: up to when its downtime is counted."""
+
+    id: str
+    name: str
+    owner: str
+    group: str
+    since: int
+    until: int
+
+
+class FleetHealth(Struct, kw_only=True):
+    """The reply to NOTICE HEALTH. Retired services are left out."""
+
+    cursor: int = 0
+    at: int = 0
+    turn_ms: int = 0
+    many_fail: bool = False  # penalties have been waived for several intervals in a row
+    services: int = 0
+    up: int = 0
+    groups: dict[str, int] = {}  # the number of services that are not in maintenance
+    down: list[DownService] = []
+
+
 class NotifiedPayment(Struct, frozen=True, array_like=True, gc=False):
     """What a payout pays to a payee, which is an owner's id, or UNOWNED and a follower's id."""
 

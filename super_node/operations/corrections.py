@@ -6,6 +6,7 @@ take a cluster raise ClusterError.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 from uuid import uuid4
@@ -13,6 +14,7 @@ from uuid import uuid4
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.field_types import LAST_MS
+from super_node.ledger.money.correction_replies import PreviewedChange
 from super_node.ledger.money.corrections import CorrectedValues
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.period_replies import ListedPeriod
@@ -28,10 +30,11 @@ from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.previews import CommandsByService, Previewer
+from super_node.operations.service_changes import batch_at
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
-from super_node.runtime.wording import moment_label, owner_label, service_label
+from super_node.runtime.wording import moment_label, owner_label, period_label, service_label
 
 _AT_ONCE = 50  # commands
 _MAX_SHOWN = 10  # in a sentence
@@ -93,16 +96,19 @@ def span_of(cluster: Asker, correction: CorrectionRequest) -> tuple[int, int]:
 
     begins_at = correction.begin or period.begins_at
     if not period.begins_at <= begins_at < period.until:
-        raise ClusterError(f"the start must be within period {period.name}")
+        raise ClusterError(f"the start must be within period {period_label(period.name)}")
     until = LAST_MS if correction.onward else period.until
     return begins_at, until
 
 
 class Outlook(NamedTuple):
-    """Who gains and loses by a change, and warnings. previews: None if the node cannot compute them."""
+    """Who gains and loses by a change, and warnings. previews: None if the node cannot compute them.
+
+    excused_ms: by service, the downtime that the change excuses in the periods that have a plan."""
 
     previews: list[Preview] | None
     warnings: list[str]
+    excused_ms: Mapping[str, int] = {}
 
 
 def preview_commands(
@@ -122,7 +128,17 @@ def preview_commands(
         return Outlook(None, ["the amounts cannot be previewed until all nodes are upgraded"])
 
     previews = previewer.price(change) + later_periods(previewer, roster, change)
-    return Outlook(previews, _erased_gainers(roster, previews))
+    return Outlook(previews, _erased_gainers(roster, previews), _excused_ms(change) if span else {})
+
+
+def _excused_ms(change: PreviewedChange) -> dict[str, int]:
+    added = Counter[str]()
+    for shares in change.periods.values():
+        for share in shares.before:
+            added[share.follower] -= share.excused_ms
+        for share in shares.after:
+            added[share.follower] += share.excused_ms
+    return {service: excused_ms for service, excused_ms in added.items() if excused_ms > 0}
 
 
 def preview_correction(
@@ -191,11 +207,16 @@ def _erased_gainers(roster: Roster, previews: Sequence[Preview]) -> list[str]:
 def _replaced_changes(
     entries: Sequence[ListedAuditEntry], values: Mapping[str, CorrectedValues], span: tuple[int, int]
 ) -> list[str]:
-    """Return a warning with the changes that a correction overrides. Some of them may have been right."""
+    """Return a warning with the changes that a correction overrides. Some of them may have been right.
+
+    A correction that begins at the very moment of a change or a sheet is meant to override that."""
     begins_at, until = span
+    intended = {entry.serial for entry in batch_at(entries, begins_at)}
     changes = []
     for entry in entries:
         service = entry.follower or ""
+        if entry.serial in intended:
+            continue
         if service in values and begins_at <= entry.at < until and _overrides(values[service], entry):
             label = owner_label if entry.action == AuditAction.OWNER else str
             old = label(entry.old) if entry.old else "none"

@@ -13,7 +13,7 @@ from super_node.ledger.money.payments import UNOWNED, BackPay, Share
 from super_node.ledger.money.plans import Plan
 from super_node.pay.compute import back_pay_by_budget, earnings_of
 from super_node.pay.currency_units import signed_money
-from super_node.runtime.wording import owner_label
+from super_node.runtime.wording import owner_label, period_label
 
 MAX_EFFECTS = 200  # owners on a page: those who lose most, and those who gain most
 
@@ -62,27 +62,33 @@ class Preview(msgspec.Struct, frozen=True):
     owners: list[Effect]
 
     @property
+    def largest(self) -> Effect:
+        """The largest gain or loss."""
+        return max(self.owners[-1], self.owners[0], key=lambda effect: abs(exact(effect.change)))
+
+    @property
     def title(self) -> str:
         """What the amounts are."""
+        period = period_label(self.period)
         match self.basis:
             case Basis.CLOSED:
-                return f"Earned in {self.period}"
+                return f"Pay for {period}"
             case Basis.SO_FAR:
-                return f"Earned in {self.period}, by the figures so far"
+                return f"Expected for {period}, by the figures so far"
             case Basis.BACK_PAY:
-                return f"Back pay for {self.period}, which a later payout pays"
+                return f"Back pay for {period}, which a later payout pays"
             case Basis.FORECAST:
-                return f"Earned by the end of {self.period}, if the uptimes stay as they are"
+                return f"Expected by the end of {period}, if the uptimes stay as they are"
             case Basis.NEXT:
-                return f"Earned in {self.period}, the first whole period, if the changed services are up"
+                return f"Expected for {period}, the first whole period, if the changed services are up"
             case Basis.AT_BEST:
-                return f"Earned by the end of {self.period}, if every service is up from now on"
+                return f"Expected by the end of {period}, if every service is up from now on"
             case Basis.IF_ENROLLED:
-                return "Earned in a whole period, once the retired services are enrolled again and up"
+                return "Expected for a whole period, once the retired services are enrolled again and up"
             case Basis.BALANCE:
                 return "Owed from earlier payouts"
             case Basis.UNOWNED:
-                return f"Earned without an owner in {self.period}, and passed on after its payout"
+                return f"Pay without an owner in {period}, which is passed on after its payout"
             case _:
                 assert_never(self.basis)
 

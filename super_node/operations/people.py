@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
-from super_node.ledger.enrollment.login_replies import LoginRow
+from super_node.ledger.enrollment.login_replies import LoginRow, LoginState
 from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREFIX, LoginRole, Proposal
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.login import add_command, invite_command
@@ -50,6 +50,23 @@ class People(NamedTuple):
         """Return the users whose login links go to the same mailbox as another user's."""
         counts = Counter(each.email.lower() for each in self.persons if each.email)
         return [each.user for each in self.persons if counts[each.email.lower()] > 1]
+
+    def approvers(self) -> list[str]:
+        """Return the users who can approve a payout, and confirm an invitation."""
+        active = [person for person in self.persons if person.state == LoginState.ACTIVE]
+        return [person.user for person in active if person.role in (LoginRole.OPERATOR, LoginRole.TREASURER)]
+
+    def is_last_approver(self, user: str, revoked_by: str) -> bool:
+        """Whether payouts require two people, and revoking a user may leave the revoking user alone."""
+        person = next((person for person in self.persons if person.user == user), None)
+        if not self.approval or person is None or person.role == LoginRole.AUDITOR:
+            return False
+        return set(self.approvers()) <= {user, revoked_by}
+
+
+def lacks_deputy(roles: Sequence[str]) -> bool:
+    """Whether the staff's work stops while the only operator is away. roles: of all active staff."""
+    return roles.count(LoginRole.OPERATOR) == 1
 
 
 def read_people(cluster: Asker, *, owners: bool = False) -> People:

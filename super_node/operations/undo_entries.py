@@ -8,7 +8,7 @@ from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger_client import LedgerClient
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import owner_label
+from super_node.runtime.wording import owner_label, payout_label
 
 
 def can_be_undone(transaction: ListedTransaction) -> bool:
@@ -62,6 +62,6 @@ def _included(cluster: Asker, original: ListedTransaction, owner: str) -> list[s
     if not payouts:
         return []
     return [
-        f"payout {payouts[0]} includes it and stays as it is, so the next payout to {owner_label(owner)} "
-        "makes up for it. If no money is sent yet, undo that payout and make it again"
+        f"{payout_label(payouts[0])} includes it and stays as it is, so the next payout to "
+        f"{owner_label(owner)} makes up for it. If no money is sent yet, undo that payout and make it again"
     ]

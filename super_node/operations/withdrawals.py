@@ -27,10 +27,17 @@ from super_node.operations.fleet.roster import NotFoundError, Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.runtime.asking import Asker, BatchAsker, NoPermissionError, OldRulesError
-from super_node.runtime.formatting import duration
+from super_node.runtime.formatting import short_duration
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
-from super_node.runtime.wording import moment_label, owner_label, service_label, worded
+from super_node.runtime.wording import (
+    moment_label,
+    owner_label,
+    payout_label,
+    period_label,
+    service_label,
+    worded,
+)
 
 
 class ExcuseOrCorrection(NamedTuple):
@@ -82,7 +89,7 @@ class ExcuseOrCorrection(NamedTuple):
             excused_ms = 0
             for record in self.records.values():
                 excused_ms += sum(end - begin for begin, end, _ in record.outages)
-            return f"{duration(str(excused_ms / 1000))} of downtime excused"
+            return f"{short_duration(excused_ms // 1000)} of downtime excused"
 
         services_by_text: dict[str, list[str]] = {}
         for service, record in self.records.items():
@@ -208,7 +215,7 @@ def preview_withdrawal(
             "the maintenance that was planned with this excuse ends too. Its time so far stays maintenance"
         )
     if commands and listed.kind == WithdrawnKind.ADJUSTMENT:
-        warnings.append("withdrawn points stay in the balance, but their period pays no money for them")
+        warnings.append("these points stay in the balance, but their period pays no money for them")
     warnings += _remaining_settings(roster, listed, onward=onward)
     if onward and listed.keeps_settings:
         warnings += _repeated_settings(cluster, listed)
@@ -234,10 +241,10 @@ def _paid_parts(cluster: Asker, listed: ExcuseOrCorrection, *, onward: bool) -> 
             if any(begin < period.until and period.begins_at < end for begin, end in spans):
                 services.append(service)
         if services:
-            payout = f"payout {period.payout}" + (" or its back pay" if listed.is_excuse else "")
+            payout = f"{payout_label(period.payout)}" + (" or its back pay" if listed.is_excuse else "")
             warnings.append(
-                f"in {period.name} it stays for {abridged(services, service_label)}, because {payout} "
-                "includes it. If that money is not sent, undo its payout and withdraw again"
+                f"in {period_label(period.name)} it stays for {abridged(services, service_label)}, because "
+                f"{payout} includes it. If that money is not sent, undo its payout and try again"
             )
     return warnings
 

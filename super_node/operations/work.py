@@ -10,8 +10,17 @@ from urllib.parse import urlencode
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money.payment_states import PaymentState
-from super_node.ledger.notification.work_replies import MAX_LISTED_OWNERS, Colleague, PayoutInForce, WorkFacts
-from super_node.runtime.formatting import counted
+from super_node.ledger.notification.work_replies import (
+    MAX_LISTED_OWNERS,
+    Colleague,
+    OwedOwner,
+    PayoutInForce,
+    WorkFacts,
+)
+from super_node.operations.payouts.payment_files import carries_currency
+from super_node.pay.currency_units import display
+from super_node.runtime.formatting import counted, listed
+from super_node.runtime.titles import payout_phrase, period_title
 
 INTERRUPTED_AFTER_MS = 600_000  # until then, the payout is probably still being made
 SKIPPED_AFTER_MS = 28 * DAY_MS  # a download or a confirmation that has waited so long was left out
@@ -29,6 +38,7 @@ class TaskKind(StrEnum):
     APPROVE = auto()
     FIND_APPROVER = auto()
     EXPORT = auto()
+    BY_HAND = auto()
     CONFIRM = auto()
     RETURNED = auto()
     REPAY = auto()
@@ -51,36 +61,73 @@ _OF_TREASURERS = (
     TaskKind.PAY,
     TaskKind.APPROVE,
     TaskKind.EXPORT,
+    TaskKind.BY_HAND,
     TaskKind.CONFIRM,
     TaskKind.REPAY,
     TaskKind.STAFF,
 )
-# What to do, with {} for the subject, and why.
+# What to do, with {} for the subject; why; and the label of its button.
 _TEXTS = {
-    TaskKind.PROBLEMS: ("Fix {} of the cluster", "The cluster's page names each cause and its fix."),
-    TaskKind.FINISH: ("Finish payout {}", "It was interrupted, and no other payout can be made until then."),
-    TaskKind.REQUESTS: ("Decide {}", "A dispute or a new account can change the next payout."),
-    TaskKind.PLAN: ("Set a pay plan for {}", "The period has ended, and cannot be paid without a plan."),
-    TaskKind.PAY: ("Review and pay {}", "The period has ended. Check the amounts, and make the payout."),
-    TaskKind.APPROVE: ("Approve payout {}", "A second person must check its amounts and accounts."),
-    TaskKind.FIND_APPROVER: (
-        "Invite a second person for payout {}",
-        "No other user can be asked to approve it.",
+    TaskKind.PROBLEMS: ("Fix {} of the cluster", "The cluster's page names each cause and its fix.", "Open"),
+    TaskKind.FINISH: (
+        "Finish {}",
+        "It was interrupted, and no other payout can be made until then.",
+        "Finish",
     ),
-    TaskKind.EXPORT: ("Send the payments of {}", "Download the payment file for your bank, or pay by hand."),
+    TaskKind.REQUESTS: ("Decide {}", "A dispute or a new account can change the next payout.", "Decide"),
+    TaskKind.PLAN: (
+        "Set a pay plan for {}",
+        "The period has ended, and cannot be paid without a plan.",
+        "Set",
+    ),
+    TaskKind.PAY: (
+        "Review and pay {}",
+        "The period has ended. Check the amounts, and make the payout.",
+        "Review",
+    ),
+    TaskKind.APPROVE: ("Approve {}", "A second person must check its amounts and accounts.", "Approve"),
+    TaskKind.FIND_APPROVER: (
+        "Invite a second person to approve {}",
+        "No other user can approve it.",
+        "Invite",
+    ),
+    TaskKind.EXPORT: ("Send {}", "The payout's page has the payments that remain to be sent.", "Download"),
+    TaskKind.BY_HAND: (
+        "Pay {} by hand",
+        "No payment file has this money. Send it, and mark it as paid.",
+        "Pay",
+    ),
     TaskKind.CONFIRM: (
-        "Confirm the payments of {}",
-        "Once the bank has executed the file, upload its statement, or mark the payout as paid.",
+        "Confirm {}",
+        "Once the bank has sent the money, upload its statement, or mark the payout as paid.",
+        "Confirm",
     ),
     TaskKind.RETURNED: (
         "Check the account of {}",
         "A payment was returned. The next payout goes to the same account.",
+        "Check",
     ),
-    TaskKind.REPAY: ("Pay {} again", "A payment was returned, and the account has been changed since."),
-    TaskKind.ACCOUNT: ("Enter an account for {}", "This owner is owed money, and cannot be paid."),
-    TaskKind.LEAVING: ("Pay the rest to {}", "This owner has no service left, and is still owed money."),
-    TaskKind.STAFF: ("Confirm or reject the login of {}", "A change to the staff requires a second person."),
-    TaskKind.INVITE: ("Invite {}", "Without an invitation, an owner cannot open the links in their mails."),
+    TaskKind.REPAY: (
+        "Pay {} again",
+        "A payment was returned, and the account has been changed since.",
+        "Pay",
+    ),
+    TaskKind.ACCOUNT: ("Enter an account for {}", "This owner is owed money, and cannot be paid.", "Enter"),
+    TaskKind.LEAVING: (
+        "Pay the rest to {}",
+        "This owner has no service left, and is still owed money.",
+        "Pay",
+    ),
+    TaskKind.STAFF: (
+        "Confirm or reject the login of {}",
+        "A change to the staff requires a second person.",
+        "Decide",
+    ),
+    TaskKind.INVITE: (
+        "Invite {}",
+        "Without an invitation, an owner cannot open the links in their mails.",
+        "Invite",
+    ),
 }
 
 
@@ -95,21 +142,29 @@ class Task(NamedTuple):
     excluded: str = ""  # the user who cannot do it
     weight: int = 1  # in the navigation's counts
     identity: str = ""  # if the path does not identify it
+    amount: str = ""  # with its currency
 
     @property
     def key(self) -> str:
-        """A task with another key is new."""
-        return f"{self.step} {self.identity or self.path}"
+        """A task with another key is new. Paying by hand is only the rest of sending a payout."""
+        step = TaskKind.EXPORT if self.step is TaskKind.BY_HAND else self.step
+        return f"{step} {self.identity or self.path}"
 
     @property
     def text(self) -> str:
-        """What to do."""
-        return _TEXTS[self.step][0].format(self.subject)
+        """What to do, with the amount."""
+        text = _TEXTS[self.step][0].format(self.subject)
+        return f"{text}: {self.amount}" if self.amount else text
 
     @property
     def why(self) -> str:
         """A sentence or two of explanation."""
         return _TEXTS[self.step][1]
+
+    @property
+    def action(self) -> str:
+        """The label of its button."""
+        return _TEXTS[self.step][2]
 
     def is_for(self, user: str, role: str) -> bool:
         """Whether it waits for this user. Operators share the treasurers' work, so either may be absent."""
@@ -117,9 +172,11 @@ class Task(NamedTuple):
         return has_role and user != self.excluded
 
 
-def pending_work(facts: WorkFacts, problems: int = 0) -> list[Task]:
-    """Return the tasks of all staff. problems: how many the cluster has; they have alerts of their own."""
-    tasks = [*_of_periods(facts), *_of_payouts(facts), *_of_people(facts)]
+def pending_work(facts: WorkFacts, problems: int = 0, amounts: Mapping[str, str] | None = None) -> list[Task]:
+    """Return the tasks of all staff. problems: how many the cluster has; they have alerts of their own.
+
+    amounts: what the unpaid periods would pay, by name."""
+    tasks = [*_of_periods(facts, amounts or {}), *_of_payouts(facts), *_of_people(facts)]
     if problems:
         subject = counted(problems, "problem")
         tasks.append(Task(TaskKind.PROBLEMS, subject, "/cluster", mail=Mail.NEVER, weight=problems))
@@ -160,14 +217,18 @@ def _payout_path(name: str) -> str:
     return f"/payouts/payout?{urlencode({'name': name})}"
 
 
-def _of_periods(facts: WorkFacts) -> Iterator[Task]:
+def _of_periods(facts: WorkFacts, amounts: Mapping[str, str]) -> Iterator[Task]:
     for period in facts.unpaid:
-        yield Task(TaskKind.PAY, period.name, f"/payouts/periods/{period.name}", period.since)
+        path = f"/payouts/periods/{period.name}"
+        yield Task(
+            TaskKind.PAY, period_title(period.name), path, period.since, amount=amounts.get(period.name, "")
+        )
     for period in facts.unplanned:
-        yield Task(TaskKind.PLAN, period.name, f"/plan?period={period.name}", period.since, identity="first")
+        path = f"/plan?period={period.name}"
+        yield Task(TaskKind.PLAN, period_title(period.name), path, period.since, identity="first")
     for payout in facts.interrupted:
         if facts.at >= payout.since + INTERRUPTED_AFTER_MS:
-            yield Task(TaskKind.FINISH, payout.name, _payout_path(payout.name), payout.since)
+            yield Task(TaskKind.FINISH, payout_phrase(payout.name), _payout_path(payout.name), payout.since)
 
 
 def _of_payouts(facts: WorkFacts) -> Iterator[Task]:
@@ -180,15 +241,47 @@ def _of_payouts(facts: WorkFacts) -> Iterator[Task]:
             yield from _approval(facts, payout)
         elif step and age_ms < HIDDEN_AFTER_MS:
             mail = Mail.NEVER if left_at[-2:] == [step, step] else Mail.AT_ONCE
-            yield _payout_task(step, payout)._replace(mail=mail)
+            task = _sending(payout) if step is TaskKind.EXPORT else _payout_task(step, payout)
+            yield task._replace(mail=mail)
+            if step is TaskKind.EXPORT and payout.states[PaymentState.EXPORTED]:
+                yield _payout_task(TaskKind.CONFIRM, payout)._replace(mail=Mail.NEVER, identity="in part")
         if age_ms >= SKIPPED_AFTER_MS or step is None:
             left_at.append(step)
 
 
 def _payout_task(step: TaskKind, payout: PayoutInForce) -> Task:
-    identity = f"{payout.name} {payout.approvals}"
-    path = _payout_path(payout.name)
-    return Task(step, payout.name, path, payout.since, excluded=payout.excluded, identity=identity)
+    amount = ""
+    if remaining := payout.remaining:
+        amount = display(remaining.sent if step is TaskKind.CONFIRM else remaining.unsent, remaining.currency)
+    return Task(
+        step,
+        payout_phrase(payout.name),
+        _payout_path(payout.name),
+        payout.since,
+        excluded=payout.excluded,
+        identity=f"{payout.name} {payout.approvals}",
+        amount=amount,
+    )
+
+
+def _sending(payout: PayoutInForce) -> Task:
+    """Return the task for the payments that are not sent. It never asks for a file that was downloaded."""
+    task = _payout_task(TaskKind.EXPORT, payout)
+    remaining = payout.remaining
+    if remaining is None or remaining.formats is None:
+        return task
+    if any(carries_currency(name, remaining.currency) for name in remaining.formats):
+        return task
+
+    count = payout.states[PaymentState.DUE]
+    owners = listed(remaining.names) if count == len(remaining.names) else counted(count, "owner")
+    amount = task.amount if count == 1 else f"a total of {task.amount}"
+    return task._replace(step=TaskKind.BY_HAND, subject=f"{owners} {amount}", amount="")
+
+
+def _owner_task(step: TaskKind, payee: OwedOwner, path: str) -> Task:
+    amount = display(payee.owed, payee.currency) if payee.owed else ""
+    return Task(step, payee.name, path, payee.since, amount=amount)
 
 
 def _approval(facts: WorkFacts, payout: PayoutInForce) -> Iterator[Task]:
@@ -211,17 +304,17 @@ def _of_people(facts: WorkFacts) -> Iterator[Task]:
     for payee in facts.returned:
         if payee.has_new_account:
             query = urlencode({"currency": payee.currency, "owner": payee.id})
-            yield Task(TaskKind.REPAY, payee.name, f"/payouts/owed?{query}", payee.since)
+            yield _owner_task(TaskKind.REPAY, payee, f"/payouts/owed?{query}")
         else:
-            yield Task(TaskKind.RETURNED, payee.name, f"/owners/{payee.id}/edit", payee.since)
+            yield _owner_task(TaskKind.RETURNED, payee, f"/owners/{payee.id}/edit")
 
     for payee in facts.without_account:
-        yield Task(TaskKind.ACCOUNT, payee.name, f"/owners/{payee.id}/edit")
+        yield _owner_task(TaskKind.ACCOUNT, payee, f"/owners/{payee.id}/edit")
 
     returned_owners = {payee.id for payee in facts.returned}
     for payee in facts.leaving:
         if payee.id not in returned_owners:
-            yield Task(TaskKind.LEAVING, payee.name, f"/owners/{payee.id}/leave")
+            yield _owner_task(TaskKind.LEAVING, payee, f"/owners/{payee.id}/leave")
 
     for proposal in facts.proposals:
         yield Task(

@@ -44,6 +44,12 @@ def payout_title(name: str) -> str:
     return f"{title} ({kind})" if parts["owed"] else title
 
 
+def payout_phrase(name: str) -> str:
+    """Return a payout as a sentence names it: "the payout for November 2027", or "payout Christmas"."""
+    title = payout_title(name)
+    return f"payout {name}" if title == name else f"the payout for {title}"
+
+
 def short_account(account: str) -> str:
     """Return an IBAN or a wallet's address as "DE41…0001". Any other account stays as it is."""
     return f"{account[:4]}…{account[-4:]}" if _SHORTENED.fullmatch(account) else account

@@ -12,7 +12,7 @@ from contextvars import ContextVar
 from typing import NamedTuple
 
 from super_node.runtime.formatting import utc_minute
-from super_node.runtime.titles import payout_title, period_title
+from super_node.runtime.titles import payout_phrase, period_title
 
 
 class PageWords(NamedTuple):
@@ -52,9 +52,8 @@ def period_label(name: str) -> str:
 
 
 def payout_label(name: str) -> str:
-    """Return "payout 'NAME'", or on a page "the payout for November 2027"."""
-    title = payout_title(name)
-    return worded(f"payout '{name}'", page=f"payout “{name}”" if title == name else f"the payout for {title}")
+    """Return "payout NAME", or on a page "the payout for November 2027"."""
+    return worded(f"payout {name}", page=payout_phrase(name))
 
 
 def owner_label(owner: str) -> str:

@@ -32,6 +32,8 @@ def explained(response: Response) -> BaseResponse:
         return response
     cause = sentence(response.json["error"]) if response.json else "The node's log has the cause."
     title, advice = _EXPLANATIONS.get(code, ("That did not work", cause))
+    if code == 403 and not visit.user.owner:
+        advice = "Your role does not include this page. Ask an operator."
     if code == 404 and response.json and visit.job.user:  # the view has said what is missing
         advice = cause
     if code == 503 and request.method != "POST":

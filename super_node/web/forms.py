@@ -20,6 +20,7 @@ from super_node.ledger import arguments
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
 from super_node.operations.effects import Preview
 from super_node.runtime.asking import TRY_AGAIN, ClusterError
+from super_node.runtime.formatting import capitalized
 from super_node.settings import ConfigError
 from super_node.web.pages import HTML, MAX_UPLOAD_BYTES
 
@@ -58,14 +59,26 @@ class Previewed(Form):
 
     @property
     def digest(self) -> str:
-        """A hash of the visible values and the services' terms. The macro `confirmation` sends it back."""
-        values = [str(each.data or "").split() for each in self if not each.flags.hidden]
+        """A hash of the visible values and the services' terms. The macro `confirmation` sends it back.
+
+        The reason moves no money, so it may be typed after the preview."""
+        fields = [field for field in self if not field.flags.hidden and field.name != "reason"]
+        values = [str(field.data or "").split() for field in fields]
         return hashlib.sha256(repr((values, self._terms)).encode()).hexdigest()
 
     @property
     def is_confirmed(self) -> bool:
         """Whether the user has confirmed the preview, and nothing has changed since."""
         return request.form.get("confirmed") == self.digest
+
+    def validate_for_preview(self) -> bool:
+        """Return whether the form was sent with valid values. Only a confirmation requires the reason."""
+        if not self.is_submitted():
+            return False
+        self.validate()
+        if not self["reason"].data and "confirmed" not in request.form:
+            self["reason"].errors = []
+        return not self.errors
 
     @property
     def is_outdated(self) -> bool:
@@ -77,11 +90,9 @@ def sentence(error: object) -> str:
     """Return an error as a sentence, without its code."""
     text = re.sub("^(ERR|BUSY|NO[A-Z]{4,}) ", "", str(error))
     first = text.partition(" ")[0]
-    return (
-        (first.capitalize() if first.isalpha() and first.islower() else first)
-        + text[len(first) :].rstrip(".")
-        + "."
-    )
+    if first.isalpha() and first.islower():
+        text = capitalized(text)
+    return text if text.endswith(("?", "!")) else f"{text.rstrip('.')}."
 
 
 def refuse(form: wtforms.Form, field: wtforms.Field | None, message: str) -> None:

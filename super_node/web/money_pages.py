@@ -19,12 +19,15 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.corrections import unpaid_periods
 from super_node.operations.payouts.changes import Review
 from super_node.operations.payouts.changes.change import Change
-from super_node.operations.payouts.concern import Concern, by_code, by_heading
+from super_node.operations.payouts.concern import Concern, by_code
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import read_payout
+from super_node.operations.service_changes import ChangeBatch, recent_batches
 from super_node.pay.compute import PlanError
-from super_node.runtime.asking import OldRulesError
+from super_node.runtime.asking import NoPermissionError, OldRulesError
+from super_node.runtime.formatting import capitalized
+from super_node.runtime.titles import period_title
 from super_node.runtime.wording import owner_label
 from super_node.settings import ConfigError
 from super_node.web.fleet_view import searchable
@@ -78,11 +81,6 @@ class Reviewed(Form):
     def needs_consent(self) -> bool:
         """Whether the user must tick the box."""
         return any(each.needs_consent for each in self.concerns)
-
-    @property
-    def sections(self) -> dict[str, list[list[Concern]]]:
-        """The concerns under their headings."""
-        return by_heading(self.concerns)
 
     @property
     def expanded(self) -> Paged[Concern]:
@@ -170,5 +168,13 @@ def unpaid_period_choices() -> list[SelectChoice]:
     choices = []
     for period in unpaid_periods(visit.cluster):
         state = "running" if period.state == PeriodState.RUNNING else "ended"
-        choices.append(SelectChoice(period.name, f"{period.name} ({state})"))
+        choices.append(SelectChoice(period.name, f"{capitalized(period_title(period.name))} ({state})"))
     return choices
+
+
+def undoable_batches() -> list[ChangeBatch]:
+    """Return the latest changes of services; none if the user may not read the audit trail."""
+    try:
+        return recent_batches(visit.cluster, unpaid_periods(visit.cluster))
+    except (NoPermissionError, OldRulesError):
+        return []

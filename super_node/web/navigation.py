@@ -43,12 +43,13 @@ _STAFF_SECTIONS = {
     "Services": (
         _Tab("All services", "dashboard.services", ("dashboard.service", "services", "own_service", "push")),
         _Tab("Requests", "requests.index", ("requests",)),
+        _Tab("Maintenance", "excuses.maintenance", ("excuses",)),
         _Tab("Sheet", "sheet.upload"),
     ),
     "Money": (
         _Tab("Payouts", "payouts.index", ("payouts", "exports", "books")),
         _Tab("Balances", "books.balances", ("books.entries", "books.adjust", "owners", "own_money")),
-        _Tab("Corrections", "corrections.index", ("corrections", "excuses")),
+        _Tab("Corrections", "corrections.index", ("corrections",)),
         _Tab("Plan", "plan.edit", ("plan",)),
         _Tab("Audit", "audit.index"),
     ),

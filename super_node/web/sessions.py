@@ -44,18 +44,18 @@ class Cookies(SessionInterface):
 
     def open_session(self, _app: Flask, request: Request) -> SecureCookieSession:
         its: Visit = request.environ[ENVIRON_KEY]
-        key = _cookie(its, "login")["key"]
+        key = cookie_options(its, "login")["key"]
         # The cookie of 0.10.0 has no port in its name.
         token = request.cookies.get(key) or request.cookies.get(key.partition(".")[0], "")
         its.token = token if _TOKEN.fullmatch(token) else secrets.token_hex(32)
         content = {"csrf_token": hash_of(f"csrf {its.token}")}
-        if messages := request.cookies.get(_cookie(its, "messages")["key"]):
+        if messages := request.cookies.get(cookie_options(its, "messages")["key"]):
             with suppress(BadData):
                 content["_flashes"] = URLSafeSerializer(its.token).loads(messages)
         return SecureCookieSession(content)
 
     def save_session(self, _app: Flask, session: SessionMixin, response: Response) -> None:
-        login, messages = _cookie(visit, "login"), _cookie(visit, "messages")
+        login, messages = cookie_options(visit, "login"), cookie_options(visit, "messages")
         is_used = (request.method == "POST" and response.status_code == 303) or "csrf_token" in g
         if is_used and request.cookies.get(login["key"]) != visit.token:
             response.set_cookie(value=visit.token, **login)
@@ -67,8 +67,8 @@ class Cookies(SessionInterface):
             response.delete_cookie(**messages)
 
 
-def _cookie(its: Visit, name: str) -> dict[str, Any]:
-    """Behind a proxy, only web.url says whether the browser uses HTTPS."""
+def cookie_options(its: Visit, name: str) -> dict[str, Any]:
+    """Return a cookie's key and flags. Behind a proxy, only web.url says whether the browser uses HTTPS."""
     url, root = its.settings.web.url, its.site.root
     secure = url.lower().startswith("https:") if url else its.http.secure
     prefix = "" if not secure else "__Secure-" if root else "__Host-"
@@ -82,17 +82,19 @@ def remember_page(response: BaseResponse) -> None:
     """Keep the parameter `next` until this browser opens a mailed link. The mail does not carry it, because
     anybody can request that mail."""
     if "next" in request.args:
-        response.set_cookie(value=visit.next_url, max_age=_WANTED_S, **_cookie(visit, "next"))
+        response.set_cookie(value=visit.next_url, max_age=_WANTED_S, **cookie_options(visit, "next"))
 
 
 def remembered_page() -> str:
     """Return the page that this browser asked for before it had to log in, or else the first page."""
-    return visit.local_url(request.args.get("next") or request.cookies.get(_cookie(visit, "next")["key"], ""))
+    return visit.local_url(
+        request.args.get("next") or request.cookies.get(cookie_options(visit, "next")["key"], "")
+    )
 
 
 def forget_page(response: BaseResponse) -> None:
     """Delete what `remember_page` has kept."""
-    cookie = _cookie(visit, "next")
+    cookie = cookie_options(visit, "next")
     if cookie["key"] in request.cookies:
         response.delete_cookie(**cookie)
 

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.ledger.notification.work_replies import WorkFacts
+from super_node.operations.payouts.period_totals import PeriodTotal
 from super_node.operations.work import Task, TaskKind, pending_work
 from super_node.web.money_pages import READ
 from super_node.web.routes import Needs
 from super_node.web.visit import visit
 
 COUNTS_S = 10.0  # how old the counts may be, unless a form was sent to this node
+_TOTALS_PATIENCE_S = 2.0
+_LARGE_FLEET = 2000  # services or owners; such a page does not wait for its amounts
 _READER = Needs(*READ)
 _ROLES = {
     LoginRole.OPERATOR: Needs(*READ, "OWNER SET", "ACL SETUSER"),
@@ -22,6 +26,7 @@ _MENUS = {  # all other steps belong to the payouts
     TaskKind.REQUESTS: "requests.index",
     TaskKind.PLAN: "plan.edit",
     TaskKind.FIND_APPROVER: "people.index",
+    TaskKind.STAFF: "people.index",
     TaskKind.INVITE: "people.index",
 }
 
@@ -40,12 +45,22 @@ def current_facts() -> WorkFacts | None:
     return visit.site.work.get(0) if _has(_READER) else None
 
 
-def own_tasks(facts: WorkFacts | None) -> list[Task] | None:
+def period_totals(facts: WorkFacts | None) -> dict[str, PeriodTotal] | None:
+    """Return the amounts of the periods without a payout; None while the node computes them."""
+    if facts is None:
+        return {}
+    board = visit.site.board()
+    is_large = max(facts.size, len(board.rows) if board else 0) > _LARGE_FLEET
+    return visit.site.work.period_totals(facts, 0 if is_large else _TOTALS_PATIENCE_S)
+
+
+def own_tasks(facts: WorkFacts | None, totals: Mapping[str, PeriodTotal] | None = None) -> list[Task] | None:
     """Return what waits for the user; None if that is unknown, or if the user has no such work."""
     own_role = role()
     if facts is None or not own_role:
         return None
-    tasks = pending_work(facts, len(visit.site.problems()))
+    amounts = {name: total.text for name, total in (totals or {}).items()}
+    tasks = pending_work(facts, len(visit.site.problems()), amounts)
     return [task for task in tasks if task.is_for(visit.user.name, own_role)]
 
 

@@ -1,17 +1,24 @@
-"""Keeps the reply to NOTICE WORK, because every page of the staff shows counts from it."""
+"""Keeps the reply to NOTICE WORK, because every page of the staff shows counts from it, and its amounts."""
 
 from __future__ import annotations
 
+import threading
 import time
 from collections.abc import Callable
+from functools import partial
 
 from super_node.commands import RefusedError
 from super_node.ledger.notification.work_replies import WorkFacts
+from super_node.operations.payouts.period_totals import PeriodTotal, read_period_totals
 from super_node.status import NodeStatus, why_no_quorum
+from super_node.web.computations import Computations
+from super_node.web.pages import PageError
 from super_node.web.reader import WorkerAsker
 
 ROWS_A_SECOND = 10_000  # a large ledger is read less often
 _PATIENCE_S = 1.5  # then the page is shown without the facts
+_TOTALS_FRESH_S = 30.0  # unless the books have changed, or a form was sent
+_PRICED_PERIODS = 3  # of those that wait for a payout
 
 
 class WorkCache:
@@ -22,9 +29,12 @@ class WorkCache:
         self._status = status
         self._facts: WorkFacts | None = None
         self._fresh_until = -float("inf")
+        self._forms = 0  # that were sent to this node
+        self._totals = Computations[dict[str, PeriodTotal]](threading.Lock(), 2, _TOTALS_FRESH_S)
 
     def expire(self) -> None:
         """Make the next page read the facts again."""
+        self._forms += 1
         self._fresh_until = -float("inf")
 
     def get(self, tolerance_s: float) -> WorkFacts | None:
@@ -40,3 +50,17 @@ class WorkCache:
             except RefusedError:
                 self._facts = None
         return self._facts
+
+    def period_totals(self, facts: WorkFacts, patience_s: float) -> dict[str, PeriodTotal] | None:
+        """Return the totals of the oldest unpaid periods and the running one; None while computing them."""
+        names = [period.name for period in facts.unpaid[:_PRICED_PERIODS]]
+        if facts.running:
+            names.append(facts.running)
+        if not names:
+            return {}
+
+        key = repr((names, facts.totals, self._forms))
+        try:
+            return self._totals.recent(key, partial(read_period_totals, self._reader, names), patience_s)
+        except PageError:  # each period's own page has its amount, or the cause
+            return {}

@@ -2,22 +2,28 @@
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from itertools import filterfalse, islice
 from operator import attrgetter
 
+from msgspec.structs import replace
+
 from super_node.commands import READ
+from super_node.ledger.enrollment.account_syntax import ETHEREUM, IBAN, MAIL
 from super_node.ledger.enrollment.followers import LEFT, OUTSIDE
 from super_node.ledger.enrollment.logins import OWNER_PREFIX, PROPOSAL_MS
+from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import approval, journal
-from super_node.ledger.money.books import PayoutBook
+from super_node.ledger.money.books import BookedPayment, PayoutBook
 from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.money.shares import payouts_by_period
 from super_node.ledger.notification.work_replies import (
     MAX_LISTED_OWNERS,
     Colleague,
     CurrencyTotals,
+    OpenPayments,
     OwedOwner,
     PayoutInForce,
     PendingMatter,
@@ -29,6 +35,9 @@ from super_node.runtime.rules import Rules
 MAX_PERIODS = 12  # the latest
 MAX_PAYOUTS = 100  # likewise
 _MAX_HASHED = 20_000  # payments, after which an older payout's approval is assumed to be current
+_MAX_ADDED = 20_000  # payments, after which an older payout has no sums
+_MAX_EXAMINED = 1000  # accounts in a payout
+_ACCOUNTS_BY_FORMAT = {"sepa": IBAN, "safe": ETHEREUM, "paypal": MAIL}
 
 
 @handler(
@@ -124,16 +133,23 @@ def _interrupted(ledger: Ledger) -> Iterator[PendingMatter]:
 
 
 def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Iterator[PayoutInForce]:
-    """An approval lapses only when an owner changes. Only then must its payments be hashed."""
+    """An approval lapses only when an owner changes or a payment is reopened. Only then is it verified."""
     changed = max(map(attrgetter("applied_index"), ledger.owners.values()), default=0)
     hashed = 0
+    added = 0
     for book in books:
         lacks_approval = False
         is_approved = book.approved and (changed < book.approved.applied_index or hashed >= _MAX_HASHED)
-        if book.states[PaymentState.DUE] and not is_approved:
+        was_reopened = book.approved and book.was_reopened_after(book.approved)
+        if book.states[PaymentState.DUE] and (was_reopened or not is_approved):
             lacks_approval = approval.lacks_approval(ledger, context, book)
             if book.approvals:
                 hashed += len(book.payments)
+
+        remaining = None
+        if book.has_open_payments and added < _MAX_ADDED:
+            remaining = _open_payments(ledger, book)
+            added += len(book.payments)
 
         steps = (book.opened, *book.approvals, *book.reopened, *(export for export, _ in book.exports))
         yield PayoutInForce(
@@ -143,7 +159,44 @@ def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Itera
             approvals=len(book.approvals) + len(book.tokens),
             lacks_approval=lacks_approval,
             excluded=_excluded(ledger, context, book) if lacks_approval else "",
+            remaining=remaining,
         )
+
+
+def _open_payments(ledger: Ledger, book: PayoutBook) -> OpenPayments:
+    by_state: dict[PaymentState, list[BookedPayment]] = defaultdict(list)
+    for payment in book.in_order:
+        by_state[payment.state].append(payment)
+    due = by_state[PaymentState.DUE]
+
+    formats = None
+    if len(due) <= _MAX_EXAMINED:
+        exported = {export.file.format for export, _ in book.exports if export.file}
+        accounts = [approval.account_of(ledger, payment) for payment in due]
+        formats = []
+        for name, pattern in _ACCOUNTS_BY_FORMAT.items():
+            if name not in exported and any(map(pattern.fullmatch, accounts)):
+                formats.append(name)
+
+    return OpenPayments(
+        currency=book.opened.currency,
+        unsent=_sum_of(due, book.opened.decimals),
+        sent=_sum_of(by_state[PaymentState.EXPORTED], book.opened.decimals),
+        names=[payment.name or payment.owner for payment in due[:MAX_LISTED_OWNERS]],
+        formats=formats,
+    )
+
+
+def _sum_of(payments: list[BookedPayment], decimals: int) -> str:
+    counts = Counter(map(attrgetter("amount"), payments))
+    return journal.as_decimal(
+        sum(journal.exact(amount) * count for amount, count in counts.items()), decimals
+    )
+
+
+def _owed_owner(ledger: Ledger, owner: Owner, currency: str) -> OwedOwner:
+    owed = journal.as_decimal(ledger.books.owed(owner.id, currency), ledger.books.decimals[currency])
+    return OwedOwner(owner.id, owner.name or owner.id, currency, owed=owed)
 
 
 def _excluded(ledger: Ledger, context: Context, book: PayoutBook) -> str:
@@ -165,14 +218,16 @@ def _returned(ledger: Ledger, books: list[PayoutBook]) -> Iterator[OwedOwner]:
             continue
         if ledger.books.owed(owner.id, change.currency) >= journal.exact(payment.amount):
             is_new = owner.account != payment.account
-            yield OwedOwner(owner.id, owner.name or owner.id, change.currency, change.at, is_new)
+            yield replace(
+                _owed_owner(ledger, owner, change.currency), since=change.at, has_new_account=is_new
+            )
 
 
 def _without_account(ledger: Ledger) -> Iterator[OwedOwner]:
     for owner in filterfalse(attrgetter("account"), reversed(ledger.owners.values())):
         for currency in ledger.books.balances:
             if ledger.books.owed(owner.id, currency) > 0:
-                yield OwedOwner(owner.id, owner.name or owner.id, currency)
+                yield _owed_owner(ledger, owner, currency)
                 break
 
 
@@ -198,7 +253,7 @@ def _leaving(ledger: Ledger) -> Iterator[OwedOwner]:
             continue
         owner = ledger.owners[owner_id]
         if owner.account:
-            yield OwedOwner(owner.id, owner.name or owner.id, currency)
+            yield _owed_owner(ledger, owner, currency)
 
 
 def _totals(ledger: Ledger) -> Iterator[CurrencyTotals]:

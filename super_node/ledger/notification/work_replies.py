@@ -17,6 +17,19 @@ class PendingMatter(msgspec.Struct, frozen=True):
     by: str = ""
 
 
+class OpenPayments(msgspec.Struct, frozen=True):
+    """What remains of a payout. unsent, sent: the sums of the due and of the exported payments.
+
+    names: the first owners with a due payment. formats: those that have no file yet, and whose kind of
+    account a due payment has; None if there are too many payments to examine."""
+
+    currency: str
+    unsent: str
+    sent: str
+    names: list[str]
+    formats: list[str] | None
+
+
 class PayoutInForce(msgspec.Struct, frozen=True):
     """A payout in force. since: its latest step. approvals: how many it and its tokens have had.
     excluded: the user who cannot give the approval that it lacks."""
@@ -27,6 +40,7 @@ class PayoutInForce(msgspec.Struct, frozen=True):
     approvals: int
     lacks_approval: bool
     excluded: str
+    remaining: OpenPayments | None = None
 
 
 class OwedOwner(msgspec.Struct, frozen=True):
@@ -37,6 +51,7 @@ class OwedOwner(msgspec.Struct, frozen=True):
     currency: str
     since: int = 0  # the time at which a payment was returned, or 0
     has_new_account: bool = False
+    owed: str = ""
 
 
 class CurrencyTotals(msgspec.Struct, frozen=True):

@@ -15,7 +15,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.runtime.asking import Asker
-from super_node.runtime.formatting import counted, duration
+from super_node.runtime.formatting import counted, short_duration
 from super_node.runtime.progress import Progress, quiet
 
 
@@ -79,7 +79,7 @@ def window_warnings(
     """Return what a future window covers, and why it may pay for services that do not work."""
     services = [roster.follower(follower)] if follower else roster.select(group=group)
     names = abridged([service.name for service in services]) if follower or group else "the whole fleet"
-    length = duration(str(seconds)) + (" in every week" if weekly else "")
+    length = short_duration(seconds) + (" in every week" if weekly else "")
     warnings = [
         f"{counted(len(services), 'service')} will not be measured for {length}: {names}. In that time, an "
         "outage is not noticed, and no service can make up for earlier downtime. Owners get no mail about it"

@@ -60,8 +60,9 @@ def add_previews(
     roster = replace(roster, owners=owners)
 
     if correction and corrected:
-        previews, warnings = preview_backdated(cluster, roster, correction, corrected, commands, progress)
-        _warn(plan, warnings)
+        outlook = preview_backdated(cluster, roster, correction, corrected, commands, progress)
+        previews = outlook.previews
+        _warn(plan, outlook.warnings)
     else:
         previews = forecast(cluster, roster, commands, progress)
     plan.previews = previews or []
@@ -116,10 +117,11 @@ def _backdate(
 
     scope = (
         f"the correction covers {counted(len(corrected), 'service')}: those that this sheet changes. "
-        "Its additions count from now on. For any other service, use "
-        + worded("`fleet correct`", page="“Correct a period”")
+        "Its additions count from now on. For any other service, use `fleet correct`"
     )
-    _warn(plan, [scope, *_retirement_warnings(plan)])
+    if worded(scope, page=""):  # the form says this beside its field
+        _warn(plan, [scope])
+    _warn(plan, _retirement_warnings(plan))
     return corrected
 
 

@@ -92,7 +92,7 @@ def require_approval(books: BookedPayout) -> None:
         why = "an account has changed since the approval, or a payment was put back"
     fix = worded("run `payout NAME --approve`; then repeat this command", page="approve the payout")
     if books.is_paid_as_approved:  # its page offers no approval
-        fix += worded("", page=", after a payment is put back to pending")
+        fix += worded("", page=", after a payment is pending again")
     if books.excluded_approver == "default":
         fix += ". A cluster without users has only that one: create users, or set `approval: false`"
     raise PaymentFileError(f"no file was written, because {why}: {books.next_approver} must {fix}")

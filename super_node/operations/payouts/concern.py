@@ -69,16 +69,6 @@ class ConcernCode(StrEnum):
     FILE = auto()
 
 
-# Each heading covers the codes up to the next heading.
-_HEADINGS = {
-    ConcernCode.UNKNOWN: "Not checked",
-    ConcernCode.ADJUSTMENT: "Changed by a person",
-    ConcernCode.FAILED_ACCOUNT: "Accounts",
-    ConcernCode.EARNS_NOTHING: "Services",
-    ConcernCode.PROPOSED_ACCOUNT: "Open requests",
-    ConcernCode.PLAN: "Amounts",
-    ConcernCode.UNDONE_EXPORT: "Payment files",
-}
 _ACTIONS = {
     ConcernCode.ADJUSTMENT,
     ConcernCode.MOVE,
@@ -125,7 +115,7 @@ class Concern(NamedTuple):
     text: str
     owners: Sequence[str] = ()
     is_warning: bool = False
-    services: Sequence[str] = ()  # that an action is about
+    services: Sequence[str] = ()  # that it is about
 
     @property
     def is_action(self) -> bool:
@@ -149,15 +139,3 @@ def by_code(concerns: Iterable[Concern]) -> dict[ConcernCode, list[Concern]]:
     for concern in concerns:
         groups[concern.code].append(concern)
     return {code: group for code, group in groups.items() if group}
-
-
-def by_heading(concerns: Iterable[Concern]) -> dict[str, list[list[Concern]]]:
-    """Return the groups of `by_code` under their headings."""
-    groups = by_code(concerns)
-    sections: dict[str, list[list[Concern]]] = {}
-    heading = ""
-    for code in ConcernCode:
-        heading = _HEADINGS.get(code, heading)
-        if code in groups:
-            sections.setdefault(heading, []).append(groups[code])
-    return sections

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from super_node.database.xlsx import XLSX, Cell, to_xlsx
-from super_node.ledger.money.book_replies import BookedPayout, ListedTransaction
+from super_node.ledger.money.book_replies import BookedPayout, ListedPayment, ListedTransaction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import OwnerTotals, amount_columns
@@ -27,7 +27,13 @@ from super_node.operations.payouts.exports import (
     setting_keys,
 )
 from super_node.operations.payouts.lookups import totals_of
-from super_node.operations.payouts.payment_files import FORMATS, FileRequest, PaymentFileError, check_format
+from super_node.operations.payouts.payment_files import (
+    FORMATS,
+    FileRequest,
+    PaymentFileError,
+    carries_currency,
+    check_format,
+)
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.review import total
 from super_node.operations.payouts.runs import ChangedError
@@ -69,39 +75,43 @@ class PlannedFile(NamedTuple):
     """The payments that one format has or would take. format: "" for those that must be paid by hand."""
 
     format: str
-    payments: int
+    payments: list[ListedPayment]
     total: str
     export: ListedTransaction | None
+
+    @property
+    def awaits_download(self) -> bool:
+        """Whether it is a file that has a payment to send."""
+        return bool(self.format) and any(payment.state == PaymentState.DUE for payment in self.payments)
 
 
 def planned_files(payout: PeriodPayout) -> list[PlannedFile]:
     """Return how a payout's payments are sent."""
     exports = {form: latest_export(payout.books, form) for form in (*FORMATS, "")}
-    by_format: dict[str, list[str]] = {form: [] for form in exports}
+    usable = [form for form in FORMATS if carries_currency(form, payout.plan.currency)]
+    by_format: dict[str, list[ListedPayment]] = {form: [] for form in exports}
     for payment in payout.payments:
         is_due = payment.state == PaymentState.DUE
         if not (payment.file or payment.recipient or is_due):
             continue
-        form = _format_for(Transfer(payment.owner, "", payment.account, payment.amount), payment.currency)
+        form = _format_for(Transfer(payment.owner, "", payment.account, payment.amount), usable)
         if payment.file is None and exports[form]:  # the file was made without it
             form = ""
         if form or is_due:
-            by_format[form].append(payment.amount)
+            by_format[form].append(payment)
 
     return [
-        PlannedFile(form, len(amounts), total(amounts), exports[form])
-        for form, amounts in by_format.items()
-        if amounts
+        PlannedFile(form, payments, total([payment.amount for payment in payments]), exports[form])
+        for form, payments in by_format.items()
+        if payments
     ]
 
 
-def _format_for(transfer: Transfer, currency: str) -> str:
-    """Return the format that can carry a transfer; "" if it must be paid by hand."""
-    for name, form in FORMATS.items():
-        if form.ACCOUNT.fullmatch(transfer.account):
-            if form.wrong_unit(PayoutSettings(), currency) or form.why_not(transfer):
-                return ""
-            return name
+def _format_for(transfer: Transfer, formats: Iterable[str]) -> str:
+    """Return which of these formats can carry a transfer; "" if it must be paid by hand."""
+    for name in formats:
+        if FORMATS[name].ACCOUNT.fullmatch(transfer.account):
+            return "" if FORMATS[name].why_not(transfer) else name
     return ""
 
 

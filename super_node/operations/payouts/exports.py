@@ -40,7 +40,7 @@ from super_node.pay import safe, sepa
 from super_node.pay.transfers import PaymentOrder, Transfer
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import moment_label, owner_label, worded
+from super_node.runtime.wording import moment_label, owner_label, payout_label, worded
 from super_node.settings import PayoutSettings
 
 # The keys of `payouts` that each format's files depend on.
@@ -128,8 +128,8 @@ def draft_files(
     files.export.warnings.extend(_earlier_files(payout, request, order, latest, repeated))
     if recorded.paid_at and any(file.format not in latest for file in unrecorded):
         text = (
-            f"payout {payout.name} is marked as paid, so its owners may have been paid by hand: upload the "
-            "file only if they have not"
+            f"{payout_label(payout.name)} is marked as paid, so its owners may have been paid by hand: "
+            "upload the file only if they have not"
         )
         files.risks.append(warning(ConcernCode.ALREADY_PAID, text))
     return Draft(payout, request, files, unrecorded, order.issue)

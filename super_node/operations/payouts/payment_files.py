@@ -243,3 +243,8 @@ def _sepa_warnings(order: PaymentOrder, payments: Sequence[Transfer]) -> Iterato
         )
     if nameless := [payment.owner for payment in payments if not sepa.recipient(payment)]:
         yield f"the SEPA file has the id instead of a name without letters or digits: {', '.join(nameless)}"
+
+
+def carries_currency(form: str, currency: str) -> bool:
+    """Return whether a format can pay in this currency."""
+    return not FORMATS[form].wrong_unit(PayoutSettings(), currency)

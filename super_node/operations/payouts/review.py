@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from collections import Counter
 from collections.abc import Sequence
 from enum import StrEnum
 from typing import NamedTuple
@@ -130,8 +131,9 @@ def _earned_by_owner(cluster: Asker, payout: PayoutDescription) -> dict[str, str
 
 def total(amounts: Sequence[str]) -> str:
     """Return the exact sum."""
-    units = sum(map(exact, amounts))
-    decimals = max(map(decimals_of, amounts), default=0)
+    counts = Counter(amounts)  # a large fleet has few different amounts
+    units = sum(exact(amount) * count for amount, count in counts.items())
+    decimals = max(map(decimals_of, counts), default=0)
     return as_decimal(units, decimals)
 
 

@@ -24,7 +24,7 @@ from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
 from super_node.runtime.formatting import counted, utc_minute
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import moment_label, owner_label, worded
+from super_node.runtime.wording import moment_label, owner_label, payout_label, worded
 
 PAY_ONCE = ". If the other run prints this list too, pay it once"
 
@@ -189,7 +189,7 @@ def uploaded_files(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list
 def _double_payment_warnings(cluster: Asker, name: str, books: BookedPayout) -> Iterator[str]:
     if by_hand := _payable_by_hand(cluster, books):
         yield (
-            f"these owners may have been paid by hand from the list of payout {name}: "
+            f"these owners may have been paid by hand from the list of {payout_label(name)}: "
             f"{abridged(by_hand, owner_label)}. Confirm such payments, or a new payout pays them twice"
         )
 
@@ -210,7 +210,7 @@ def _double_payment_warnings(cluster: Asker, name: str, books: BookedPayout) -> 
             "payment was sent all the same, mark it as paid",
         )
         yield (
-            f"payout {name} has been {exported} {', '.join(files)}. If a file was uploaded, a "
+            f"{payout_label(name)} has been {exported} {', '.join(files)}. If a file was uploaded, a "
             f"new payout pays its owners twice. To pay one owner again, {fix}"
         )
 

@@ -1,4 +1,4 @@
-"""/announcements: what the operator tells the public, and the planned maintenance."""
+"""/announcements: what the operator tells the public."""
 
 from __future__ import annotations
 
@@ -11,7 +11,6 @@ from super_node.ledger.notification.announcement_commands import parse_text, par
 from super_node.ledger.notification.announcements import MAX_ANNOUNCEMENTS
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.maintenance import has_window
-from super_node.runtime.wording import service_label
 from super_node.web.forms import Form, done, refusals, show
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
@@ -42,9 +41,7 @@ def index() -> Response:
         "announcements.html",
         form=form,
         posts=fleet.posts().announcements,
-        windows=fleet.windows(),
         most=MAX_ANNOUNCEMENTS,
-        name_of=service_label,
     )
 
 
@@ -79,6 +76,6 @@ def remove(announcement: str) -> Response:
 def cancel_maintenance() -> Response:
     window_id = request.form.get("window", "")
     if not has_window(visit.cluster, window_id):
-        return _back("The maintenance has already ended or been canceled.")
+        return done("The maintenance has already ended or been canceled.", url_for("excuses.maintenance"))
     LedgerClient(visit.cluster).fleet.cancel(window_id)
-    return _back("The maintenance is canceled.")
+    return done("The maintenance is canceled.", url_for("excuses.maintenance"))

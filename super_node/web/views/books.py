@@ -107,7 +107,6 @@ def adjust() -> Response:
     """Parameters: `owner`, `currency`, and the `period` and `pool` of the review to return to."""
     cluster = visit.cluster
     settings = visit.settings.payouts
-    back = _back_url()
 
     owners = LedgerClient(cluster).owner.list_all()
     names = _unique_names(owners)
@@ -128,14 +127,21 @@ def adjust() -> Response:
                 )
                 what = "a deduction" if posted.amount.startswith("-") else "a bonus"
                 amount = display(posted.amount.lstrip("-"), posted.currency)
-                return done(f"{owner_label(owner)} gets {what} of {amount} with the next payout.", back)
-    return show("money/adjust.html", form=form, back=back, names=sorted(names.values())[:MAX_SHOWN])
+                return done(
+                    f"{owner_label(owner)} gets {what} of {amount} with the next payout.", _back_url(owner)
+                )
+    return show(
+        "money/adjust.html",
+        form=form,
+        back=_back_url(request.args.get("owner")),
+        names=sorted(names.values())[:MAX_SHOWN],
+    )
 
 
-def _back_url() -> str:
+def _back_url(owner: str | None) -> str:
     if period := request.args.get("period"):
         return url_for("payouts.review", period=period, pool=request.args.get("pool"))
-    return url_for("books.balances")
+    return url_for("books.entries", owner=owner) if owner else url_for("books.balances")
 
 
 @pages.post("/payouts/adjust/undo", Needs(*READ, "MONEY JOURNAL", "MONEY ENTRIES", "MONEY ADJUST"), slow=True)
@@ -149,7 +155,7 @@ def undo() -> Response:
     entry = transaction.entries[-1]
     amount = display(entry.signed_amount, transaction.currency)
     message = f"The {amount} for {owner_label(entry.owner)} are cancelled."
-    return done(" ".join([message, *map(sentence, warnings)]), _back_url())
+    return done(" ".join([message, *map(sentence, warnings)]), _back_url(entry.owner))
 
 
 def _unique_names(owners: list[ListedOwner]) -> dict[str, str]:
@@ -175,7 +181,7 @@ class PaymentForm(Reviewed):
     outcome = RadioField("What has happened?", [InputRequired("Choose what has happened.")])
     reason = StringField(
         "Reason",
-        description="Required for a return or a correction. The owner's statement shows it.",
+        description="Required for a return or an undo. The owner's statement shows it.",
         **one_line(MAX_REASON_BYTES),
     )
 
@@ -187,7 +193,7 @@ def payment() -> Response:
         abort(404, "there is no such payment")
     payment = payments[0]
 
-    form = PaymentForm()
+    form = PaymentForm(outcome=request.args.get("outcome"))
     form.outcome.choices = [SelectChoice(choice.value, label) for choice, label in _outcomes(payment).items()]
     if form.confirms(f"{payment.state} {payment.at} {payment.account} {payment.overpaid}"):
         outcome = _PaymentChoice(form.outcome.data)
@@ -217,11 +223,9 @@ def _outcomes(payment: ListedPayment) -> dict[_PaymentChoice, str]:
     if payment.state != PaymentState.PAID and not lacks_approval:
         choices[_PaymentChoice.PAID] = "Paid: the owner has the money"
     if books.can_reopen(payment):
-        choices[_PaymentChoice.PENDING] = "Pending: it was marked as paid by mistake"
+        choices[_PaymentChoice.PENDING] = "Undo: it was marked as paid by mistake"
         if payment.action == JournalAction.SETTLE:
-            choices[_PaymentChoice.ALL_PENDING] = (
-                "All pending: the whole payout was marked as paid by mistake"
-            )
+            choices[_PaymentChoice.ALL_PENDING] = "Undo all: the whole payout was marked as paid by mistake"
     if payment.overpaid:
         choices[_PaymentChoice.RETURNED] = "Returned: one overpayment came back, and the payment stays paid"
     elif not payment.state.is_owed_again:
@@ -242,7 +246,7 @@ def _change(payment: ListedPayment, outcome: _PaymentChoice, reason: str) -> str
             reopened = books.reopen(
                 visit.cluster, payment.id, reason, whole_payout=whole_payout, progress=visit.progress
             )
-            return f"Put {counted(len(reopened), 'payment')} back to pending."
+            return f"Pending again: {counted(len(reopened), 'payment')}."
         case _PaymentChoice.PAID:
             books.settle(visit.cluster, payment.id, is_paid=True, reason=reason or None)
             return f"The payment to {owner_label(payment.owner)} is marked as paid."

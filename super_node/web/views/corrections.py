@@ -1,22 +1,24 @@
-"""/corrections: correct an unpaid period, and withdraw a correction or an excuse."""
+"""/corrections: correct an unpaid period, and undo a change, a correction or an excuse."""
 
 from __future__ import annotations
 
 from flask import abort, request, url_for
 from werkzeug import Response
-from wtforms import BooleanField, DateTimeLocalField, SelectField, StringField, TextAreaField
+from wtforms import BooleanField, SelectField, StringField, TextAreaField
 from wtforms.validators import DataRequired, Optional
 
 from super_node.ledger import arguments
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.enrollment.services import MAX_WEIGHT
 from super_node.ledger.money.corrections import CorrectedValues
-from super_node.operations import corrections, withdrawals
+from super_node.operations import corrections, service_changes, withdrawals
 from super_node.operations.corrections import CorrectionRequest, Outlook
 from super_node.operations.fleet.roster import NotFoundError, Roster, read_roster
-from super_node.operations.own_maintenance import local_ms
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.withdrawals import ExcuseOrCorrection
-from super_node.runtime.wording import service_label
+from super_node.runtime.titles import period_title
+from super_node.runtime.wording import moment_label, owner_label, service_label
 from super_node.web.forms import (
     SUGGESTED,
     Form,
@@ -29,7 +31,9 @@ from super_node.web.forms import (
     sentence,
     show,
 )
-from super_node.web.money_pages import unpaid_period_choices
+from super_node.web.moment_field import MomentField
+from super_node.web.money_pages import undoable_batches, unpaid_period_choices
+from super_node.web.pages import number
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -45,7 +49,7 @@ class CorrectionForm(Previewed):
 
     services = TextAreaField("Services", [DataRequired()], description="One name on each line.")
     period = SelectField("Period", validate_choice=False)  # the ledger explains why a period is final
-    begins = DateTimeLocalField("Start", [Optional()], description="Leave it empty for the whole period.")
+    begins = MomentField("Start", [Optional()], description="Leave it empty for the whole period.")
     onward = BooleanField(
         "Also in later periods, and from now on",
         default=True,
@@ -75,37 +79,86 @@ def _services(listed: ExcuseOrCorrection) -> str:
 @pages.get("/corrections", Needs(*_READ), slow=True)
 def index() -> Response:
     paged = Paged(withdrawals.list_corrections(visit.cluster))
-    return show("corrections/index.html", paged=paged, services=_services)
+    return show("corrections/index.html", batches=undoable_batches(), paged=paged, services=_services)
 
 
 @pages.form("/corrections/new", Needs(*_READ, "FLEET PREVIEW", "FLEET CORRECT"), slow=True)
 def new() -> Response:
+    """Parameters: `service` and `period`, or `undo` with the serial number of a change in the audit trail."""
     roster = read_roster(visit.cluster)
-    form = CorrectionForm(
-        services=roster.label(request.args.get("service", "")), period=request.args.get("period")
-    )
+    service_id = request.args.get("service", "")
+    form = CorrectionForm(services=roster.label(service_id), period=request.args.get("period"))
     form.period.choices = unpaid_period_choices()
+
+    change = None
     warnings: list[str] = []
-    if form.validate_on_submit():
+    if "undo" in request.args and not form.is_submitted():
+        change = service_changes.find_change(visit.cluster, number(request.args, "undo", 0))
+        if change is None or not form.period.choices:
+            abort(404, "there is no such change to undo")
+        warnings = _fill_to_undo(form, roster, change)
+
+    summary = ""
+    if change or form.validate_for_preview():
         correction, values = _correction(form, roster)
-        form.depends_on(roster.followers[each] for each in values)
+        form.depends_on(roster.followers[service] for service in values)
+        service_id = next(iter(values)) if len(values) == 1 else ""
         if not form.errors:
             with refusals(form):
-                previews, warnings = corrections.preview_correction(
+                outlook = corrections.preview_correction(
                     visit.cluster, roster, correction, values, visit.progress
                 )
                 if form.is_confirmed:
                     corrections.send(visit.cluster, correction.commands(values), visit.progress)
                     return done("The correction is applied.", url_for("corrections.index"))
-                form.previews = previews or []
-    owners = sorted(each.name for each in roster.owners.values())
+                form.previews = outlook.previews or []
+                warnings += outlook.warnings
+                summary = _summary(correction, values)
+
     return show(
         "corrections/new.html",
         form=form,
+        change=change,
+        service=roster.followers.get(service_id),
+        summary=summary,
         warnings=warnings,
-        owners=owners[:SUGGESTED],
+        owners=sorted(owner.name for owner in roster.owners.values())[:SUGGESTED],
         groups=roster.groups()[:SUGGESTED],
+        in_words=service_changes.change_in_words,
+        name_of=owner_label,
     )
+
+
+def _fill_to_undo(form: CorrectionForm, roster: Roster, change: ListedAuditEntry) -> list[str]:
+    """Enter the value from before a change. Return a warning if a payout includes a part of the change."""
+    form.services.data = roster.label(change.follower or "")
+    match change.action:
+        case AuditAction.WEIGHT:
+            form.weight.data = str(change.old)
+        case AuditAction.GROUP:
+            form.group.data = change.old
+            form.no_group.data = not change.old
+        case AuditAction.OWNER:
+            form.owner.data = change.old
+        case _:
+            form.enrolled.data = True
+
+    period, begins_at = service_changes.correction_start(corrections.unpaid_periods(visit.cluster), change.at)
+    form.period.data = period
+    form.begins.fill(begins_at)
+    if begins_at:
+        return []
+    return [
+        f"the time before {period_title(period)} has a payout, and stays as it is: a bonus or deduction can "
+        "make up for it"
+    ]
+
+
+def _summary(correction: CorrectionRequest, values: dict[str, CorrectedValues]) -> str:
+    start = moment_label(correction.begin) if correction.begin else period_title(correction.period)
+    span = f"from {start} on" if correction.onward or correction.begin else f"in {start}"
+    corrected = next(iter(values.values()))
+    return f"{abridged([*values], service_label)}: {corrected.in_words(owner_label)}, {span}"
 
 
 def _correction(form: CorrectionForm, roster: Roster) -> tuple[CorrectionRequest, dict[str, CorrectedValues]]:
@@ -114,12 +167,10 @@ def _correction(form: CorrectionForm, roster: Roster) -> tuple[CorrectionRequest
     with refusals(form, form.services):
         names = filter(None, map(str.strip, form.data["services"].splitlines()))
         services = [roster.follower(each).id for each in names]
-    if form.begins.data:
-        with refusals(form, form.begins):
-            begin = local_ms(form.begins.data, visit.zone)
-    correction = CorrectionRequest(
-        visit.short_key, form.period.data, form.data["reason"], begin, form.onward.data
-    )
+    with refusals(form, form.begins):
+        begin = form.begins.at_ms()
+    reason = form.reason.data or "preview"  # a confirmed form has a reason
+    correction = CorrectionRequest(visit.short_key, form.period.data, reason, begin, form.onward.data)
     return correction, dict.fromkeys(services, values)
 
 
@@ -155,7 +206,7 @@ def withdraw() -> Response:
     except NotFoundError:
         abort(404, "there is no such excuse or correction, or a payout includes it: undo that payout first")
 
-    message = f"The {listed.kind} is withdrawn."
+    message = f"The {listed.kind} no longer applies."
     if not (listed.final or listed.has_settings or listed.can_be_withdrawn):
         return done(message, url_for("corrections.index"))
 

@@ -1,21 +1,23 @@
-"""The form "This time does not count". It excuses the past part of a window, and plans the future part."""
+"""Outages and maintenance. One form excuses the past part of a window, and plans its future part."""
 
 from __future__ import annotations
 
+import math
 import time
+from collections import Counter
 from contextlib import suppress
 from typing import NamedTuple
 
 from flask import request, url_for
 from werkzeug import Response
-from wtforms import BooleanField, DateTimeLocalField, SelectChoice, SelectField, StringField
+from wtforms import BooleanField, SelectChoice, SelectField, StringField
 from wtforms.validators import Optional
 
 from super_node.ledger.arguments import MAX_REASON_BYTES
 from super_node.ledger.measurement.windows import MAX_WEEKLY_S
 from super_node.ledger.times import YEAR_S
-from super_node.operations.corrections import preview_excuse
-from super_node.operations.effects import Preview
+from super_node.ledger_client import LedgerClient
+from super_node.operations.corrections import Outlook, preview_excuse
 from super_node.operations.fleet.forecast import forecast_maintenance
 from super_node.operations.fleet.maintenance import (
     announce_window,
@@ -25,28 +27,31 @@ from super_node.operations.fleet.maintenance import (
     window_warnings,
 )
 from super_node.operations.fleet.roster import Roster, read_roster
-from super_node.operations.own_maintenance import local_ms
 from super_node.operations.plans import find_plan
 from super_node.runtime.asking import ClusterError
-from super_node.runtime.formatting import counted, duration
+from super_node.runtime.formatting import counted, short_duration
+from super_node.runtime.wording import service_label
 from super_node.web.forms import SUGGESTED, Previewed, done, one_line, refusals, refuse, show
+from super_node.web.moment_field import MomentField
+from super_node.web.pages import number
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
 # The cluster checks the permissions for an excuse. A user without them can still plan maintenance.
 _PLAN = Needs("FLEET ANNOUNCE", "FLEET WINDOWS", "FLEET LIST", "OWNER LIST")
+_LISTED = 8  # services in a preview
 _SLACK_S = 300  # a planned start that has passed while the user was typing means now
 
 pages = Routes("excuses")
 
 
 class WindowForm(Previewed):
-    """A time that does not count."""
+    """A time that does not reduce pay."""
 
     group = SelectField("Services")
-    service = StringField("Only this service", description="Leave it empty for all of the services above.")
-    begins = DateTimeLocalField("Start", [Optional()], description="Leave it empty to start now.")
-    ends = DateTimeLocalField("End", [Optional()], description="Leave it empty to end now.")
+    service = StringField("Only this service", description="Leave it empty for all, or for the group.")
+    begins = MomentField("Start", [Optional()], description="Leave it empty to start now.")
+    ends = MomentField("End", [Optional()], description="Leave it empty to end now.")
     weekly = BooleanField("Repeat every week")
     reason = StringField(
         "Reason",
@@ -73,8 +78,15 @@ class _Window(NamedTuple):
         return max(0, self.end_s - max(self.begin_s, self.now_s))
 
 
+@pages.get("/maintenance", Needs("FLEET WINDOWS"))
+def maintenance() -> Response:
+    windows = [window for window in LedgerClient(visit.cluster).fleet.windows() if window.next is not None]
+    return show("maintenance.html", windows=windows, name_of=service_label)
+
+
 @pages.form("/excuses/new", _PLAN, slow=True)
 def new() -> Response:
+    """Parameters: `service` or `group`; `from` and `until` of an outage, in ms; `planned` for maintenance."""
     return _page(plans_at_once=False)
 
 
@@ -90,8 +102,14 @@ def _page(*, plans_at_once: bool) -> Response:
     form.group.choices = [
         SelectChoice(each, f"Group {each}" if each else "All services") for each in ("", *roster.groups())
     ]
-    warnings: list[str] = []
-    if form.validate_on_submit() and (window := _window(form, roster)):
+    is_filled = "from" in request.args and not form.is_submitted()
+    if is_filled:
+        _fill_with_outage(form)
+    is_valid = form.validate_on_submit() if plans_at_once else is_filled or form.validate_for_preview()
+
+    outlook = Outlook(None, [])
+    window = _window(form, roster) if is_valid else None
+    if window:
         if window.follower or window.group:
             form.depends_on(roster.followers[it] for it in services_of(roster, window.follower, window.group))
         with refusals(form):
@@ -99,24 +117,37 @@ def _page(*, plans_at_once: bool) -> Response:
                 return _apply(form, window._replace(begin_s=max(window.begin_s, window.now_s)))
             if form.is_confirmed:
                 return _apply(form, window)
-            form.previews, warnings = _preview(form, roster, window)
+            outlook = _preview(form, roster, window)
+            form.previews = outlook.previews
+
     names = sorted(each.name for each in roster.select())[:SUGGESTED]
     return show(
         "corrections/excuse.html",
         form=form,
         names=names,
-        warnings=warnings,
+        window=window,
+        outlook=outlook,
+        longest=Counter(outlook.excused_ms).most_common(_LISTED),
+        own_group=roster.followers[window.follower].group if window and window.follower else "",
+        name_of=service_label,
+        is_planned=not window.has_past if window else plans_at_once or "planned" in request.args,
         pays_points=_pays_points(),
         plans_at_once=plans_at_once,
     )
 
 
-def _preview(form: WindowForm, roster: Roster, window: _Window) -> tuple[list[Preview], list[str]]:
+def _fill_with_outage(form: WindowForm) -> None:
+    form.begins.fill(number(request.args, "from", 0))
+    until_s = math.ceil(number(request.args, "until", 0) / 1000)
+    if until_s < time.time():
+        form.ends.fill(1000 * until_s)
+
+
+def _preview(form: WindowForm, roster: Roster, window: _Window) -> Outlook:
     """Return who gains and loses, and warnings."""
     cluster, services = visit.cluster, services_of(roster, window.follower, window.group)
     begin_ms, end_ms = 1000 * window.begin_s, 1000 * window.end_s
-    previews: list[Preview] = []
-    warnings: list[str] = []
+    outlook = Outlook([], [])
     if window.has_past:
         until_ms = end_ms if window.end_s < window.now_s else None
         outlook = preview_excuse(
@@ -128,8 +159,9 @@ def _preview(form: WindowForm, roster: Roster, window: _Window) -> tuple[list[Pr
             group=window.group,
             progress=visit.progress,
         )
-        previews = outlook.previews or []
-        warnings += outlook.warnings
+
+    previews = outlook.previews or []
+    warnings = outlook.warnings
     if window.future_s:
         warnings += window_warnings(
             roster, window.follower, window.group, window.future_s, weekly=form.weekly.data
@@ -143,14 +175,14 @@ def _preview(form: WindowForm, roster: Roster, window: _Window) -> tuple[list[Pr
                 weekly=form.weekly.data,
                 progress=visit.progress,
             )
-    return previews, warnings
+    return Outlook(previews, warnings, outlook.excused_ms)
 
 
 def _apply(form: WindowForm, window: _Window) -> Response:
     # In this order, no downtime remains between the two parts.
     planned = _announce(form, window) if window.future_s else ""
     if not window.has_past:
-        return done(planned, url_for("announcements.index"))
+        return done(planned, url_for("excuses.maintenance"))
     return done(f"{_excuse(form, window)} {planned}", url_for("corrections.index"))
 
 
@@ -181,11 +213,11 @@ def _window(form: WindowForm, roster: Roster) -> _Window | None:
     return None if form.errors else _Window(now_s, begin_s, end_s, follower, group)
 
 
-def _seconds(form: WindowForm, field: DateTimeLocalField) -> int | None:
+def _seconds(form: WindowForm, field: MomentField) -> int | None:
     """Return a field's local time as Unix time."""
     if field.data:
         with refusals(form, field):
-            return local_ms(field.data, visit.zone) // 1000
+            return field.at_ms() // 1000
     return None
 
 
@@ -217,7 +249,7 @@ def _excuse(form: WindowForm, window: _Window) -> str:
     )
     message = "There was no downtime to excuse."
     if excuse.followers:
-        downtime = duration(str(excuse.excused_ms / 1000))
+        downtime = short_duration(excuse.excused_ms // 1000)
         message = f"The downtime is excused: {downtime} of {counted(excuse.followers, 'service')}."
     if excuse.incomplete:
         message += (

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from contextlib import nullcontext, suppress
-from datetime import date, datetime
+from datetime import date
 
 from flask import abort, request
 from werkzeug import Response
-from wtforms import BooleanField, DateField, StringField
-from wtforms.validators import Optional
 
 from super_node.database.report import Records, ReportError
 from super_node.operations.payouts import downloads, exports
@@ -17,26 +15,21 @@ from super_node.operations.payouts.payment_files import FORMATS
 from super_node.operations.payouts.review import version_of
 from super_node.operations.payouts.statements import StatementError, assemble_statements
 from super_node.settings import ConfigError
+from super_node.web.acknowledgements import acknowledge, unacknowledged
+from super_node.web.file_form import file_form
 from super_node.web.forms import download, show
-from super_node.web.money_pages import READ, PayerFields, Reviewed, booked, money_refusals, named_payout
+from super_node.web.money_pages import (
+    READ,
+    booked,
+    money_refusals,
+    named_payout,
+    payout_url,
+)
+from super_node.web.payout_page import warning_rows
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
 pages = Routes("exports")
-
-
-class FileForm(Reviewed, PayerFields):
-    """The payer's details have the names of their settings."""
-
-    execute_on = DateField(
-        "Execution date", [Optional()], description="The day on which the bank sends the money."
-    )
-    token = StringField(
-        "Token", description="The token's contract address, or “native” for the chain's own coin."
-    )
-    paypal_decimal_comma = BooleanField(
-        "Write amounts with a decimal comma", description="PayPal requires this in some countries."
-    )
 
 
 @pages.form("/payouts/file", Needs(*READ, "MONEY PREPARE", "MONEY EXPORT"), slow=True)
@@ -45,15 +38,12 @@ def payment_file() -> Response:
     known, kind = named_payout(), request.args.get("format", "")
     if kind not in FORMATS:
         abort(404, "there is no such format")
+    if request.method == "POST":
+        visit.job.again = payout_url(known.name)
     payout, books = booked(known)
     earlier = downloads.latest_export(books, kind)
     is_repeat = earlier is not None and "reissue" not in request.args and not books.is_imported
-    details = downloads.known_details(visit.cluster, visit.settings.payouts, kind, payout.plan.currency)
-    if kind == "safe" and (
-        token := downloads.token_to_approve(visit.cluster, visit.settings.payouts, payout)
-    ):
-        details["token"] = token
-    form = FileForm(data=details, execute_on=None if books.is_imported else datetime.now(visit.zone).date())
+    form = file_form(payout, books, kind)
     draft, settings, fields = None, visit.settings.payouts, {f"payouts.{each.name}": each for each in form}
     # Details that are still to be entered are no mistake.
     unasked = () if form.is_submitted() else (ConfigError,)
@@ -71,12 +61,16 @@ def payment_file() -> Response:
     if draft:
         found = with_files(found, draft, visit.settings.payouts)
     # The payout's page, which leads here, has the other concerns.
-    if form.confirms(version_of(books), [each for each in found if each.needs_consent]) and draft:
+    if form.confirms(version_of(books), unacknowledged(known.name, found)) and draft:
         with money_refusals(form):
-            return download(*downloads.payment_file(visit.cluster, settings, draft, visit.progress))
+            response = download(*downloads.payment_file(visit.cluster, settings, draft, visit.progress))
+            response.set_cookie("downloaded", visit.form_id, max_age=60, samesite="Lax")  # for download.js
+            acknowledge(response, known.name, form.concerns)
+            return response
     return show(
         "money/file.html",
         form=form,
+        warnings=warning_rows(form.concerns, payout),
         known=known,
         payout=payout,
         kind=kind,

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from decimal import Decimal
 from functools import partial
 from operator import attrgetter
 
@@ -13,7 +11,6 @@ from wtforms import HiddenField
 
 from super_node.ledger.money.journal import exact
 from super_node.ledger.money.payment_states import PaymentState
-from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
@@ -28,14 +25,15 @@ from super_node.operations.payouts.payout_overview import read_overview
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.operations.people import read_proposals
 from super_node.pay.compute import PlanError
-from super_node.pay.plan import in_words
 from super_node.runtime.asking import ClusterError
+from super_node.runtime.titles import payout_phrase
 from super_node.runtime.wording import owner_label
 from super_node.settings import ConfigError
-from super_node.web.forms import Paged, done, refuse, sentence, show
+from super_node.web import work
+from super_node.web.acknowledgements import acknowledge
+from super_node.web.forms import Paged, done, sentence, show
 from super_node.web.money_pages import (
     READ,
-    STALE,
     Reviewed,
     booked,
     money_refusals,
@@ -43,7 +41,8 @@ from super_node.web.money_pages import (
     payout_url,
     searched,
 )
-from super_node.web.payment_labels import LAST_RANK, RANKS, STAFF_LABELS, count_by_label
+from super_node.web.payment_labels import STAFF_LABELS, count_by_label
+from super_node.web.payout_page import payout_page, sending_of, warning_rows
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -98,6 +97,11 @@ def index() -> Response:
             books = LedgerClient(visit.cluster).money.payout(row.name) if reviews.is_in_force(row) else None
             payouts.append((row, totals_of(row), books, reviews.next_step(row, books)))
 
+    owed_by_currency: dict[str, list[str]] = {}
+    for balance in overview.owed:
+        if exact(balance.owed) > 0:
+            owed_by_currency.setdefault(balance.currency, []).append(balance.owed)
+
     return show(
         "money/index.html",
         paged=paged,
@@ -105,8 +109,10 @@ def index() -> Response:
         payouts=payouts,
         proposals=read_proposals(visit.cluster),
         back_pay=waiting_back_pay(visit.cluster, visit.progress),
-        owed=Counter(balance.currency for balance in overview.owed if exact(balance.owed) > 0),
+        owed=owed_by_currency,
+        sum_of=reviews.total,
         count_by_label=count_by_label,
+        totals=work.period_totals(work.current_facts()),
     )
 
 
@@ -137,7 +143,7 @@ def _review(period_name: str) -> Response:
         return _existing(description)
 
     pool = request.args.get("pool", "").strip() or None
-    page = partial(_page, form, period=period, known=description, pool=pool)
+    page = partial(payout_page, form, period=period, known=description, pool=pool)
     if period.state not in (PeriodState.RUNNING, PeriodState.CLOSED):
         return page(None)
     try:
@@ -161,53 +167,14 @@ def _review(period_name: str) -> Response:
                 reviewed=reviewed,
                 progress=visit.progress,
             )
-            return done(_MADE, payout_url(preview.name))
+            return _acknowledged(form, preview.name, _MADE)
     return page(preview)
 
 
-def _page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> Response:
-    """Return the page that the maker and the approver share. payout: None if there are no amounts."""
-    if payout is None:
-        if form.is_submitted():
-            refuse(form, None, STALE)
-        return show("money/payout.html", form=form, **more)
-
-    known = form.review.previous if form.review else None
-    earlier = reviews.read_earlier(visit.cluster, payout.period, payout.plan.currency, known)
-    earned_before = earlier.earned if earlier else {}
-    payments = {payment.owner: payment for payment in payout.payments}
-
-    def urgency(row: Payment) -> tuple[int, Decimal]:
-        payment = payments.get(row.owner)
-        rank = RANKS.get(payment.state, LAST_RANK) if payment else LAST_RANK
-        change = abs(Decimal(row.earned) - Decimal(earned_before.get(row.owner, 0)))
-        return rank, -change
-
-    paged = searched(sorted(payout.listed.payments, key=urgency), attrgetter("owner"))
-    plan = ""
-    if payout.period.name and (payout.recorded is None or payout.recorded.sha256):
-        plan = in_words(payout.plan, payout.unit or payout.period.kind)
-    if payout.books:
-        holders = payout.holders
-    else:
-        holders = {owner.id: owner.holder for owner in LedgerClient(visit.cluster).owner.list_all()}
-
-    return show(
-        "money/payout.html",
-        form=form,
-        payout=payout,
-        plan=plan,
-        earlier=earlier,
-        absent=sorted(earned_before.keys() - {row.owner for row in payout.result.payments}),
-        paged=paged,
-        payments=payments,
-        holders=holders,
-        difference=reviews.difference,
-        name_of=owner_label,
-        state_labels=STAFF_LABELS,
-        count_by_label=count_by_label,
-        **more,
-    )
+def _acknowledged(form: Reviewed, name: str, message: str) -> Response:
+    response = done(message, payout_url(name))
+    acknowledge(response, name, form.concerns)
+    return response
 
 
 def _existing(description: PayoutDescription) -> Response:
@@ -246,8 +213,8 @@ def owed() -> Response:
     if form.accepts(preview):
         with money_refusals(form):
             pay(dry_run=False)
-            return done(_MADE, payout_url(name))
-    return _page(form, preview, period=preview.period, known=description)
+            return _acknowledged(form, name, _MADE)
+    return payout_page(form, preview, period=preview.period, known=description)
 
 
 # --- A payout that is made
@@ -293,16 +260,15 @@ def _made(description: PayoutDescription) -> Response:
                 return done("You have approved the token.", payout_url(description.name))
             waiting = approvals.approve(visit.cluster, payout, visit.progress, token)
             message = f"You have approved the payout. {sentence(waiting) if waiting else ''}"
-            return done(message.strip(), payout_url(description.name))
-    files = downloads.planned_files(payout)
-    return _page(
+            return _acknowledged(form, description.name, message.strip())
+    return payout_page(
         form,
         payout,
         period=payout.period,
         known=description,
         books=books,
         step=step,
-        files=files,
+        sending=sending_of(payout, books, step, shown),
         token=token,
     )
 
@@ -343,5 +309,11 @@ def undo() -> Response:
     if not is_paid and form.confirms(reviews.version_of(books), of_undoing(visit.cluster, [description])):
         with money_refusals(form):
             runs.undo(visit.cluster, description.name, progress=visit.progress)
-            return done(f"Payout {description.name} is cancelled.", url_for("payouts.index"))
-    return show("money/undo.html", form=form, known=description, is_paid=is_paid)
+            return done(sentence(f"{payout_phrase(description.name)} is cancelled"), url_for("payouts.index"))
+    return show(
+        "money/undo.html",
+        form=form,
+        warnings=warning_rows(form.concerns, None),
+        known=description,
+        is_paid=is_paid,
+    )

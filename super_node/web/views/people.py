@@ -10,7 +10,7 @@ from wtforms.validators import DataRequired
 from super_node.clients.accounts import email_warning
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.account_syntax import parse_email
-from super_node.ledger.enrollment.login_replies import LoginRow
+from super_node.ledger.enrollment.login_replies import LoginRow, LoginState
 from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREFIX, LoginRole
 from super_node.ledger_client import LedgerClient
 from super_node.operations import people
@@ -49,7 +49,7 @@ class StaffForm(Form):
 
 @pages.form("/people", _NEEDS, slow=True)
 def index() -> Response:
-    form = StaffForm()
+    form = StaffForm(role=request.args.get("role"))
     staff = people.read_people(visit.cluster)
     if form.validate_on_submit():
         with refusals(form, form.email):
@@ -73,7 +73,16 @@ def index() -> Response:
     matching = [owner for owner in owners if search in searchable(f"{owner.name} {owner.email}")]
     matching.sort(key=lambda owner: searchable(owner.name))
     waiting = sum(1 for owner in owners if owner.awaits_invitation)
-    return show("people.html", form=form, staff=staff, owners=Paged(matching), waiting=waiting)
+    roles = [person.role for person in staff.persons if person.state == LoginState.ACTIVE]
+    return show(
+        "people.html",
+        lacks_deputy=people.lacks_deputy(roles),
+        proposals=people.read_proposals(visit.cluster),
+        form=form,
+        staff=staff,
+        owners=Paged(matching),
+        waiting=waiting,
+    )
 
 
 @pages.get("/people/proposals", Needs("LOGIN PROPOSALS"), slow=True)
@@ -135,7 +144,8 @@ def revoke(user: str) -> Response:
     if user == visit.user.name:
         raise RefusedError("ERR you cannot revoke your own access: ask another operator")
     if request.method != "POST":
-        return show("person.html", person=person)
+        is_last = people.read_people(visit.cluster).is_last_approver(user, visit.user.name)
+        return show("person.html", person=person, is_last_approver=is_last)
     LedgerClient(visit.cluster).login.revoke(user)
     if user in visit.site.users.by_name:
         return _done(f"{user} is logged out. Their password works until you change the users file.")

@@ -31,7 +31,9 @@ from super_node.ledger.money.plans import Budget, Plan, PlanKey, Step, read_plan
 from super_node.operations.payouts.review import total
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
 from super_node.pay.plan import in_words
+from super_node.runtime.formatting import capitalized
 from super_node.runtime.numbers import has_two_readings
+from super_node.runtime.titles import period_title
 from super_node.settings import ConfigError, iso_currency, settings_from
 from super_node.web.forms import Form, done, refuse, show
 from super_node.web.money_pages import READ, money_refusals, unpaid_period_choices
@@ -111,7 +113,7 @@ class PlanForm(Form, Amounts):
     )
     decimals = _text("Decimals", "Required for a token. If empty, the currency's usual decimals apply.")
     basis = SelectField(
-        "Pay by", choices=[SelectChoice("time", "Weight and time enrolled"), SelectChoice("points", "Points")]
+        "Pay by", choices=[SelectChoice("time", "Weight and time"), SelectChoice("points", "Points")]
     )
     minimum = _text("Minimum payment", "A smaller amount stays owed until the next payout.")
     cap = _text("Cap", "The most that one owner earns in a period. If empty, there is no limit.")
@@ -126,11 +128,11 @@ class PlanForm(Form, Amounts):
 
     def columns(self) -> list[list[Field]]:
         """Return the plan's own fields as the page arranges them."""
-        return [
-            [self.period, self.currency, self.pool, self.rate],
-            [self.basis, self.steps, self.min_measured_percent],
-            [self.minimum, self.cap, self.decimals, self.approval],
-        ]
+        return [[self.currency, self.pool, self.rate], [self.steps, self.period, self.approval]]
+
+    def options(self) -> list[Field]:
+        """Return the fields that most plans leave as they are."""
+        return [self.minimum, self.cap, self.basis, self.min_measured_percent, self.decimals]
 
     def section(self) -> tuple[dict[str, Any], dict[str, Field]]:
         """Return the section `payouts` that the form stands for, and the field of each key."""
@@ -184,7 +186,8 @@ def change() -> Response:
         if "apply" in request.form and form.previewed.data == typed and not is_stale:
             set_plan(*given, changes=planned.changes)
             return done(
-                f"The plan is set from {planned.period} on.", url_for("plan.edit", period=planned.period)
+                f"The plan is set from {period_title(planned.period)} on.",
+                url_for("plan.edit", period=planned.period),
             )
         update = set_plan(*given, dry_run=True, progress=visit.progress)
         if is_stale and update.is_change:
@@ -198,7 +201,9 @@ def change() -> Response:
 
 def _open_periods(planned: PeriodPlan) -> list[SelectChoice]:
     """Return the periods with which a plan can begin, the running one first."""
-    return unpaid_period_choices() + [SelectChoice(each, each) for each in planned.coming]
+    return unpaid_period_choices() + [
+        SelectChoice(name, capitalized(period_title(name))) for name in planned.coming
+    ]
 
 
 def _show(form: PlanForm, planned: PeriodPlan, **preview: Any) -> Response:

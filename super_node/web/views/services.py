@@ -114,6 +114,8 @@ class ServiceForm(CellsForm):
     )
     owner = StringField("Owner", description="Who is paid for this service from now on.")
     new_owner = BooleanField("Add this name as a new owner")
+    email = StringField("Email", description="The owner gets an invitation at this address.")
+    account = StringField("Account", description=owner_column(OwnerField.ACCOUNT).hint)
     group = StringField("Group")
     weight = StringField("Weight", description="Weight 2 counts twice as much as weight 1.")
 
@@ -204,12 +206,15 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
                 seen, warnings = single.probe_service(visit.cluster, service, changed)
             else:
                 service_id = service.id if service else single.new_service_id(roster, changed.get("name", ""))
-                plan = single.plan_service(roster, service_id, changed, new_owner=form.new_owner.data)
+                details = _new_owner_cells(form, roster)
+                is_new_owner = form.new_owner.data or bool(details)
+                plan = single.plan_service(roster, service_id, changed | details, new_owner=is_new_owner)
                 warn_of_addresses(plan, visit.settings)
                 if not form.is_confirmed:
                     add_previews(visit.cluster, roster, plan, visit.progress)
                 if not (plan.previews or (service and plan.is_priced)):
-                    return _save(plan, form.name, url_for("services.edit", follower=service_id))
+                    url = url_for("services.edit", follower=service_id)
+                    return _save(plan, form.name, url, invites="email" in details)
                 form.previews = plan.previews
     return show(
         "service_form.html",
@@ -225,9 +230,34 @@ def _service_form(roster: Roster, service: ListedFollower | None) -> Response:
     )
 
 
-def _save(plan: FleetPlan, name: Field, url: str) -> Response:
+def _new_owner_cells(form: ServiceForm, roster: Roster) -> dict[str, str]:
+    """Return the details of a new owner. Raises CellsError, so that they never replace another owner's."""
+    typed = {field.name: (field.data or "").strip() for field in (form.email, form.account)}
+    cells = {column: cell for column, cell in typed.items() if cell}
+    if not cells:
+        return {}
+
+    name = folded(form.owner.data or "")
+    if not name or any(name in (folded(owner.name), owner.id) for owner in roster.owners.values()):
+        problem = "enter the name of a new owner, or empty the email and the account below"
+        raise CellsError(SheetProblem(1, "owner", problem))
+    return cells
+
+
+def _invite_new_owner(plan: FleetPlan) -> str:
+    """Return the outcome for the user."""
+    users = [OWNER_PREFIX + change.id for change in plan.changes if change.kind == EditSubject.OWNER]
+    with suppress(NoPermissionError):
+        if people.read_people(visit.cluster).mailing and not people.invite(visit.cluster, users):
+            return "An invitation is on its way to the owner."
+    return "No invitation was sent: create the owner's login link under People."
+
+
+def _save(plan: FleetPlan, name: Field, url: str, *, invites: bool = False) -> Response:
     single.save(visit.cluster, plan)
     outcome = f"{name.data} is saved." if plan.changes else "Nothing has changed."
+    if invites:
+        outcome += f" {_invite_new_owner(plan)}"
     return done(" ".join([outcome, *(sentence(each.message) for each in plan.warnings)]), url)
 
 

@@ -11,7 +11,6 @@ from flask import abort, request, url_for
 from werkzeug import Response
 from wtforms import (
     BooleanField,
-    DateTimeLocalField,
     FileField,
     HiddenField,
     SelectChoice,
@@ -24,6 +23,7 @@ from wtforms.validators import Optional
 
 from super_node.database.xlsx import XLSX
 from super_node.ledger.arguments import MAX_REASON_BYTES
+from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.operations.corrections import CorrectionRequest, unpaid_periods
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
@@ -32,10 +32,11 @@ from super_node.operations.fleet.planning import FleetPlan
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
 from super_node.operations.fleet.sheet_review import review_file, sections_of, summary
-from super_node.operations.own_maintenance import local_ms
+from super_node.operations.service_changes import ChangeBatch, correction_start, find_batch
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.progress import begin_step
 from super_node.runtime.threads import free_in_steps
+from super_node.runtime.titles import period_title
 from super_node.web.forms import (
     CarriedFile,
     Form,
@@ -49,6 +50,9 @@ from super_node.web.forms import (
     uploaded,
 )
 from super_node.web.history import CSV
+from super_node.web.moment_field import MomentField
+from super_node.web.money_pages import undoable_batches
+from super_node.web.pages import number
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
 
@@ -87,13 +91,13 @@ class SheetForm(Form):
     correct = SelectField(
         "The changes apply",
         default="",
-        description="A correction backdates weights, groups and owners, and takes back retirements. It also "
-        "takes back additions if you retire the missing services.",
+        description="A correction backdates the weights, groups and owners that this sheet changes, and "
+        "undoes retirements. Its new services count from now on.",
     )
-    since = DateTimeLocalField(
+    since = MomentField(
         "But only since",
         [Optional()],
-        description="A few minutes before the wrong sheet, so that earlier changes keep their dates.",
+        description="The time of the wrong sheet. Earlier changes keep their dates.",
     )
     reason = StringField("Reason for the correction", **one_line(MAX_REASON_BYTES))
     worksheet = StringField("Worksheet", description="By default, the first one that has a column “name”.")
@@ -123,7 +127,7 @@ def upload() -> Response:
     choices = [SelectChoice("", "From now on")]
     with suppress(NoPermissionError):
         choices += [
-            SelectChoice(each.name, f"From the start of {each.name}, as a correction")
+            SelectChoice(each.name, f"From the start of {period_title(each.name)}, as a correction")
             for each in unpaid_periods(visit.cluster)
         ]
     form.correct.choices = choices
@@ -139,7 +143,24 @@ def upload() -> Response:
         if is_valid and not form.errors:
             with refusals(form):
                 return _review(form, *form.carried.get())
-    return show("sheet.html", form=form)
+    elif "undo" in request.args:
+        return show("sheet.html", form=form, wrong=_fill_to_undo(form))
+    return show("sheet.html", form=form, batches=[batch for batch in undoable_batches() if batch.is_sheet])
+
+
+def _fill_to_undo(form: SheetForm) -> ChangeBatch:
+    """Make the form a correction of the sheet that the parameter `undo` names by its last audit entry."""
+    batch = find_batch(visit.cluster, number(request.args, "undo", 0))
+    unpaid = unpaid_periods(visit.cluster)
+    if batch is None or not unpaid:
+        abort(404, "there is no such sheet to undo")
+
+    period, begins_at = correction_start(unpaid, batch.entries[-1].at)
+    form.correct.data = period
+    form.since.fill(begins_at)
+    form.reason.data = "A wrong sheet was uploaded"
+    form.prune.data = any(entry.action in (AuditAction.ADD, AuditAction.ENROLL) for entry in batch.entries)
+    return batch
 
 
 def _review(form: SheetForm, name: str, content: bytes) -> Response:
@@ -190,7 +211,7 @@ def _read(form: SheetForm, name: str, content: bytes) -> FleetSheet:
 
 def _run(operation: Callable[..., FleetPlan], form: SheetForm, sheet: FleetSheet) -> FleetPlan:
     chosen = set(request.form.getlist("overwrite"))
-    begin = local_ms(form.since.data, visit.zone) if form.since.data else 0
+    begin = form.since.at_ms()
     correction = None
     if form.correct.data:
         correction = CorrectionRequest(visit.short_key, form.correct.data, form.data["reason"], begin)

@@ -32,6 +32,7 @@ from super_node.pay.compute import PlanError
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
+from super_node.runtime.wording import period_label
 
 # Short maintenance is a change, but has never been a concern.
 _OF_SERVICES = {
@@ -59,7 +60,8 @@ class Review(NamedTuple):
     @property
     def title(self) -> str:
         """The heading of the changes."""
-        return f"Changes since {self.previous.period if self.previous else 'the enrollment'}"
+        start = period_label(self.previous.period) if self.previous else "the services were added"
+        return f"Changes since {start}"
 
 
 def review(

@@ -16,7 +16,7 @@ from super_node.operations.payouts.changes.change import Author, Change, Changes
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.undo_entries import can_be_undone
 from super_node.pay.currency_units import display
-from super_node.runtime.wording import owner_label
+from super_node.runtime.wording import owner_label, payout_label
 
 _WORDS = {
     JournalEntryKind.RETURNED: "returned",
@@ -59,9 +59,8 @@ def of_balances(baseline: Baseline) -> Changes:
         changes.rows.extend(rows)
     for (payout, owner), units in credits.items():
         if units and baseline.scope.covers(owner):
-            summary = (
-                f"balance of {owner_label(owner)} from payout {payout}, which is cancelled or not approved"
-            )
+            source = payout_label(payout)
+            summary = f"balance of {owner_label(owner)} from {source}, which is cancelled or not approved"
             amount = as_decimal(units, baseline.payout.plan.decimals)
             changes.rows.append(Change(ConcernCode.EARLIER_PERIODS, summary, amount, [owner]))
     return changes
@@ -120,7 +119,7 @@ def _row(movement: _Movement) -> Change:
         summary = f"{'debt' if entry.lowers_owed else 'balance'} moved from {source} to {owner}"
     else:
         code = ConcernCode.SETTLED_BY_HAND
-        summary = f"payout {transaction.payout} for {owner}: {_WORDS.get(entry.kind, entry.kind)}"
+        summary = f"{payout_label(transaction.payout)} for {owner}: {_WORDS.get(entry.kind, entry.kind)}"
 
     return Change(
         code=code,

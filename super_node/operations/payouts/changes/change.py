@@ -14,12 +14,15 @@ _MAX_AUTHORS = 3
 
 
 class Author(msgspec.Struct, frozen=True, gc=False):
-    """Who has caused a change, when and why. record_id: of a correction or an excuse that can undo it."""
+    """Who has caused a change, when and why. record_id: of a correction or an excuse that can undo it.
+
+    serial: of its audit entry, if a correction can undo that."""
 
     user: str
     at: int
     reason: str = ""
     record_id: str = ""
+    serial: int = 0
 
     @property
     def text(self) -> str:

@@ -32,7 +32,7 @@ from super_node.operations.payouts.changes.inputs import (
 )
 from super_node.operations.payouts.changes.trail import EntriesByCode, authors_of
 from super_node.operations.payouts.concern import ConcernCode
-from super_node.runtime.formatting import duration
+from super_node.runtime.formatting import short_duration
 from super_node.runtime.wording import owner_label
 
 _LONG_MAINTENANCE = Fraction(1, 10)  # of the time enrolled; it is listed even if it is as before
@@ -307,7 +307,7 @@ def _percent(part: Ratio) -> str:
 
 
 def _duration(length_ms: int) -> str:
-    return duration(str(length_ms / 1000))
+    return short_duration(length_ms // 1000)
 
 
 def _budget(group: str) -> str:

@@ -33,6 +33,7 @@ from super_node.operations.payouts.changes.service_differences import Comparison
 from super_node.operations.payouts.changes.trail import EntriesByCode, authors_of
 from super_node.operations.payouts.concern import ConcernCode
 from super_node.operations.payouts.settlement import Settlement
+from super_node.runtime.wording import period_label
 
 _NOUNS = {
     ConcernCode.WEIGHT: "weight",
@@ -95,7 +96,7 @@ def _back_pay(baseline: Baseline) -> Iterator[Change]:
     for row in baseline.payout.result.back_pay:
         period = baseline.periods.get(row.period)
         entries = baseline.trail.of_period(row.follower, period, 0)[ConcernCode.EXCUSE] if period else []
-        summary = f"back pay for {row.period}"
+        summary = f"back pay for {period_label(row.period)}"
         yield Change(
             ConcernCode.BACK_PAY, summary, row.amount, _owners([row]), row.follower, authors_of(entries)
         )

@@ -10,6 +10,7 @@ from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.operations.payouts.changes.change import Author
 from super_node.operations.payouts.concern import ConcernCode
+from super_node.operations.service_changes import can_be_corrected
 
 # The input of a service that an action changes, and that a value of a correction changes.
 _CODE_OF_ACTION = {
@@ -130,5 +131,6 @@ def authors_of(entries: Sequence[ListedAuditEntry]) -> list[Author]:
             elif entry.action in _CAN_BE_WITHDRAWN and entry.new["id"] not in withdrawn:
                 record_id = entry.new["id"]
         if reason or (entry.user, entry.at) not in authors:
-            authors[entry.user, entry.at] = Author(entry.user, entry.at, reason, record_id)
+            serial = entry.serial if can_be_corrected(entry) else 0
+            authors[entry.user, entry.at] = Author(entry.user, entry.at, reason, record_id, serial)
     return list(reversed(authors.values()))

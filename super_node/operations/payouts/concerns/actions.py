@@ -17,6 +17,7 @@ from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.plan_replies import ListedPlanChange
 from super_node.ledger.money.plans import read_plan
@@ -29,7 +30,7 @@ from super_node.operations.payouts.money_list import abridged
 from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, in_words
 from super_node.runtime.formatting import duration
-from super_node.runtime.wording import moment_label, owner_label, service_label
+from super_node.runtime.wording import moment_label, owner_label, payout_label, service_label
 
 _BY_HAND = (
     JournalAction.ADJUST,
@@ -67,9 +68,17 @@ def in_books(scope: Scope) -> Iterator[Concern]:
     for transaction in by_hand:
         owners = [entry.owner for entry in transaction.entries]
         unpaid = [owner for owner in owners if paid_up_to.get(owner, 0) < transaction.serial]
-        if any(scope.covers(owner) for owner in unpaid):
+        if any(scope.covers(owner) for owner in unpaid) and not _is_paid_since(scope, transaction):
             code, text = _entered(transaction)
             yield Concern(code, f"{text} {_by(transaction)}: {transaction.reason}", owners)
+
+
+def _is_paid_since(scope: Scope, transaction: ListedTransaction) -> bool:
+    """Whether a transaction has reopened a payment that is paid again, so that nothing remains of it."""
+    if transaction.action != JournalAction.REOPEN:
+        return False
+    payments = scope.client.money.find([transaction.entries[0].payment])
+    return any(payment.state == PaymentState.PAID for payment in payments)
 
 
 def _is_by_hand(transaction: ListedTransaction) -> bool:
@@ -103,7 +112,7 @@ def _entered(transaction: ListedTransaction) -> tuple[ConcernCode, str]:
         state = "paid after all"
     if entry.kind == JournalEntryKind.REFUNDED:
         amount = f"overpaid {amount}"
-    text = f"the {amount} for {owner} in payout {transaction.payout} were marked as {state}"
+    text = f"the {amount} for {owner} in {payout_label(transaction.payout)} were marked as {state}"
     return ConcernCode.SETTLED_BY_HAND, text
 
 
@@ -124,7 +133,9 @@ def unapproved_credits(scope: Scope) -> Iterator[Concern]:
 
         carries_everything = not any(books.states.values())  # such a payout requires no approval
         if books.lacks_approval or carries_everything:
-            text = f"the balances may come from payout {payout.name}, which was made {_by(books.opened)}"
+            text = (
+                f"the balances may come from {payout_label(payout.name)}, which was made {_by(books.opened)}"
+            )
             yield Concern(ConcernCode.EARLIER_PERIODS, f"{text} and is not approved: review that payout too")
 
 

@@ -20,7 +20,7 @@ from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, thresholds
 from super_node.runtime.asking import parse_info
 from super_node.runtime.formatting import counted
-from super_node.runtime.wording import owner_label, service_label, worded
+from super_node.runtime.wording import owner_label, period_label, service_label, worded
 
 
 def warnings(payout: PeriodPayout) -> Iterator[Concern]:
@@ -37,7 +37,8 @@ def _partial_period(payout: PeriodPayout) -> Iterator[Concern]:
     period = payout.period
     if period.is_partial and payout.plan.pool is not None:
         part = math.floor(1000 * (period.until - period.begins_at) / period.length_ms) / 10
-        text = f"period {period.name} has only {part}% of its full length, but the pool is not reduced"
+        name = period_label(period.name)
+        text = f"period {name} has only {part}% of its full length, but the pool is not reduced"
         yield warning(ConcernCode.PLAN, text + worded("; --pool sets another amount", page=""))
 
 
@@ -134,7 +135,7 @@ def unpaid_services(payout: PeriodPayout) -> Iterator[Concern]:
             text += ", because it has no weight"
         else:
             text += ", because it has no points to pay"
-        yield Concern(ConcernCode.EARNS_NOTHING, text, _owners([line]))
+        yield Concern(ConcernCode.EARNS_NOTHING, text, _owners([line]), services=[line.follower])
 
 
 def corrections(payout: PeriodPayout) -> Iterator[Concern]:
@@ -144,7 +145,7 @@ def corrections(payout: PeriodPayout) -> Iterator[Concern]:
         owners = _owners(result.back_pay)
         periods = sorted({row.period for row in result.back_pay})
         amount = display(result.totals.back_pay, result.totals.currency)
-        text = f"the payout includes {amount} of back pay for {abridged(periods)}"
+        text = f"the payout includes {amount} of back pay for {abridged(periods, period_label)}"
         if not payout.period.name:
             text += ". No later pool bears it, so that time may cost more than its own pool"
         yield Concern(ConcernCode.BACK_PAY, text, owners)

@@ -20,7 +20,7 @@ from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.money_list import abridged
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker, OldRulesError
-from super_node.runtime.wording import owner_label
+from super_node.runtime.wording import owner_label, payout_label
 
 _ACTIONS = (
     JournalAction.DEBIT,
@@ -47,7 +47,8 @@ def in_books(scope: Scope) -> Iterator[Concern]:
     for transaction, entry in _not_withheld(scope, overpayments(transactions)):
         text = (
             f"{owner_label(entry.owner)} is owed {display(entry.amount, currency)} less: the bank has "
-            f"executed a payment of payout {transaction.payout} that was already paid, returned or cancelled"
+            f"executed a payment of {payout_label(transaction.payout)} that was already paid, returned or "
+            "cancelled"
         )
         yield Concern(ConcernCode.OVERPAID, text, [entry.owner])
 

@@ -23,7 +23,7 @@ from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import ClusterError, NoPermissionError, OldRulesError
 from super_node.runtime.formatting import counted
-from super_node.runtime.wording import moment_label, owner_label, service_label, worded
+from super_node.runtime.wording import moment_label, owner_label, payout_label, service_label, worded
 
 _MAX_ASKED = 200  # owners whose payments are read one by one; for more, all payments are read
 
@@ -94,7 +94,7 @@ def reopened_payments(payout: PeriodPayout) -> Iterator[Concern]:
             amount = display(payment.amount, payment.currency)
             text = (
                 f"check that {owner_label(payment.owner)} has not received {amount}, which {payment.user} "
-                f"put back from paid to pending on {moment_label(payment.at)}: {payment.reason}"
+                f"changed from paid to pending on {moment_label(payment.at)}: {payment.reason}"
             )
             yield Concern(ConcernCode.REOPENED, text, [payment.owner])
 
@@ -128,7 +128,8 @@ def forgotten_payments(scope: Scope) -> Iterator[Concern]:
     for name, owners in due.items():
         if owners:
             state = worded("due to", page="pending for")
-            text = f"payout {name} is still {state} {abridged(owners, owner_label)}: send or confirm it there"
+            names = abridged(owners, owner_label)
+            text = f"{payout_label(name)} is still {state} {names}: send or confirm it there"
             yield Concern(ConcernCode.FORGOTTEN, text, owners)
 
 

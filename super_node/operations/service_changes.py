@@ -1,0 +1,140 @@
+"""Finds the changes of services in the audit trail, and the corrections that undo them.
+
+All functions that take a cluster raise ClusterError.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from super_node.ledger.enrollment.audit_actions import AuditAction
+from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.money.period_replies import ListedPeriod
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.money_list import abridged
+from super_node.runtime.asking import Asker
+from super_node.runtime.wording import owner_label, service_label
+
+_SAME_SHEET_MS = 2000  # between two changes; nobody sends forms as quickly
+_MAX_BATCHES = 10
+_CORRECTABLE = (AuditAction.WEIGHT, AuditAction.GROUP, AuditAction.OWNER, AuditAction.RETIRE)
+_OF_SHEETS = (*_CORRECTABLE, AuditAction.ADD, AuditAction.ENROLL)
+
+
+def can_be_corrected(entry: ListedAuditEntry) -> bool:
+    """Whether a correction can restore the value from before an entry. It cannot remove a first owner."""
+    return entry.action in _CORRECTABLE and bool(entry.old or entry.action != AuditAction.OWNER)
+
+
+def change_in_words(entry: ListedAuditEntry) -> str:
+    """Return a change that can be corrected, as in "weight 11, was 1"."""
+    if entry.action == AuditAction.RETIRE:
+        return "retired"
+    label = owner_label if entry.action == AuditAction.OWNER else str
+    old = label(entry.old) if entry.old else "none"
+    new = label(entry.new) if entry.new else "none"
+    return f"{entry.action} {new}, was {old}"
+
+
+class ChangeBatch(NamedTuple):
+    """What one user has changed at once, newest first. The audit trail does not name sheets."""
+
+    entries: list[ListedAuditEntry]
+
+    @property
+    def services(self) -> list[str]:
+        """The ids of the changed services."""
+        return list(dict.fromkeys(entry.follower or "" for entry in reversed(self.entries)))
+
+    @property
+    def is_sheet(self) -> bool:
+        """Whether it has changed several services."""
+        return len(self.services) > 1
+
+    @property
+    def names(self) -> str:
+        """The services, for a sentence."""
+        return abridged(self.services, service_label)
+
+    @property
+    def correctable(self) -> dict[int, str]:
+        """The changes that a correction can undo, in words by serial number."""
+        return {entry.serial: change_in_words(entry) for entry in self.entries if can_be_corrected(entry)}
+
+
+def recent_batches(cluster: Asker, unpaid: Sequence[ListedPeriod]) -> list[ChangeBatch]:
+    """Return the latest changes in the unpaid periods, except those that a correction has covered."""
+    since_ms = min((period.begins_at for period in unpaid), default=0)
+    entries = [entry for entry in LedgerClient(cluster).fleet.audit().entries if entry.at >= since_ms]
+    undone = {entry.new["id"] for entry in entries if entry.action == AuditAction.WITHDRAW}
+    by_service: dict[str | None, list[ListedAuditEntry]] = {}
+    for entry in entries:
+        if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW):
+            by_service.setdefault(entry.follower, []).append(entry)
+
+    def is_covered(change: ListedAuditEntry) -> bool:
+        value = "enrolled" if change.action == AuditAction.RETIRE else change.action
+        for correction in by_service.get(change.follower, ()):
+            if correction.at == change.at:  # the correction has made this change itself
+                return True
+            is_in_force = correction.new["id"] not in undone and value in correction.new["values"]
+            if is_in_force and correction.new["from"] <= change.at < correction.at:
+                return True
+        return False
+
+    batches = _batches(entry for entry in entries if not is_covered(entry))
+    return [batch for batch in batches if any(map(can_be_corrected, batch.entries))][:_MAX_BATCHES]
+
+
+def find_change(cluster: Asker, serial: int) -> ListedAuditEntry | None:
+    """Return the audit entry with this serial number, if a correction can undo it."""
+    entry = next(_entries_from(cluster, serial), None)
+    return entry if entry and entry.serial == serial and can_be_corrected(entry) else None
+
+
+def find_batch(cluster: Asker, serial: int) -> ChangeBatch | None:
+    """Return the batch of an audit entry, from that entry back to the batch's beginning."""
+    batch = next(_batches(_entries_from(cluster, serial)), None)
+    return batch if batch and batch.entries[0].serial == serial else None
+
+
+def batch_at(oldest_first: Sequence[ListedAuditEntry], at_ms: int) -> list[ListedAuditEntry]:
+    """Return the entries of the batch that begins at exactly this moment, if there is one."""
+    for batch in _batches(reversed(oldest_first)):
+        if batch.entries[-1].at == at_ms:
+            return batch.entries
+    return []
+
+
+def correction_start(unpaid: Sequence[ListedPeriod], changed_at: int) -> tuple[str, int]:
+    """Return the period and the moment from which a change can still be undone; 0 for the period's start.
+
+    unpaid: newest first. A correction cannot reach across a period that is paid."""
+    first = unpaid[0]
+    for period in unpaid[1:]:
+        if period.until <= changed_at or period.until != first.begins_at:
+            break
+        first = period
+    return first.name, changed_at if changed_at >= first.begins_at else 0
+
+
+def _entries_from(cluster: Asker, serial: int) -> Iterator[ListedAuditEntry]:
+    before: int | None = serial + 1
+    while before is not None:
+        page = LedgerClient(cluster).fleet.audit(before)
+        yield from page.entries
+        before = page.before
+
+
+def _batches(newest_first: Iterable[ListedAuditEntry]) -> Iterator[ChangeBatch]:
+    batch: list[ListedAuditEntry] = []
+    for entry in newest_first:
+        if entry.action not in _OF_SHEETS:
+            continue
+        if batch and (entry.user != batch[-1].user or batch[-1].at - entry.at > _SAME_SHEET_MS):
+            yield ChangeBatch(batch)
+            batch = []
+        batch.append(entry)
+    if batch:
+        yield ChangeBatch(batch)

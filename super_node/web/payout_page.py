@@ -1,0 +1,138 @@
+"""Assembles the page of a payout, which is the same from its review to its confirmation."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from decimal import Decimal
+from operator import attrgetter
+from typing import NamedTuple
+
+from flask import request
+from werkzeug import Response
+
+from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
+from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.payments import Payment
+from super_node.ledger.money.periods import PeriodState
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts import review as reviews
+from super_node.operations.payouts.concern import Concern, by_code
+from super_node.operations.payouts.downloads import PlannedFile, planned_files
+from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.period_totals import earned_in
+from super_node.operations.payouts.review import PayoutStep
+from super_node.pay.plan import in_words
+from super_node.runtime.wording import owner_label
+from super_node.web.acknowledgements import unacknowledged
+from super_node.web.file_form import FileForm, file_form
+from super_node.web.forms import refuse, show
+from super_node.web.money_pages import STALE, Reviewed, searched
+from super_node.web.payment_labels import LAST_RANK, RANKS, STAFF_LABELS, count_by_label
+from super_node.web.visit import visit
+
+_WARNINGS_OF_A_KIND = 10  # so that many of one kind hide no other kind
+
+
+class WarningRow(NamedTuple):
+    """amount: what the payout pays the owners concerned; "" if the concern has no owners.
+
+    more: how many further concerns of its kind have no row."""
+
+    concern: Concern
+    amount: str
+    more: int = 0
+
+
+def warning_rows(concerns: Sequence[Concern], payout: PeriodPayout | None) -> list[WarningRow]:
+    """Return the concerns that require consent and then the others, each with the largest amount first."""
+    payments = payout.result.payments if payout and concerns else ()
+    amounts = {payment.owner: payment.amount for payment in payments}
+
+    def size(concern: Concern) -> float:
+        return sum(float(amounts.get(owner, 0)) for owner in concern.owners)
+
+    rows = []
+    for group in by_code(concerns).values():
+        shown = sorted(group, key=size, reverse=True)[:_WARNINGS_OF_A_KIND]
+        for concern in shown:
+            paid = [amounts[owner] for owner in set(concern.owners) if owner in amounts]
+            rows.append(WarningRow(concern, reviews.total(paid) if paid else ""))
+        rows[-1] = rows[-1]._replace(more=len(group) - len(shown))
+    return sorted(rows, key=lambda row: (not row.concern.needs_consent, -float(row.amount or "inf")))
+
+
+class Sending(NamedTuple):
+    """How a payout that is made gets to its owners. next_file: the file to download now, with its `form`."""
+
+    files: list[PlannedFile]
+    by_hand: list[ListedPayment]
+    next_file: PlannedFile | None
+    form: FileForm | None
+
+
+def sending_of(
+    payout: PeriodPayout, books: BookedPayout, step: PayoutStep, concerns: Sequence[Concern]
+) -> Sending:
+    """Return what remains to be sent."""
+    planned = planned_files(payout)
+    files = [file for file in planned if file.format]
+    by_hand = next((file.payments for file in planned if not file.format), [])
+
+    next_file = None
+    if step == PayoutStep.EXPORT:
+        next_file = next((file for file in files if file.awaits_download), None)
+
+    form = None
+    if next_file and request.method != "POST":  # otherwise it would take the values of the approval's form
+        form = file_form(payout, books, next_file.format)
+        form.confirms(reviews.version_of(books), unacknowledged(payout.name, concerns))
+    return Sending(files, by_hand, next_file, form)
+
+
+def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> Response:
+    """Return the page that the maker and the approver share. payout: None if there are no amounts."""
+    if payout is None:
+        if form.is_submitted():
+            refuse(form, None, STALE)
+        return show("money/payout.html", form=form, **more)
+
+    known = form.review.previous if form.review else None
+    earlier = reviews.read_earlier(visit.cluster, payout.period, payout.plan.currency, known)
+    earned_before = earlier.earned if earlier else {}
+    payments = {payment.owner: payment for payment in payout.payments}
+
+    def urgency(row: Payment) -> tuple[int, Decimal]:
+        payment = payments.get(row.owner)
+        rank = RANKS.get(payment.state, LAST_RANK) if payment else LAST_RANK
+        change = abs(Decimal(row.earned) - Decimal(earned_before.get(row.owner, 0)))
+        return rank, -change
+
+    paged = searched(sorted(payout.listed.payments, key=urgency), attrgetter("owner"))
+    plan = ""
+    if payout.period.name and (payout.recorded is None or payout.recorded.sha256):
+        plan = in_words(payout.plan, payout.unit or payout.period.kind)
+    if payout.books:
+        holders = payout.holders
+    else:
+        holders = {owner.id: owner.holder for owner in LedgerClient(visit.cluster).owner.list_all()}
+
+    return show(
+        "money/payout.html",
+        form=form,
+        payout=payout,
+        plan=plan,
+        warnings=warning_rows(form.concerns, payout),
+        expected=earned_in(payout.result) if payout.period.state == PeriodState.RUNNING else "",
+        earlier=earlier,
+        earned_before=reviews.total(list(earned_before.values())),
+        paid_owners=sum(not is_zero(row.amount) for row in payout.result.payments),
+        absent=sorted(earned_before.keys() - {row.owner for row in payout.result.payments}),
+        paged=paged,
+        payments=payments,
+        holders=holders,
+        difference=reviews.difference,
+        name_of=owner_label,
+        state_labels=STAFF_LABELS,
+        count_by_label=count_by_label,
+        **more,
+    )

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from enum import StrEnum, auto
-from typing import assert_never
+from typing import NamedTuple, assert_never
 
 import msgspec
 
@@ -13,6 +14,7 @@ from super_node.ledger.money.payments import UNOWNED, BackPay, Share
 from super_node.ledger.money.plans import Plan
 from super_node.pay.compute import back_pay_by_budget, earnings_of
 from super_node.pay.currency_units import signed_money
+from super_node.runtime.formatting import counted
 from super_node.runtime.wording import owner_label, period_label
 
 MAX_EFFECTS = 200  # owners on a page: those who lose most, and those who gain most
@@ -51,6 +53,13 @@ class Basis(StrEnum):
     UNOWNED = auto()
 
 
+class Side(NamedTuple):
+    """Those who gain, or those who lose, with the sum of their changes."""
+
+    label: str
+    amount: str
+
+
 class Preview(msgspec.Struct, frozen=True):
     """The owners whose amount changes in one period, the largest loss first. before, after: of all owners."""
 
@@ -61,10 +70,16 @@ class Preview(msgspec.Struct, frozen=True):
     after: str
     owners: list[Effect]
 
-    @property
-    def largest(self) -> Effect:
-        """The largest gain or loss."""
-        return max(self.owners[-1], self.owners[0], key=lambda effect: abs(exact(effect.change)))
+    def sides(self) -> list[Side]:
+        """Return those who gain and those who lose, if there are any."""
+        first_gain = bisect_left(self.owners, 0, key=lambda effect: exact(effect.change))
+        sides = []
+        for effects in (self.owners[first_gain:], self.owners[:first_gain]):
+            if effects:
+                label = effects[0].label if len(effects) == 1 else counted(len(effects), "owner")
+                units = sum(exact(effect.after) - exact(effect.before or "0") for effect in effects)
+                sides.append(Side(label, as_decimal(units, decimals_of(self.after))))
+        return sides
 
     @property
     def title(self) -> str:

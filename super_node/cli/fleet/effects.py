@@ -33,7 +33,8 @@ def print_previews(previews: Sequence[Preview]) -> None:
 
 def print_outcome(options: argparse.Namespace, record_id: str, outlook: Outlook, applied: str = "") -> None:
     """Print the result of a command with an ID, --dry-run and --json. applied: its last line."""
-    previews, warnings = outlook
+    previews = outlook.previews
+    warnings = outlook.warnings
     for warning in warnings:
         print(printable(f"warning: {warning}"), file=sys.stderr)
     if options.json:

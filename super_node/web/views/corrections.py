@@ -156,7 +156,7 @@ def _fill_to_undo(form: CorrectionForm, roster: Roster, change: ListedAuditEntry
 
 def _summary(correction: CorrectionRequest, values: dict[str, CorrectedValues]) -> str:
     start = moment_label(correction.begin) if correction.begin else period_title(correction.period)
-    span = f"from {start} on" if correction.onward or correction.begin else f"in {start}"
+    span = f"since {start}" if correction.onward or correction.begin else f"in {start}"
     corrected = next(iter(values.values()))
     return f"{abridged([*values], service_label)}: {corrected.in_words(owner_label)}, {span}"
 

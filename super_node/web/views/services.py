@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import NamedTuple
 
 from flask import abort, request, url_for
@@ -13,12 +13,15 @@ from wtforms import BooleanField, Field, HiddenField, StringField, TextAreaField
 from wtforms.validators import DataRequired
 from wtforms.widgets import CheckboxInput
 
+from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.fleet_replies import ListedFollower
+from super_node.ledger.enrollment.logins import OWNER_PREFIX
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.measurement.check_options import Option
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.follower import retire_command, set_command
+from super_node.operations import people
 from super_node.operations.fleet import single
 from super_node.operations.fleet.apply import warn_of_addresses
 from super_node.operations.fleet.export import owner_cells
@@ -26,11 +29,12 @@ from super_node.operations.fleet.forecast import forecast
 from super_node.operations.fleet.owner_columns import OWNER_COLUMNS, owner_column
 from super_node.operations.fleet.pay_changes import add_previews
 from super_node.operations.fleet.planning import FleetPlan
-from super_node.operations.fleet.roster import Roster, read_roster
+from super_node.operations.fleet.roster import Roster, folded, read_roster
 from super_node.operations.fleet.sheet import SheetProblem
 from super_node.operations.fleet.sheet_cells import OPTION_COLUMNS
 from super_node.operations.fleet.single import CHECK_COLUMNS, CHECK_NUMBERS, Cells, CellsError, numbered
 from super_node.operations.fleet.trial import TrialResult, decide
+from super_node.runtime.asking import NoPermissionError
 from super_node.web.forms import SUGGESTED, Previewed, done, refusals, refuse, sentence, show
 from super_node.web.routes import Needs, Routes
 from super_node.web.visit import visit
@@ -113,7 +117,7 @@ class ServiceForm(CellsForm):
         description=f"{_URL_HINT} Without a URL, save the service and then choose “Push reports”.",
     )
     owner = StringField("Owner", description="Who is paid for this service from now on.")
-    new_owner = BooleanField("Add this name as a new owner")
+    new_owner = BooleanField("Add the new owner even without these details")
     email = StringField("Email", description="The owner gets an invitation at this address.")
     account = StringField("Account", description=owner_column(OwnerField.ACCOUNT).hint)
     group = StringField("Group")

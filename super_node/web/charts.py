@@ -5,20 +5,40 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from functools import lru_cache
+from itertools import groupby
 from typing import NamedTuple
 
+from super_node.ledger.enrollment.followers import KEPT_OUTCOMES
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.views.follower_replies import DayUptime, ResponseTiming
+from super_node.runtime.formatting import counted
 
 _WIDTH, _HEIGHT = 1000, 100
 _MIN_WIDTH = 6  # a narrower column can vanish on a phone
 _SPANS_S = (20, 60, 240, 600, 1800, 3600, 7200, 21600, 43200, 86400)  # their halves are round too
+_CHECK_WORDS = {"up": "up", "down": "down", "maintenance": "in maintenance", "unknown": "without a result"}
+_CHECK_CLASSES = {"up": "hit", "down": "missed", "maintenance": "maintenance", "unknown": "excused"}
 
 
 @lru_cache(maxsize=256)
 def day_name(at_ms: int) -> str:
     """Return a day (UTC) as in "3 Nov"."""
     return f"{datetime.fromtimestamp(at_ms // 1000, UTC):%-d %b}"
+
+
+def check_strip(history: Sequence[str]) -> tuple[str, list[tuple[str, str]]]:
+    """Return a service's latest checks in words, and the class and the path of each run of equal bars."""
+    runs = []
+    x = 0
+    for health, checks in groupby([*["unknown"] * (KEPT_OUTCOMES - len(history)), *history]):
+        width = 5 * len(list(checks))
+        runs.append((_CHECK_CLASSES[health], f"M{x} 1h{width - 1}"))
+        x += width
+
+    if not history:
+        return "No check yet", runs
+    sums = [f"{history.count(health)} {word}" for health, word in _CHECK_WORDS.items() if health in history]
+    return f"Last {counted(len(history), 'check')}: {', '.join(sums)}", runs
 
 
 class TimeChart(NamedTuple):

@@ -1,15 +1,17 @@
-"""/api/v1/fleet: the services' health, searched, filtered and sorted on the node, one page at a time."""
+"""The services' health, searched, filtered, sorted and paged, for /api/v1/fleet and web/service_list.py."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from fractions import Fraction
 from functools import cached_property, lru_cache
 from heapq import nlargest, nsmallest
 from typing import Any, NamedTuple
 
 from anyascii import anyascii
+from markupsafe import Markup
 
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.uptime import HEALTH_NAMES
@@ -96,6 +98,16 @@ class FleetQuery(NamedTuple):
             raise RefusedError(f"ERR sort must be one of {', '.join(SORTS)}; put - in front to reverse it")
         return query
 
+    @classmethod
+    def of_link(cls, given: Mapping[str, str]) -> FleetQuery:
+        """Read the parameters of a page's URL, and ignore those that are invalid."""
+        valid = {"q": given.get("q", "")[:MAX_SEARCH]}
+        for name in given.keys() & {"health", "owner", "group", "sort", "page"}:
+            with suppress(RefusedError):
+                cls.of({name: given[name]})
+                valid[name] = given[name]
+        return cls.of(valid)
+
 
 class FleetView:
     """Use it in the shared lane (web/lanes.py). steps: the thresholds of uptime in config.yaml, for a
@@ -115,7 +127,7 @@ class FleetView:
         self._board: Board | None = None
         # For one board, so that many dashboards with the same query cost what one does.
         self._scope = lru_cache(_KEPT)(_scope_of)
-        self._result = lru_cache(_KEPT)(_result)
+        self._selection = lru_cache(_KEPT)(Selection)
 
     def answer(self, given: dict[str, str], own: str, *, with_names: bool) -> Page:
         """Return the page for these parameters. own: the owner whose login asks, or "". with_names:
@@ -125,15 +137,23 @@ class FleetView:
             raise RefusedError("NOPERM this login has access only to its owner's services")
         if own:
             query = query._replace(owner=own, scope="owner")
-        return self._page(self._boards.recent(), query, for_owner=bool(own), with_names=with_names)
+        return self._page(self.select(query, with_names=with_names), for_owner=bool(own))
 
-    def _page(self, board: Board, query: FleetQuery, *, for_owner: bool, with_names: bool) -> Page:
+    def select(self, query: FleetQuery, *, with_names: bool) -> Selection:
+        """Return what a query finds on a recent board. Raises RefusedError."""
+        board = self._boards.recent()
         if board is not self._board:
             self._board = board
             self._scope.cache_clear()
-            self._result.cache_clear()
-        status, period = self._status(), board.period
+            self._selection.cache_clear()
         scope = self._scope(board, query.owner if query.scope == "owner" else "", with_names)
+        return self._selection(board, scope, query, thresholds(board.plan) if board.plan else self._steps)
+
+    def _page(self, selection: Selection, *, for_owner: bool) -> Page:
+        status = self._status()
+        board = selection.board
+        period = board.period
+        scope = selection.scope
         problems = self._problems()
         shown = {
             "cluster": status.cluster_name,
@@ -147,7 +167,7 @@ class FleetView:
             "period": period and {"name": period.name, "from": period.begins_at, "until": period.until},
             "owners": [] if for_owner else scope.owners,
             "owner_names": [] if for_owner else [*map(scope.name_of, scope.owners)],
-            **self._result(scope, query, thresholds(board.plan) if board.plan else self._steps),
+            **selection.as_json,
         }
         return json_page(shown)
 
@@ -162,7 +182,10 @@ class _Scope:
         self.summary = summary or Summary().add(rows)
         self.owners = _choices({row.owner for row in rows})
         self.groups = _choices({row.group for row in rows})
-        self.outages = newest_outages(rows)
+
+    @cached_property
+    def outages(self) -> list[BoardRow]:
+        return newest_outages(self.rows)
 
     def name_of(self, owner: str) -> str:
         """Return an owner's name, or else the id."""
@@ -202,25 +225,40 @@ def _scope_of(board: Board, owner: str, with_names: bool) -> _Scope:
     return _Scope([row for row in board.rows if row.owner == owner], names)
 
 
-def _result(scope: _Scope, query: FleetQuery, steps: Sequence[Fraction]) -> dict[str, Any]:
-    rows = scope.matching(query)
-    pages = min(max(1, -(-len(rows) // PAGE)), MOST_PAGES)
-    page = min(query.page, pages)
-    return {
-        "counts": scope.summary.counts,
-        **scope.summary.times.percentages(steps=steps),
-        "outages": [
-            {"id": row.id, "name": row.name, "since": row.since, "why": row.why} for row in scope.outages
-        ],
-        "groups": scope.groups,
-        "matches": len(rows),
-        "page": page,
-        "pages": pages,
-        "services": [
-            _shown(row, steps) | {"owner_name": scope.name_of(row.owner)}
-            for row in _first(rows, query.sort, page * PAGE)[(page - 1) * PAGE :]
-        ],
-    }
+class Selection:
+    """One page of the rows that match a query. drawn: their HTML, by what else it depends on."""
+
+    def __init__(self, board: Board, scope: _Scope, query: FleetQuery, steps: Sequence[Fraction]) -> None:
+        self.board = board
+        self.scope = scope
+        self.steps = steps
+        self.counts = scope.summary.counts
+        self.drawn: dict[object, Markup] = {}
+
+        matching = scope.matching(query)
+        self.matches = len(matching)
+        self.pages = min(max(1, -(-self.matches // PAGE)), MOST_PAGES)
+        self.page = min(query.page, self.pages)
+        self.rows = _first(matching, query.sort, self.page * PAGE)[(self.page - 1) * PAGE :]
+
+    @cached_property
+    def as_json(self) -> dict[str, Any]:
+        """Its fields of /api/v1/fleet."""
+        scope = self.scope
+        return {
+            "counts": self.counts,
+            **scope.summary.times.percentages(steps=self.steps),
+            "outages": [
+                {"id": row.id, "name": row.name, "since": row.since, "why": row.why} for row in scope.outages
+            ],
+            "groups": scope.groups,
+            "matches": self.matches,
+            "page": self.page,
+            "pages": self.pages,
+            "services": [
+                _shown(row, self.steps) | {"owner_name": scope.name_of(row.owner)} for row in self.rows
+            ],
+        }
 
 
 def _first(rows: Sequence[BoardRow], sort: str, count: int) -> list[BoardRow]:

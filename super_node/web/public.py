@@ -6,7 +6,7 @@ configuration.
 The days come from the ledger's daily totals. MongoDB adds the days that these lack: those from before an
 upgrade or a restore, and those of followers that report.
 
-Visitors cannot load the cluster: the only parameter is the page number, each page is encoded once for a
+Visitors cannot load the cluster: the only parameter is the page number, each page is rendered once for a
 board, and computing the days has the CPU budget of web/computations.py.
 """
 
@@ -16,10 +16,13 @@ import threading
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from functools import lru_cache, partial
+from datetime import tzinfo
+from functools import cached_property, lru_cache, partial
+from itertools import count
 from typing import Any, NamedTuple
 
 import msgspec
+from markupsafe import Markup
 
 from super_node.commands import RefusedError
 from super_node.database.documents import to_date
@@ -34,6 +37,7 @@ from super_node.status import NodeStatus
 from super_node.web.badge import badge_key, draw_badge
 from super_node.web.boards import Boards
 from super_node.web.computations import Computations
+from super_node.web.day_bars import DayBar, Measurements
 from super_node.web.feed import Publisher, atom_feed, planned_maintenance
 from super_node.web.fleet_view import naturally, newest_outages
 from super_node.web.overview import is_measuring
@@ -67,6 +71,38 @@ class _Fleet(NamedTuple):
     fresh_until_s: float
 
 
+class StatusPage:
+    """One page of services, as all visitors share it. html: its part of /public, once that is rendered."""
+
+    def __init__(self, fleet: _Fleet, page: int, history: _History | None) -> None:
+        self.summary = fleet.summary
+        self.page = page
+        self.history = history
+        self.html: Markup | None = None
+        self._rows = fleet.rows[(page - 1) * PAGE : page * PAGE]
+        self.services = [_shown(row, fleet.board, history) for row in self._rows]
+
+    @cached_property
+    def as_json(self) -> Page:
+        """The response of /api/v1/public, whose days are UTC days."""
+        begin = self.history.first_day if self.history else None
+        shown = {"page": self.page, "first_day": begin, "services": self.services}
+        return json_page(self.summary | shown, 200, _CACHED)
+
+    def groups(self, zone: tzinfo) -> dict[str, list[tuple[dict[str, Any], list[DayBar]]]]:
+        """Return the services of each group, each with its bars for the days of this time zone."""
+        at_ms = self.summary["at"]
+        groups: dict[str, list[tuple[dict[str, Any], list[DayBar]]]] = {}
+        for row, service in zip(self._rows, self.services, strict=True):
+            bars = []
+            if self.history and service["days"]:
+                starts = count(self.history.first_day, DAY_MS)
+                uptimes = dict(zip(starts, msgspec.json.decode(service["days"]), strict=False))
+                bars = Measurements.of_row(row, uptimes, at_ms).bars(at_ms, DAYS, zone)
+            groups.setdefault(row.group, []).append((service, bars))
+        return groups
+
+
 class PublicStatus:
     """Use it in the shared lane (web/lanes.py). records: None is without MongoDB."""
 
@@ -83,15 +119,15 @@ class PublicStatus:
         self._fleet: _Fleet | None = None
         self._labels: list[tuple[str, str, str]] = []  # the group, name and id of each row of the board
         self._order: list[int] = []
-        self._encoded = lru_cache(_KEPT)(self._encode)
+        self._pages = lru_cache(_KEPT)(self._new_page)
         self._places: dict[str, int] = {}  # in _Fleet.rows, by id and by badge_key; filled on demand
         self._feed = lru_cache(1)(atom_feed)
 
-    def answer(self, page: int) -> Page:
+    def page(self, page: int) -> StatusPage:
         """Return the page with this number. Raises RefusedError."""
         fleet = self._current()
         page = min(page, fleet.summary["pages"])
-        return self._encoded(page, self._history(fleet, page))
+        return self._pages(page, self._history(fleet, page))
 
     def feed(self, publisher: Publisher) -> Page:
         """Return the Atom feed. Raises RefusedError."""
@@ -131,7 +167,7 @@ class PublicStatus:
             "pages": max(1, -(-len(rows) // PAGE)),
         }
         self._fleet = _Fleet(board, rows, summary, self._clock() + FRESH_S)
-        self._encoded.cache_clear()
+        self._pages.cache_clear()
         self._feed.cache_clear()
         return self._fleet
 
@@ -155,13 +191,10 @@ class PublicStatus:
                 history = self._completed.result(str(page), read, HISTORY_PATIENCE_S)
         return history if history and history.services else None
 
-    def _encode(self, page: int, history: _History | None) -> Page:
+    def _new_page(self, page: int, history: _History | None) -> StatusPage:
         fleet = self._fleet
         assert fleet is not None
-        page = min(page, fleet.summary["pages"])
-        services = [_shown(row, fleet.board, history) for row in fleet.rows[(page - 1) * PAGE : page * PAGE]]
-        shown = {"page": page, "first_day": history and history.first_day, "services": services}
-        return json_page(fleet.summary | shown, 200, _CACHED)
+        return StatusPage(fleet, min(page, fleet.summary["pages"]), history)
 
 
 def _with_mongodb(records: Records, names: Sequence[str], rows: Sequence[BoardRow], begin: int) -> _History:

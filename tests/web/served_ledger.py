@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from base64 import b64encode
+from collections import Counter
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -14,6 +15,7 @@ from super_node.clients.request import Request
 from super_node.commands import OK, Reply, Words
 from super_node.database.report import Records
 from super_node.fleet.board import BoardScan
+from super_node.fleet.summary import summary
 from super_node.ledger.views.board import Board
 from super_node.runtime.rules import NEWEST
 from super_node.security.users import Users
@@ -110,6 +112,8 @@ class ServedLedger:
         if words == [b"~BOARD"]:
             self._board = replace(scanned(self.book), made_s=float("-inf"))
             return OK
+        if words == [b"~LEDGER"]:
+            return summary(self.book.ledger, [], [], Counter())
         machine = self.book.machine()
         machine = type(machine).load("test", machine.dump())
         machine.kv.advance(self.book.at_ms, self.book.index)

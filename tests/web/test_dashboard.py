@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Callable
 from pathlib import Path
@@ -13,6 +12,8 @@ import pytest
 from playwright.sync_api import Page, Request, Route, expect
 
 from super_node.settings import PayoutSettings, Settings
+from super_node.status.problems import Problem
+from super_node.web.pages import json_page
 from super_node.web.site import Site
 from tests.support.cluster import running
 from tests.support.followers import join
@@ -27,7 +28,6 @@ EVIL = "<img src=x onerror=alert(1)>"
 LONG = "w" * 64
 POLL_MS = 2000  # the dashboard asks so often
 NOW = 1_766_000_000_000  # ms
-FIXED = {"me": {"owner": None, "whole_fleet": True}}
 
 
 def member(node: int, role: str, **changes: Any) -> dict[str, Any]:
@@ -51,7 +51,7 @@ def overview(name: str = "w-1", balance: int = 120) -> dict[str, Any]:
             "active": 12, "banned": 1, "left": 0, "top": [{"id": name, "balance": balance}],
             "close_to_ban": [{"id": name, "misses_in_row": 7, "ban_threshold": 10}],
         },
-        "problems": [],
+        "cluster_health": "ok", "problems": [],
         "database": {"waiting_rows": 0}, "troubles": [{"at": NOW, "what": f"{name} is banned"}],
         "history": {
             "step_s": 5, "next": 3, "commands_s": [1, None, 3], "latency_p99_ms": [1, 2, 3],
@@ -60,20 +60,19 @@ def overview(name: str = "w-1", balance: int = 120) -> dict[str, Any]:
     }  # fmt: skip
 
 
-def serve(page: Page, answer: Callable[[str], dict[str, Any] | None]) -> None:
-    """Give the page its files, and for /api/v1/<path> what answer(path) gives; None: no answer."""
+def serve(page: Page, answer: Callable[[str], dict[str, Any] | None], *problems: Problem) -> None:
+    """Serve /cluster for the overview that answer(path) returns; None: the node is unreachable."""
+    site = Site(web_support.status, current_settings=lambda: IN_TOKYO, problems=lambda: problems)
 
     def fulfil(route: Route, request: Request) -> None:
         path = unquote(urlsplit(request.url).path)
-        if path.startswith("/api/v1/"):
-            path = path.removeprefix("/api/v1/")
-            found = FIXED.get(path) or answer(path)
-            if found is None:
+        if path == "/cluster":
+            shown = answer(path)
+            if shown is None:
                 route.abort()
-            else:
-                route.fulfill(body=json.dumps(found), content_type="application/json")
-            return
-        file = web_support.answer(Site(web_support.status, current_settings=lambda: IN_TOKYO), path)
+                return
+            site.overview.answer = lambda since: json_page(shown)
+        file = web_support.answer(site, path)
         route.fulfill(body=file.body, headers={"Content-Type": file.kind, **dict(file.headers)})
 
     page.route("**/*", fulfil)
@@ -83,24 +82,24 @@ def test_a_name_is_text(page: Page) -> None:
     serve(page, lambda path: overview(EVIL))
     page.goto(CLUSTER)
     expect(page.get_by_text(EVIL).first).to_be_visible()
-    assert page.locator("img").count() == 0
+    assert page.locator("main img").count() == 0
 
 
 def test_fits_into_360_pixels(page: Page) -> None:
     serve(page, lambda path: overview(LONG))
     page.set_viewport_size({"width": 360, "height": 640})
     page.goto(CLUSTER)
+    page.locator("#points summary").click()
     expect(page.get_by_text(LONG).first).to_be_visible()
     assert page.evaluate("document.documentElement.scrollWidth") <= 360
 
 
 def test_shows_each_outcome_of_an_interval(page: Page) -> None:
-    """Also at an address with a user and a secret in it."""
     serve(page, lambda path: overview())
-    page.goto(CLUSTER.replace("//", "//monitor:secret@"))
-    expect(page.get_by_role("img", name="9 answered, 1 excused, 2 missed")).to_be_visible()
+    page.goto(CLUSTER)
+    expect(page.get_by_role("img", name="9 answered, 1 not scored, 2 missed")).to_be_visible()
     heights = [float(part.get_attribute("height") or 0) for part in page.locator("#intervals rect").all()]
-    assert heights == pytest.approx([75, 100 / 12, 200 / 12])
+    assert heights == pytest.approx([75, 100 / 12, 200 / 12], abs=0.01)
 
 
 def test_shows_what_a_node_knows_before_the_first_leader(page: Page) -> None:
@@ -110,6 +109,7 @@ def test_shows_what_a_node_knows_before_the_first_leader(page: Page) -> None:
     health = {"level": "critical", "text": "Out of order: node 1 knows of no leader"}
     known = {
         "health": health,
+        "cluster_health": "critical",
         "members": [member(1, "follower", **unknown)],
         "interval": None,
         "intervals": [],
@@ -124,13 +124,13 @@ def test_says_how_old_the_figures_of_a_silent_node_are(page: Page) -> None:
     silent = False
     serve(page, lambda path: None if silent else overview())
     page.clock.install()
-    page.goto(CLUSTER)
+    page.goto(CLUSTER.replace("//", "//monitor:secret@"))  # as a wall display logs in
     expect(page.get_by_role("status").first).to_have_text("Healthy: node 2 leads")
     silent = True
     page.clock.run_for(POLL_MS)
-    expect(page.get_by_role("status").first).to_have_text("Node 1 is unreachable")
-    expect(page.locator("#seen")).to_contain_text("ago")
-    links = page.locator("#seen a")
+    expect(page.get_by_role("status").first).to_contain_text("This node is unreachable")
+    expect(page.locator("#stale")).to_contain_text("18 Dec 2025, 04:33:20 JST")
+    links = page.locator("#stale a")
     assert [link.get_attribute("href") for link in links.all()] == [
         "http://127.0.0.1:7302/cluster",
         "http://127.0.0.1:7303/cluster",
@@ -145,6 +145,7 @@ def test_a_poll_moves_neither_the_page_nor_the_focus(page: Page) -> None:
     serve(page, lambda path: overview(balance=balance))
     page.clock.install()
     page.goto(CLUSTER)
+    page.locator("#points summary").click()
     page.locator("#balances a").focus()
     places = "headings => headings.map(heading => heading.offsetTop)"
     before = page.locator("h2").evaluate_all(places)
@@ -166,16 +167,16 @@ def test_rests_while_it_is_hidden(page: Page) -> None:
     page.evaluate("window.away = true")
     page.clock.run_for(60_000)
     assert len(asked) == 1
-    with page.expect_request("**/overview?since=3"):
+    with page.expect_request("**/cluster"):
         page.evaluate("window.away = false; document.dispatchEvent(new Event('visibilitychange'))")
 
 
 def test_each_time_has_the_zone_of_the_plan(page: Page) -> None:
     serve(page, lambda path: overview())
     page.goto(CLUSTER)
-    expect(page.locator("#seen")).to_contain_text(" GMT+9")
-    expect(page.locator(".events time").first).to_contain_text(" GMT+9")
-    assert re.findall(r"\d:\d\d:\d\d(?! GMT\+9)", page.content()) == []
+    expect(page.locator("#seen")).to_contain_text(" JST")
+    expect(page.locator("#troubles time").first).to_contain_text(" JST")
+    assert re.findall(r"\d:\d\d:\d\d(?! JST)", page.content()) == []
 
 
 @pytest.mark.parametrize(
@@ -194,7 +195,7 @@ def test_services_that_are_being_tested_do_not_look_dead(
     serve(page, lambda path: shown)
     page.goto(CLUSTER)
     expect(page.locator("#interval")).to_have_text(re.compile(f"{told}$"))
-    expect(page.locator("#intervals title")).to_contain_text("Excused: maintenance, a ban, or")
+    expect(page.locator("#intervals title")).to_contain_text("Not scored: maintenance, a ban, or")
 
 
 @pytest.mark.proof
@@ -211,9 +212,9 @@ def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> 
         successor = cluster.leader()
         expect(leads).to_have_text(f"Node {successor}", timeout=4000)
 
-        page.get_by_role("link", name="Fleet").click()
+        page.get_by_role("link", name="Services").click()
         expect(page.locator("#problems")).to_contain_text(f"Node {leader} is unreachable")
-        page.get_by_label("Search").fill("KER-17")
+        page.goto(f"{page.url}?q=KER-17")
         page.locator("#services").get_by_role("link", name="worker-17").click()
         expect(page).to_have_url(re.compile("/f/worker-17$"))
         expect(page.get_by_role("heading", name="worker-17")).to_be_visible()
@@ -222,8 +223,8 @@ def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> 
 
 
 def test_the_cluster_is_not_called_healthy_above_a_problem(page: Page) -> None:
-    problem = {"code": "disk_full", "since": NOW, "text": "<b>full</b>", "fix": "Run `df`"}
-    serve(page, lambda path: {**overview(), "cluster_health": "warning", "problems": [problem]})
+    problem = Problem(code="disk_full", since=NOW, text="<b>full</b>", fix="Run `df`")
+    serve(page, lambda path: {**overview(), "cluster_health": "warning", "problems": [problem]}, problem)
     page.goto(CLUSTER)
     expect(page.get_by_role("status").first).to_have_text("The cluster has 1 problem")
     expect(page.locator("#problems strong")).to_have_text("<b>full</b>")

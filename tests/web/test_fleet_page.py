@@ -4,19 +4,22 @@ from __future__ import annotations
 
 import re
 from pathlib import Path
+from unittest import mock
 from urllib.parse import urlsplit
 
 import pytest
 from playwright.sync_api import Page, Request, Route, expect
 
+from super_node.commands import RefusedError
+from super_node.web.boards import Boards
 from tests.ledger.findings_support import judge
 from tests.web.served_ledger import ServedLedger, small_fleet
 from tests.web.test_dashboard import EVIL, LONG, NODE
 
 pytestmark = pytest.mark.needs_tool("chromium")
 
-POLL_MS = 3000
-NAMES = "#services tbody th"
+POLL_MS = 5000
+NAMES = "#services tbody th > a"
 
 
 def visit(page: Page, served: ServedLedger, target: str = "/", user: str = "") -> None:
@@ -32,60 +35,55 @@ def visit(page: Page, served: ServedLedger, target: str = "/", user: str = "") -
     page.goto(NODE + target)
 
 
-def test_the_headline_is_green_only_when_nothing_is_down_or_unmeasured(page: Page) -> None:
+def test_a_wall_display_follows_the_fleet_and_recovers_by_itself(page: Page) -> None:
     served = ServedLedger(small_fleet())
     page.clock.install()
-    visit(page, served, "/?owner=bob&health=up")
+    with mock.patch.object(Boards, "recent", side_effect=RefusedError("BUSY")):
+        visit(page, served, "/?owner=bob&health=up")
+    expect(page.locator("#health")).to_have_text("The current status is unknown")
 
-    def shows(level: str, sentence: str) -> None:
+    def shows(selector: str, text: str) -> None:
         page.clock.fast_forward(POLL_MS)
-        expect(page.locator("#health")).to_have_text(sentence)
-        expect(page.locator("#top")).to_have_class(level)
+        expect(page.locator(selector)).to_contain_text(text)
 
-    expect(page.locator("#current li")).to_have_text(["Main databaseconnection refusedfor 2 seconds"])
-    shows("warning", "1 of 5 services is down, 1 unmeasured")
-    expect(page.locator("#counts strong")).to_have_text(["2", "1", "1", "1", "91.67%"])
-    judge(served.book, api="+++", db="+++", **{"web-10": "???", "web-9": "???"})
-    shows("warning", "2 of 5 services are unmeasured")
-    expect(page.locator("#current-section")).to_be_hidden()
-    judge(served.book, api="rrr", db="rrr", **{"web-10": "rrr", "web-9": "+++"})
-    shows("critical", "3 of 5 services are down")
-    judge(served.book, api="+++", db="+++", **{"web-10": "+++", "web-9": "+++"})
-    shows("ok", "4 of 5 services are up, 1 in maintenance")
+    shows("#health", "2 of 5 services are up")
+    expect(page.locator("#counts")).to_have_text("1 down, 1 not checked, 1 in maintenance")
+    expect(page.locator("#seen")).to_contain_text("91.67%")
     served.status = {"silent": (3,)}
-    shows("warning", "4 of 5 services are up, 1 in maintenance")
-    expect(page.locator("#problems")).to_contain_text("Node 3 is unreachable")
-    expect(page.locator("#problems p")).to_contain_text("Start the node")
+    shows("#problems", "Node 3 is unreachable")
+    expect(page.locator("#problems")).to_contain_text("Start the node")
     served.status = {"leader_id": None}
-    shows("critical", "The cluster is not measuring")
-    page.route("**/fleet?*", lambda route: route.abort())
-    shows("unknown stale", "This node is unreachable")
+    shows("#counts", "The cluster is not measuring")
+    page.route("**/*", lambda route: route.abort(), times=1)
+    shows("#stale", "This node is unreachable")
+
+    served.status = {}
+    judge(served.book, api="+++", db="+++", **{"web-10": "+++", "web-9": "+++"})
+    shows("#health", "4 of 5 services are up")
+    expect(page.locator("#health")).to_have_attribute("data-tone", "good")
+    expect(page.locator("#stale")).to_be_empty()
 
 
-def test_the_keyboard_searches_filters_and_sorts_and_the_address_keeps_it(page: Page) -> None:
-    visit(page, ServedLedger(small_fleet()), "/?sort=nonsense&page=x&health=constructor")
-    expect(page.locator(NAMES)).to_have_text(["Main database", "web-10", "mail", "api", "web-9"])
+def test_the_keyboard_searches_filters_and_sorts_and_the_address_keeps_it(
+    page: Page, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("super_node.web.service_list.HANDFUL", 4)
+    visit(page, ServedLedger(small_fleet()), "/services")
     expect(page.locator("#services tbody tr").first.locator("td")).to_have_text(
-        ["Down 2 secondsconnection refused", "Last 4 turns: 3 up, 1 down", "75.00%", "–", "ann", "south"]
+        ["Down for 2 s Connection refused", "Last 4 checks: 3 up, 1 down", "75.00%", "–"]
     )
     page.get_by_label("Search").focus()
     page.keyboard.type("web")
     expect(page.locator(NAMES)).to_have_text(["web-10", "web-9"])
-    held: list[Route] = []
-    page.route(re.compile(r"owner=\w+$"), lambda route: held.append(route))  # the filter's answer is slow
-    for key in ("Tab", "Tab", "ArrowDown", "ArrowDown", "Tab", "Tab", "Enter"):  # owner bob, then by name
+    for key in ("Tab", "Tab", "ArrowDown", "ArrowDown"):
         page.keyboard.press(key)
+    page.locator("thead a[href$='owner=bob&sort=name']").press("Enter")
     expect(page.locator(NAMES)).to_have_text(["web-9", "web-10"])
-    expect(page).to_have_url(f"{NODE}/?q=web&owner=bob&sort=name")
-    for route in held:
-        route.abort()
-    page.reload()
+    expect(page).to_have_url(f"{NODE}/services?q=web&owner=bob&sort=name")
     expect(page.locator("[aria-sort=ascending]")).to_have_text("Service")
     expect(page.get_by_label("Search")).to_have_value("web")
-    page.locator("#counts").get_by_role("link", name="Down").press("Enter")
-    expect(page.locator(NAMES)).to_have_text(["Main database"])
     page.go_back()
-    expect(page.locator(NAMES)).to_have_text(["web-9", "web-10"])
+    expect(page.locator(NAMES)).to_have_text(["web-10", "web-9"])
     expect(page.get_by_role("combobox", name="Owner")).to_have_value("bob")
 
 
@@ -97,7 +95,7 @@ def test_names_are_text_fit_a_phone_and_keep_the_focus(page: Page) -> None:
     visit(page, served)
     link = page.locator("#services").get_by_role("link", name=EVIL)
     link.focus()
-    assert page.locator("img").count() == 0
+    assert page.locator("main img").count() == 0
     assert page.evaluate("document.documentElement.scrollWidth") <= 360
     judge(served.book, api="rrr", db="+++", **{"web-10": "+++", "web-9": "+++"})
     page.clock.fast_forward(POLL_MS)
@@ -121,7 +119,7 @@ def test_a_service_tells_its_health_and_changes_and_one_time_for_a_miss(page: Pa
 
 
 @pytest.mark.parametrize(
-    ("user", "links"), [("admin", {"/", "/cluster", "/o/ann"}), ("ann", {"/o/ann"}), ("api", set())]
+    ("user", "links"), [("admin", {"/", "/services", "/o/ann"}), ("ann", {"/o/ann"}), ("api", set())]
 )
 def test_a_reader_gets_no_link_that_it_may_not_open(
     page: Page,
@@ -145,15 +143,3 @@ def test_an_owners_headline_is_not_green_while_the_node_replays_its_log(page: Pa
     served.status = {"last_log_index": 10_000}
     page.clock.fast_forward(2 * POLL_MS)
     expect(page.locator("#health")).to_have_text("The current status is unknown")
-
-
-def test_the_links_appear_once_the_node_answers_and_omit_closed_pages(page: Page, tmp_path: Path) -> None:
-    page.clock.install()
-    visit(page, ServedLedger(small_fleet(), tmp_path, "user default on nopass ~* +@read"))
-    page.route("**/me", lambda route: route.abort(), times=1)
-    with page.expect_event("requestfailed", lambda request: request.url.endswith("/me")):
-        page.reload()
-    expect(page.locator("#services td.owner").first).to_have_text("ann")
-    page.clock.fast_forward(POLL_MS)
-    expect(page.locator("#links a")).to_have_text(["Fleet", "Cluster"])
-    expect(page.locator("a[href^='/o/']")).to_have_count(0)

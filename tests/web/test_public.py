@@ -8,6 +8,7 @@ from concurrent.futures import Future
 from datetime import datetime
 from pathlib import Path
 from typing import Any
+from unittest import mock
 from xml.etree import ElementTree
 
 import pytest
@@ -147,6 +148,19 @@ def test_visitors_share_one_scan_and_one_read_whatever_they_ask(visited: Visited
     assert (visited.scans, visited.history.reads) == (3, 2)
 
 
+def test_the_page_is_rendered_once_for_all_visitors(visited: Visited) -> None:
+    site = visited.site()
+    tag = dict(answer(site, "/public").headers)["ETag"]
+    with mock.patch.object(public.StatusPage, "groups", side_effect=AssertionError):
+        for number in range(-1, 4):
+            assert answer(site, f"/public?page={number}&badge={number}", if_none_match=tag).code == 304
+    assert (visited.scans, visited.history.reads) == (1, 1)
+
+    body = answer(site, "/public").body.decode()
+    for private in ("example", "bob", "new disks", "refused", "/services", "/cluster", "/f/"):
+        assert private not in body
+
+
 def test_pages_follow_a_renamed_group(visited: Visited, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(public, "PAGE", 2)
 
@@ -200,7 +214,7 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
     tmp_path: Path,
 ) -> None:
     (tmp_path / "users").write_text(USERS)
-    site = visited.site(users=Users(str(tmp_path / "users")))
+    site = visited.site(WebSettings(public=True, url=NODE), users=Users(str(tmp_path / "users")))
     visited.book.ok("FOLLOWER SET", "db", "NAME", EVIL)
     visited.book.ok("FLEET POST", "a", EVIL, EVIL)
 
@@ -218,27 +232,30 @@ def test_the_page_needs_no_login_and_works_by_keyboard(
     page.clock.install()
     page.route("**/*", fulfill)
     page.goto(f"{NODE}/public?page=x")
-    expect(page.locator("#health")).to_have_text("1 of 5 services is down, 1 unmeasured")
+    expect(page.locator("#health")).to_have_text("2 of 5 services are up")
+    expect(page.locator("#seen")).to_contain_text("1 down, 1 not checked")
     expect(page.locator("#groups h2")).to_have_text(["north", "south", "Other services"])
     expect(page.locator("#groups h3")).to_have_text(["api", "web-9", "web-10", EVIL, "mail"])
-    days = "No downtime: 1 day. Less than 99% up: 1 day. Not measured: 88 days"
-    expect(page.get_by_role("img", name=days)).to_have_count(5)
-    expect(page.get_by_text("87.50% uptime in 1 second")).to_have_count(5)
+    days = "No downtime: 1 day. Down 1 h or more: 1 day. Not measured: 88 days"
+    expect(page.get_by_role("img", name=days)).to_have_count(4)
+    expect(page.get_by_role("img", name="Down under 1 h: 1 day. Down 1 h or more: 1 day")).to_have_count(1)
+    expect(page.get_by_text("87.50% uptime in 1 s")).to_have_count(5)
+    page.keyboard.press("Tab")
     page.keyboard.press("Tab")
     expect(page.get_by_role("link", name="Log in")).to_be_focused()
     page.keyboard.press("Tab")
     page.keyboard.press("Enter")
-    expect(page.get_by_text("still down, for 2 seconds")).to_be_visible()
+    expect(page.get_by_text("still down, for 2 s")).to_be_visible()
     judge(visited.book, db="+++")
     poll()
-    expect(page.get_by_text(": down for 2 seconds")).to_be_visible()
+    expect(page.locator("#groups details").get_by_text(": down for 2 s")).to_be_visible()
     visited.status, visited.history.is_away = {"leader_id": None}, True
     poll()
     expect(page.locator("#health")).to_have_text("The current status is unknown")
     expect(page.locator("#key")).to_have_text("The daily uptime is unavailable at the moment.")
     expect(page.locator("#posts :is(h3, p)")).to_have_text([EVIL, EVIL])
-    expect(page.locator("main a")).to_have_attribute("href", "/public/feed.atom")
-    page.locator("#embed summary").click()
+    expect(page.locator("main a").first).to_have_attribute("href", "/public/feed.atom")
+    page.get_by_role("link", name="on your website").click()
     picture = f'<img src="{NODE}/public/badge/{badge_key("api")}.svg" alt="Status of api">'
     expect(page.get_by_label("HTML to copy")).to_have_value(f'<a href="{NODE}/public">{picture}</a>')
 

@@ -108,7 +108,7 @@ def test_the_proxy_changes_no_permission_and_access_files_link_to_it(
     expected = {
         ("GET /public", ""): 200,
         ("GET /api/v1/public", ""): 200,
-        ("GET /static/public.js", ""): 200,
+        ("GET /static/live.js", ""): 200,
         ("GET /", ""): 401,
         ("GET /metrics", ""): 401,
         ("GET /api/v1/fleet", "admin:wrong"): 401,

@@ -48,7 +48,7 @@ def test_the_start_page_is_accessible(busy: Network, page: Page) -> None:
     page.goto(f"{busy.url}/public")
     page.get_by_role("link", name="Log in").click()
     log_in(page, busy.link("operator"))
-    expect(page.locator("#services-title + .actions")).to_contain_text("Add a service")
+    expect(page.locator("#service-list .heading")).to_contain_text("Add a service")
     assert_accessible(page)
     page.set_viewport_size({"width": 375, "height": 700})
     page.emulate_media(color_scheme="dark", reduced_motion="reduce")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from typing import Any
 
 from flask import redirect, render_template, request, url_for
@@ -15,6 +14,7 @@ from super_node.web.files import STATIC, tagged
 from super_node.web.first_steps import first_steps
 from super_node.web.pages import HTML, NOT_FOUND, Page, number, refusal
 from super_node.web.routes import PUBLIC, Needs, Routes
+from super_node.web.service_list import service_list
 from super_node.web.service_page import service_page
 from super_node.web.visit import visit
 
@@ -27,7 +27,7 @@ pages = Routes("dashboard", dashboard=True)
 
 
 def frame(template: str, **context: Any) -> Page:
-    """Return a page whose script loads the data. A browser keeps it, unless it belongs to a session."""
+    """Return a page that a browser may keep and revalidate, unless it belongs to a session."""
     body = render_template(template, **context).encode()
     return Page(200, HTML, body) if visit.has_session else tagged(HTML, body)
 
@@ -36,18 +36,20 @@ def frame(template: str, **context: Any) -> Page:
 def fleet() -> Page | Response:
     if visit.user.owner:
         return redirect(url_for("owners.page", typed=visit.user.owner))
+    if "x-brief" in visit.http.headers:  # see live.js; the steps and the tasks scan the whole fleet
+        return frame("fleet.html", listing=service_list())
+
     is_operator = visit.is_logged_in and _SETUP.denial(visit.user, {}) is None
     steps = first_steps(visit.site, is_operator=is_operator)
     facts = work.current_facts()
-    page = frame("fleet.html", steps=steps, facts=facts, tasks=work.own_tasks(facts))
-    with suppress(RefusedError):
-        visit.site.boards.recent(patience_s=0)  # the worker scans while the browser loads the scripts
-    return page
+    return frame("fleet.html", listing=service_list(), steps=steps, facts=facts, tasks=work.own_tasks(facts))
 
 
 @pages.get("/services", OWN_FLEET)
 def services() -> Page | Response:
-    return fleet()
+    if visit.user.owner:
+        return redirect(url_for("owners.page", typed=visit.user.owner))
+    return frame("services.html", listing=service_list())
 
 
 @pages.get("/f/<follower>", ONE_FOLLOWER)

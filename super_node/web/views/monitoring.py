@@ -10,6 +10,7 @@ from flask import request
 
 from super_node.commands import RefusedError
 from super_node.operations.lineage import PROOF_PATH, introduce
+from super_node.web.cluster_page import ClusterView
 from super_node.web.pages import JSON, NOT_FOUND, Page, answer, refusal
 from super_node.web.routes import PUBLIC, WHOLE_FLEET, Needs, Routes
 from super_node.web.views.dashboard import frame
@@ -23,7 +24,8 @@ pages = Routes("monitoring", dashboard=True)
 
 @pages.get("/cluster", WHOLE_FLEET)
 def cluster() -> Page:
-    return frame("cluster.html")
+    overview = visit.site.overview.answer(since=0)
+    return frame("cluster.html", cluster=msgspec.json.decode(overview.body, type=ClusterView))
 
 
 @pages.get("/health/<path:probe>", PUBLIC)

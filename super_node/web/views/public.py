@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
-from flask import request
+from typing import Any
 
+from flask import render_template, request
+from markupsafe import Markup
+
+from super_node.commands import RefusedError
 from super_node.web.feed import Publisher
 from super_node.web.pages import POLICY, Page, page_number, refusal
+from super_node.web.public import OUTAGES
 from super_node.web.routes import PUBLIC, Routes
+from super_node.web.service_list import UNKNOWN, fleet_headline
 from super_node.web.views.dashboard import frame
 from super_node.web.visit import visit
 
@@ -20,9 +26,29 @@ pages = Routes("public", dashboard=True)
 def page() -> Page:
     if not visit.settings.web.public:
         return OFF
-    shown, allowed = frame("public.html"), " ".join(each.rstrip("/") for each in visit.settings.web.embed)
+    shown = frame("public.html", **_status())
+    allowed = " ".join(origin.rstrip("/") for origin in visit.settings.web.embed)
     policy = POLICY.replace("frame-ancestors 'none'", f"frame-ancestors {allowed}") if allowed else POLICY
     return shown._replace(headers=(*shown.headers, ("Content-Security-Policy", policy)))
+
+
+def _status() -> dict[str, Any]:
+    """Return the context of public.html. Parameters: `page`, and `badge` for the HTML of a badge."""
+    try:
+        status = visit.site.public.page(max(request.args.get("page", 1, int), 1))
+    except RefusedError:
+        return {"headline": UNKNOWN}
+
+    if status.html is None:
+        status.html = Markup(render_template("public_status.html", status=status, most_outages=OUTAGES))
+    wanted = request.args.get("badge")
+    return {
+        "headline": fleet_headline(status.summary["counts"]) if status.summary["measuring"] else UNKNOWN,
+        "status": status,
+        "body": status.html,
+        "embedded": next((service for service in status.services if service["badge"] == wanted), None),
+        "site_url": visit.settings.web.url or "",
+    }
 
 
 @pages.get("/public/feed.atom", PUBLIC)
@@ -44,4 +70,4 @@ def badge(service: str) -> Page:
 def data() -> Page:
     if not visit.settings.web.public:
         return OFF
-    return visit.site.public.answer(page_number(request.query_string.decode("latin-1")))
+    return visit.site.public.page(page_number(request.query_string.decode("latin-1"))).as_json

@@ -118,7 +118,7 @@ def test_setup_join_and_restore(internet: Internet, tmp_path: Path) -> None:
         first.execute("backup", str(tmp_path / "last.backup"))
         stop(*joined)
         eventually(lambda: b"node 1" in internet.ask("GET /health/ready", OTHER_NAME)[1], "a lost quorum")
-        assert internet.ask("GET /static/public.js", OTHER_NAME)[0] == 200
+        assert internet.ask("GET /static/live.js", OTHER_NAME)[0] == 200
         stop(node, caddy)
 
         restored = Project(internet, "restored", "NODE_COMMAND=setup --restore /restore/last.backup\n")

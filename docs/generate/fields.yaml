@@ -1314,7 +1314,7 @@ commands:
       | --- | --- | --- | --- | --- | --- |
       | `down`, `flapping` | A follower is down, or keeps going down and up; `last_miss` is the reason | follower | when the latest outage began | an internal code of the reason | its name, if it has one |
       | `still down` | An outage has lasted 1, 3, 7 or 14 days, or a multiple of 30. Since 0.11.0 | follower | as for `down` | as for `down` | its name, if it has one |
-      | `corrected` | A correction or withdrawal concerns the owner at `address`. Since 0.11.0 | follower | its start | | its name, if it has one |
+      | `corrected` | A correction, excuse or withdrawal concerns the owner at `address`. Since 0.11.0 | follower | its start | | its name, if it has one |
       | `retired`, `transferred`, `received` | A follower was retired, or transferred from or to the owner at `address`. Since 0.11.0 | follower | | | its name, if it has one |
       | `reopened` | A payment was marked as paid by mistake. Since 0.11.0 | owner's name | | | as for `sent` |
       | `erased` | `OWNER ERASE` has emptied this notice, which is not to be sent. Since 0.11.0 | | | | |
@@ -1338,7 +1338,7 @@ commands:
       | `outbox` | The queue for MongoDB overflowed | | | | |
       | `expiring` | A period that has no payout expires soon. Since 0.10.0 | The period | After how many more periods | | |
       | `expired` | A period that has no payout has expired | The period | How many periods are kept | | |
-      | `account`, `email` | An owner's account or email address changed; `address` is the recipient | the owner's name | | | the change, abbreviated |
+      | `account`, `email` | An owner's account or email address changed; `address` is the recipient | the owner's name | 1 if `address` is the new email address | | the change, abbreviated |
     arguments:
       after: The serial number of the last notice that you have seen, or 0.
     reply: "[newest, [[serial, at, kind, about, number, of, text, address, state, has_check, last_miss], ...]]"
@@ -1440,6 +1440,28 @@ commands:
       pays_for_time: (integer) 1 if the running period has a plan under which points do not affect money
       operators: (array) The email addresses of the operators who log in with a browser
       names: (array) Each follower's display name; empty if it has none
+  NOTICE HEALTH:
+    notes: The notifier and `status` use it to find the services that are down together. Retired services are left out.
+    arguments:
+      cursor: *cursor
+    reply: page
+    fields:
+      page: >-
+        (string) JSON with the next `cursor` (0 at the end), the time `at`, `turn_ms`, the numbers of `services` and of those
+        that are `up`, the sizes of the `groups` without services in maintenance, and `down` as
+        `[id, name, owner, group, since, until]`. `many_fail` is true from a notice `excused` until the notice `counted`. The
+        JSON is `null` during an upgrade and in a superseded cluster
+    errors: *invalid
+  NOTICE DETAILS:
+    arguments:
+      serial: The notice's serial number.
+      payee: For the notice of a payout, the owner whose account is returned.
+    reply: details
+    fields:
+      details: >-
+        (string) JSON with the fields that apply: the recipient as `owner`, and a payment's abbreviated `account`. A notice
+        `corrected` has the `change` (`correction`, `excuse` or `points`), its `values`, `until`, `reason` and `is_undo`
+    errors: *invalid
   NOTICE FAILING:
     notes: >-
       A notifier uses this list to combine the services of a shared outage into one message. The latest outages come
@@ -2663,4 +2685,5 @@ since:
     SETTINGS HELP, SETTINGS SECRETS, SETTINGS SET, SETTINGS SHOW, NOTICE OFFER, PERIOD OVERRIDE,
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]
-  0.12.0: [NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, FLEET RECORDS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]
+  0.12.0: [NOTICE DETAILS, NOTICE HEALTH,
+    NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, FLEET RECORDS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]

@@ -15,7 +15,10 @@ from super_node.cli.output import failed
 from super_node.ledger_client import LedgerClient
 from super_node.notify.addresses import OPERATOR, Addresses, check_mail_server
 from super_node.notify.daemon import RETRY_S, AddressFile, FollowedSettings, serve
-from super_node.notify.delivery import AddressError, Message, send
+from super_node.notify.delivery import AddressError, send
+from super_node.notify.letters import (
+    Letter,
+)
 from super_node.notify.mail import Connections
 from super_node.notify.marks import LEASE_S, LeaseLost, Marks
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup
@@ -136,10 +139,8 @@ def _test(settings: Settings, setup: NotifierSetup, addresses: Addresses, who: s
         found |= {own: "FOLLOWER NOTIFY or the owner's email"} if own else {}
     if not found:
         return failed("notify", f"there is no address for {whose}")
-    message = Message(
-        f"{setup.title}: test message",
-        f"This address receives notifications for {whose}.",
-    )
+    text = f"This address receives notifications for {whose}. You need not do anything."
+    message = Letter("This is a test message", [text]).message(setup.title, setup.site, setup.contact)
     exit_code = 0
     for address, source in found.items():
         try:

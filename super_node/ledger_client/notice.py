@@ -8,9 +8,11 @@ from typing import TypeVar
 
 import msgspec
 
+from super_node.ledger.notification.notice_kinds import NoticeDetails
 from super_node.ledger.notification.notice_replies import (
     FailingFollower,
     FailingPage,
+    FleetHealth,
     MarkPage,
     NoticeContext,
     NoticePage,
@@ -71,6 +73,27 @@ class NoticeCommands(ClientSection):
             self._cluster.ask("NOTICE", "WORK"), type=WorkFacts | None
         )
         return facts
+
+    def details(self, serial: int, payee: str | None = None) -> NoticeDetails:
+        """Return what the row of a notice lacks. payee: for the notice of a payout."""
+        options = [] if payee is None else [payee]
+        return self._json(NoticeDetails, "NOTICE", "DETAILS", serial, *options)
+
+    def health(self, cursor: int) -> FleetHealth | None:
+        """Return the health of a page of services; None in an upgrade, or when superseded."""
+        reply = self._cluster.ask("NOTICE", "HEALTH", str(cursor))
+        page: FleetHealth | None = msgspec.json.decode(reply, type=FleetHealth | None)
+        return page
+
+    def fleet_health(self) -> FleetHealth | None:
+        """Return the sum of all pages of `health`."""
+        total = self.health(0)
+        while total and total.cursor:
+            page = self.health(total.cursor)
+            if page is None:
+                return None
+            total.add(page)
+        return total
 
     # --- The lease and the marks
 

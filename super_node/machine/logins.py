@@ -138,14 +138,14 @@ class Directory(NamedTuple):
         self.issue(same, MAX_LINKS, key, seconds, kind.encode())
         login.links = [link for link in login.links if link.value != kind] + same
 
-    def change_user(self, user: str, rules: Sequence[bytes]) -> None:
+    def change_user(self, user: str, rules: Sequence[bytes], *, notifies: bool = True) -> None:
         """Do what ACL SETUSER does. Raises RefusedError."""
         before = self.users.lines.get(user)
         if isinstance(reply := set_user(self.users, [b"ACL", b"SETUSER", user.encode(), *rules]), Error):
             raise RefusedError(reply)
-        self.note_change(user, before)
+        self.note_change(user, before, notifies=notifies)
 
-    def note_change(self, user: str, before: str | None) -> None:
+    def note_change(self, user: str, before: str | None, *, notifies: bool = True) -> None:
         """If a user's rules are no longer `before`, record that in the audit trail and log the user out."""
         after = self.users.lines.get(user)
         if before == after:
@@ -156,7 +156,7 @@ class Directory(NamedTuple):
 
         logins = self.ledger.logins
         logins.drop_proposals(user)
-        if _is_staff(after or before or ""):
+        if notifies and _is_staff(after or before or ""):
             is_on = after is not None and not after.startswith("off")
             notify_staff(self.ledger, self.context, StaffNews.USER if is_on else StaffNews.REVOKED, user)
         if before is None or after is None:  # the next user of this name may be another person
@@ -318,20 +318,34 @@ def _check_role(directory: Directory, user: str, role: str) -> None:
         raise RefusedError(f"ERR the user {user} already exists with other permissions")
 
 
+def _is_invitation(directory: Directory, role: str, rules: Sequence[bytes]) -> bool:
+    """Whether a new user joins the staff without a password, so that one notice says it all."""
+    has_password = any(rule.lower().startswith((b">", b"#", b"nopass")) for rule in rules)
+    is_staff = role in (LoginRole.OPERATOR, LoginRole.TREASURER, LoginRole.AUDITOR)
+    return is_staff and not has_password and directory.ledger.notices.sends_details(directory.context)
+
+
 def set_login(directory: Directory, user: str, role: str, email: str, rules: Sequence[bytes]) -> None:
     """Carry out LOGIN ADD. Raises RefusedError."""
+    ledger = directory.ledger
+    context = directory.context
+    is_invitation = False
     if rules and not directory.is_revoked(user):
         _check_role(directory, user, role)
         if user not in directory.users.lines:
-            directory.change_user(user, rules)
+            is_invitation = _is_invitation(directory, role, rules)
+            directory.change_user(user, rules, notifies=not is_invitation)
+            if is_invitation:
+                notify_staff(ledger, context, StaffNews.ADDED, f"{user} {role} {email}")
+
     login = directory.admitted(user)
     if email != login.email:
         old = {"name": user, "email": login.email}
         new = {"name": user, "email": email}
-        directory.ledger.audit(directory.context, AuditAction.USER_EMAIL, old, new)
-        directory.ledger.logins.proposals.pop(user, None)
-        # Before the change, so that the former address is notified.
-        notify_staff(directory.ledger, directory.context, StaffNews.EMAIL, f"{user} {email}")
+        ledger.audit(context, AuditAction.USER_EMAIL, old, new)
+        ledger.logins.proposals.pop(user, None)
+        if not is_invitation:  # before the change, so that the former address is notified
+            notify_staff(ledger, context, StaffNews.EMAIL, f"{user} {email}")
         if login.email:
             login.log_out()
 

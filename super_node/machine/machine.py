@@ -53,6 +53,7 @@ from super_node.ledger.money import (  # noqa: F401
 )
 from super_node.ledger.notification import (  # noqa: F401
     announcement_commands,
+    message_facts,
     notice_commands,
     pay_warning_commands,
     work_facts,

@@ -6,8 +6,10 @@ It notifies owners of outages, certificates and payouts, and alerts the operator
     notifier.py              which message goes where, and when
     addresses.py             the address file
     alerts.py                which problems have lasted; sent_alerts.py: who has received them
-    events.py                a notice as one recipient gets it; event_texts.py: the text of each kind
-    messages.py, logins.py   the title and body of each message
+    events.py                a notice as one recipient gets it
+    event_texts.py           the letter for each kind, with pay_texts.py and staff.py
+    messages.py, logins.py   one letter for several events or alerts; letters.py: the form of all letters
+    outage_mail.py           the operator's mails about services that are down together
     payments.py              who is notified of a payout
     work.py                  the staff's pending work, and its reminders
     shared_outages.py        whether a message waits for other services

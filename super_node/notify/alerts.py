@@ -7,7 +7,8 @@ from typing import NamedTuple
 
 from super_node.status.problems import Code, Problem
 
-_UNMEASURED, _EXCUSED = "Services cannot be measured", "Too many followers miss their turns"
+_UNMEASURED = "Services cannot be measured"
+MANY_FAIL = "Too many followers miss their turns"
 MAIL_FAILING = "Messages wait for the mail server"
 SUPERSEDED = "This cluster is superseded"
 # Alert.name for each code, with {} for the subject. Any other problem is named by its headline.
@@ -28,7 +29,7 @@ _NAMES: dict[str, str] = {
     Code.DATABASE_BLOCKED: "MongoDB gets nothing",
     Code.DATABASE_BEHIND: "MongoDB is behind",
     Code.UNMEASURED: _UNMEASURED + " ({})",
-    Code.INTERVALS_EXCUSED: _EXCUSED,
+    Code.INTERVALS_EXCUSED: MANY_FAIL,
     Code.MAIL_FAILING: MAIL_FAILING,
     Code.SITE_DOWN: "web.url does not answer",
     Code.SITE_CERTIFICATE: "The certificate of web.url expires soon",
@@ -87,7 +88,7 @@ def alerts_of(problems: Sequence[Problem], active: Iterable[Alert] = ()) -> list
 
 def is_announced(name: str) -> bool:
     """Return whether notices report the alert's beginning and end, so it needs only reminders."""
-    return name.startswith((_UNMEASURED, _EXCUSED))
+    return name.startswith((_UNMEASURED, MANY_FAIL))
 
 
 def _is_hidden(alert: Alert, problems: Sequence[Problem]) -> bool:

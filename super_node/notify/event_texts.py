@@ -1,21 +1,22 @@
-"""The text of each kind of event. messages.py combines the texts into a message."""
+"""The letter for each kind of event. messages.py combines several letters into one.
+
+A letter's first paragraph names its service, because it may be listed with others. Later paragraphs advise.
+"""
 
 from __future__ import annotations
 
-from typing import Literal, TypeAlias, assert_never, assert_type
+from typing import Literal, assert_never, assert_type
 
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED, LEFT, BanReason
 from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.measurement.descriptions import REDIRECT_STATUSES
 from super_node.ledger.measurement.findings import FindingCode, split_position
+from super_node.ledger.measurement.push_urls import KEPT_DAYS
 from super_node.ledger.measurement.uptime import REPORTED_DOWN, split_reason
-from super_node.ledger.money.journal import is_zero
-from super_node.ledger.money.payments import HoldReason
 from super_node.ledger.notification import notices
 from super_node.ledger.notification.notice_kinds import (
     AccountNotice,
-    BalanceEffect,
     BanNotice,
     BanOverNotice,
     BanWarningNotice,
@@ -36,6 +37,7 @@ from super_node.ledger.notification.notice_kinds import (
     OutboxNotice,
     PardonNotice,
     PayAtRiskNotice,
+    PayChange,
     PaymentNotice,
     PayoutNotice,
     RequestNotice,
@@ -44,20 +46,33 @@ from super_node.ledger.notification.notice_kinds import (
     UnmeasuredNotice,
     UpNotice,
 )
-from super_node.ledger.notification.notice_replies import MeasuredBy, NotifiedPayment
-from super_node.notify import staff
+from super_node.ledger.notification.notice_replies import MeasuredBy
+from super_node.notify import pay_texts, staff
 from super_node.notify.check_urls import without_path, without_urls
 from super_node.notify.events import DroppedNotices, Event, MoneyInPayout, PointsInPayout, request_of
+from super_node.notify.letters import (
+    CLUSTER_PAGE,
+    Letter,
+    PageLink,
+    owner_link,
+    paragraph,
+    service_link,
+)
 from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
+from super_node.notify.outage_mail import IF_NOT_THEIR_FAULT
 from super_node.operations.unmeasured import UnmeasuredServices, explain_unmeasured
-from super_node.runtime.formatting import counted, duration, short_duration
-from super_node.runtime.program import PROGRAM
+from super_node.operations.wide_outages import EXCUSE_LINK
+from super_node.runtime.formatting import capitalized, counted, short_duration
+from super_node.runtime.titles import period_title
 
-# What has happened, and further lines on why and what to do. A message omits the empty lines.
-EventText: TypeAlias = tuple[str, list[str]]
-
-_SENT = "The money has been sent. If it does not arrive, contact the fleet's operator."
+_UNEXPECTED = "If you did not expect this, contact the operator before the period is paid."
+_HOW_TO_MOVE = (
+    "On the service's machine, run `crontab -e`, and replace the part before /push/ with the new address. "
+    "Keep the token after /push/ as it is. If the line already has the new address, you need not change it.",
+    "The former address works until the operator turns it off. A service that still uses it is then "
+    f"unmeasured for up to {KEPT_DAYS} days, and afterwards counts as down.",
+)
 # What has happened to a service, and what follows from it.
 ENROLLMENT_TEXTS: dict[NoticeKind, tuple[str, str]] = {
     NoticeKind.RETIRED: (
@@ -69,11 +84,6 @@ ENROLLMENT_TEXTS: dict[NoticeKind, tuple[str, str]] = {
         "You keep what a service has earned before its transfer.",
     ),
     NoticeKind.RECEIVED: ("transferred to you", "A service earns for you from its transfer on."),
-    NoticeKind.CORRECTED: (
-        "corrected",
-        "A correction, or a withdrawn excuse, also changes the pay for past time. Your page has the new "
-        "amounts, and your statement will have the reason.",
-    ),
 }
 _REASONS: dict[int, str] = {
     FindingCode.NO_TEXT: "the response does not contain the expected text",
@@ -85,8 +95,8 @@ _REASONS: dict[int, str] = {
 }
 
 
-def describe_event(event: Event, network: NetworkFacts) -> EventText:  # noqa: C901
-    """Return the text of an event."""
+def describe_event(event: Event, network: NetworkFacts) -> Letter:  # noqa: C901
+    """Return the letter for an event."""
     notice = event.content
     match notice:
         case OutageNotice():
@@ -108,63 +118,42 @@ def describe_event(event: Event, network: NetworkFacts) -> EventText:  # noqa: C
             return _end_of_ban(event, notice, network)
 
         case PointsInPayout():
-            return _points_in_payout(event, notice, network)
+            return pay_texts.points_in_payout(event, notice, network)
         case MoneyInPayout():
-            return _money_in_payout(event, notice, network)
+            return pay_texts.money_in_payout(event, notice, network)
         case PaymentNotice():
-            return _payment(notice)
+            return pay_texts.single_payment(event, notice)
 
-        case EnrollmentNotice() | CorrectedNotice():
+        case EnrollmentNotice():
             return _enrollment(event, notice, network)
-        case AccountNotice() | EmailNotice():
-            return _owner_change(notice)
+        case CorrectedNotice():
+            return _corrected(event, notice, network)
+        case AccountNotice():
+            return pay_texts.changed_account(notice)
+        case EmailNotice():
+            return _changed_email(event, notice)
         case RequestNotice():
             return _request(event, notice, network)
         case StaffNotice():
-            subject = ": ".join(map(as_text, notice.subject.split()))
-            return staff.describe(notice.news, as_text(notice.acting_user), subject)
+            return staff.describe(notice, network.minute(event.at))
 
-        case ExcusedNotice():
-            return _excused(notice, network)
-        case CountedNotice():
-            change = (
-                "misses are no longer excused" if network.pays_for_time else "downtime costs points again"
-            )
-            return f"{change}, starting with interval {notice.interval}", [
-                "The services are up again, or have been down for too long to be excused."
-            ]
+        case ExcusedNotice() | CountedNotice():
+            return _many_fail(event, network)
         case UnmeasuredNotice():
             return _unmeasured(notice, network)
         case MeasuredNotice():
-            cause, _ = explain_unmeasured(notice.cause)
-            return f"services are measured again (before, {cause})", [
-                f"`{PROGRAM} status` shows whether other causes remain."
-            ]
-        case OutboxNotice():
-            return "MongoDB will lack some outcomes, days or bans", [
-                "It was unavailable or behind for too long. Balances, claims and payouts are complete.",
-                "Check that MongoDB is running and is not overloaded.",
-            ]
-        case ExpiringNotice():
-            return f"period {notice.period} has no payout, and expires soon", [
-                f"After {counted(notice.periods_left, 'more period')}, it can no longer be paid.",
-                f"`{PROGRAM} payouts` lists all unpaid periods.",
-            ]
-        case ExpiredNotice():
-            return f"period {notice.period} has expired without a payout", [
-                f"The ledger keeps the last {notice.periods_kept} closed periods, "
-                "so it can no longer be paid.",
-                "Its points stay in the balances, and MongoDB has its figures in the collection shares.",
-            ]
-        case DroppedNotices():
-            return f"notify missed {counted(notice.count, 'notice')}", [
-                f"The cluster keeps only the last {notices.MAX_NOTICES:,}. Keep notify running at all times."
-            ]
+            return _measured(notice)
+        case ExpiringNotice() | ExpiredNotice():
+            return _expiry(notice)
+        case OutboxNotice() | DroppedNotices():
+            return _loss(notice)
 
         # Only None gets here: payments.py replaces payouts, logins.py mails links, and erasures are not sent.
         case None | PayoutNotice() | LoginNotice() | ErasedNotice():
-            summary = f"a notice of the unknown kind {str(event.kind)!r}"
-            return summary, ["Upgrade notify: it is older than the nodes."]
+            subject = f"There is a notice of the unknown kind {str(event.kind)!r}"
+            return Letter(
+                subject, [f"{subject}.", "Upgrade notify: it is older than the nodes."], CLUSTER_PAGE
+            )
     assert_never(notice)
 
 
@@ -204,7 +193,7 @@ def _outage_reason(event: Event, notice: OutageNotice) -> str:
     return _REASONS.get(code, without_urls(event.why))
 
 
-def _outage(event: Event, notice: OutageNotice, network: NetworkFacts) -> EventText:
+def _outage(event: Event, notice: OutageNotice, network: NetworkFacts) -> Letter:
     name = as_text(notice.name or notice.follower)
     reason = as_text(_outage_reason(event, notice))
 
@@ -216,54 +205,61 @@ def _outage(event: Event, notice: OutageNotice, network: NetworkFacts) -> EventT
     else:
         advice = _advice(event)
 
+    cost = f"Downtime {_downtime_cost(network)}."
     if notice.kind == NoticeKind.FLAPPING:
-        return f"{name} is flapping: it keeps going down and up", [
-            f"The latest failure: {reason}.",
-            advice,
-            "You will be notified when it stays up or stays down, and not of each change.",
-        ]
-    state = "down" if notice.kind == NoticeKind.DOWN else "still down"
-    since = f"It has been down since {network.minute(notice.since)}. Downtime {_downtime_cost(network)}."
-    return f"{name} is {state}: {reason}", [since, advice, "You will be notified when it is up again."]
+        subject = f"{name} keeps going down and up"
+        opening = f"{subject}. The latest failure, on {network.minute(notice.since)}: {reason}."
+        promise = "We will write again when it stays up or stays down, and not at each change."
+    else:
+        state = "down" if notice.kind == NoticeKind.DOWN else "still down"
+        subject = f"{name} is {state}: {reason}"
+        opening = f"{name} has been down since {network.minute(notice.since)}: {reason}."
+        promise = "We will write again when it is up."
+    return Letter(subject, [opening, paragraph(cost, advice, promise)], service_link(notice.follower))
 
 
-def _recovery(event: Event, notice: UpNotice | StableNotice, network: NetworkFacts) -> EventText:
+def _recovery(event: Event, notice: UpNotice | StableNotice, network: NetworkFacts) -> Letter:
     name = as_text(notice.name or notice.follower)
     ban = ""
     if event.state == BANNED and not network.pays_for_time:
         ban = "After a long outage, it has to wait before it earns points again. Its page shows how long."
 
     if isinstance(notice, StableNotice):
-        since = f"It has been up since {network.minute(notice.up_since)}."
-        return f"{name} is up, and has stopped flapping", [since, ban]
+        subject = f"{name} is up, and stable again"
+        opening = f"{name} has been up without a break since {network.minute(notice.up_since)}."
+    else:
+        subject = f"{name} is up again after {short_duration(round(notice.down_ms / 1000))}"
+        span = network.span(notice.down_since, notice.down_since + notice.down_ms)
+        opening = f"{name} is up again. It was down {span}."
+    return Letter(subject, [opening, ban], service_link(notice.follower))
 
-    length = duration(str(round(notice.down_ms / 1000)))
-    begin = network.minute(notice.down_since)
-    end = network.minute(notice.down_since + notice.down_ms)
-    return f"{name} is up again after {length}", [f"It was down from {begin} to {end}.", ban]
 
-
-def _certificate(notice: CertificateNotice, network: NetworkFacts) -> EventText:
+def _certificate(notice: CertificateNotice, network: NetworkFacts) -> Letter:
     name = as_text(notice.name or notice.follower)
+    subject = f"The certificate of {name} expires soon: renew it within {_days(notice.days_left)}"
     cost = _downtime_cost(network)
-    return f"the certificate of {name} expires soon: renew it within {_days(notice.days_left)}", [
-        f"The service is up. Once the certificate expires, the service counts as down, which {cost}."
-    ]
+    effect = f"The service is up. Once the certificate expires, the service counts as down, which {cost}."
+    return Letter(subject, [f"{subject}.", effect], service_link(notice.follower))
 
 
-def _pay_at_risk(notice: PayAtRiskNotice, network: NetworkFacts) -> EventText:
+def _pay_at_risk(notice: PayAtRiskNotice, network: NetworkFacts) -> Letter:
     name = as_text(network.name(notice.follower))
     spare = short_duration(notice.spare_ms // 1000)
-    return f"the pay for {name} falls after {spare} more downtime", [
-        f"Its uptime would then be below the {as_text(notice.uptime_percent)}% that the plan requires "
-        f"in the period that ends at {network.minute(notice.period_until)}.",
-        "Announced maintenance does not count as downtime. You get this warning once in a period.",
+    paragraphs = [
+        f"{name} can be down for {spare} more before its pay falls. Its uptime would then be below the "
+        f"{as_text(notice.uptime_percent)}% that the plan requires in the period that ends on "
+        f"{network.minute(notice.period_until)}.",
+        "Planned maintenance does not count as downtime. You get this warning once in a period.",
     ]
+    subject = f"The pay for {name} falls after {spare} more downtime"
+    return Letter(subject, paragraphs, service_link(notice.follower))
 
 
-def _moved(notice: MovedNotice, network: NetworkFacts) -> EventText:
+def _moved(notice: MovedNotice, network: NetworkFacts) -> Letter:
     name = as_text(network.name(notice.follower))
-    return f"{name} has a new push URL: replace {as_text(notice.old_url)} with {as_text(notice.new_url)}", []
+    opening = f"{name} has a new push URL: replace {as_text(notice.old_url)} with {as_text(notice.new_url)}"
+    subject = f"Please change the push URL of {name}"
+    return Letter(subject, [opening, *_HOW_TO_MOVE], service_link(notice.follower))
 
 
 # --- Bans
@@ -285,19 +281,17 @@ def _how_scoring_resumes(event: Event) -> str:
     return "scoring resumes after its program sends JOIN"
 
 
-def _ban_warning(event: Event, notice: BanWarningNotice, network: NetworkFacts) -> EventText:
+def _ban_warning(event: Event, notice: BanWarningNotice, network: NetworkFacts) -> Letter:
     name = as_text(network.name(notice.follower))
     cost = "counts as downtime" if network.pays_for_time else "costs points"
-    rule = f"Each missed turn {cost}, and {notice.ban_threshold} misses in a row lead to a ban."
-    return f"{name} has missed {notice.misses_in_row} turns in a row", [
-        _findings(event),
-        rule,
-        _advice(event),
-    ]
+    rule = f"Each failed check {cost}, and {notice.ban_threshold} in a row lead to a ban."
+    subject = f"{name} has failed {notice.misses_in_row} checks in a row"
+    paragraphs = [paragraph(f"{subject}.", _findings(event)), paragraph(rule, _advice(event))]
+    return Letter(subject, paragraphs, service_link(notice.follower))
 
 
-def _ban(event: Event, notice: BanNotice, network: NetworkFacts) -> EventText:
-    summary = f"{as_text(network.name(notice.follower))} is banned until {network.minute(notice.until)}"
+def _ban(event: Event, notice: BanNotice, network: NetworkFacts) -> Letter:
+    subject = f"{as_text(network.name(notice.follower))} is banned until {network.minute(notice.until)}"
     if network.pays_for_time and _is_measured_in_ban(event):
         effect = "The ban affects only points. Pay depends on uptime, which is still measured."
     else:
@@ -305,11 +299,14 @@ def _ban(event: Event, notice: BanNotice, network: NetworkFacts) -> EventText:
 
     if notice.reason == BanReason.SPAM:
         advice = "Its program must report only the interval that the last OK reply named."
-        return summary, ["It has reported out of turn too often.", effect, advice]
-    return summary, ["It has missed too many turns in a row.", _findings(event), effect, _advice(event)]
+        opening = f"{subject}, because it has reported out of turn too often."
+    else:
+        advice = _advice(event)
+        opening = paragraph(f"{subject}, because it has failed too many checks in a row.", _findings(event))
+    return Letter(subject, [opening, paragraph(effect, advice)], service_link(notice.follower))
 
 
-def _end_of_ban(event: Event, notice: BanOverNotice | PardonNotice, network: NetworkFacts) -> EventText:
+def _end_of_ban(event: Event, notice: BanOverNotice | PardonNotice, network: NetworkFacts) -> Letter:
     name = as_text(network.name(notice.follower))
     state = ""
     if event.state == ACTIVE:
@@ -318,125 +315,76 @@ def _end_of_ban(event: Event, notice: BanOverNotice | PardonNotice, network: Net
         state = "It has left the cluster, and is not scored."
 
     if isinstance(notice, PardonNotice):
-        return f"the ban of {name} was lifted", [f"The operator's reason: {as_text(notice.reason)}", state]
-    return f"the ban of {name} has ended", [state or f"Now {_how_scoring_resumes(event)}."]
-
-
-# --- Payouts and payments
-
-
-def _points_in_payout(event: Event, part: PointsInPayout, network: NetworkFacts) -> EventText:
-    payout = f"payout {as_text(part.payout)}"
-    name = as_text(network.name(part.follower))
-    points = counted(part.points, "point")
-
-    if event.kind == NoticeKind.UNDONE:
-        return f"{payout} was undone, which returns {points} to {name}", ["A later payout will pay them."]
-    if event.kind == NoticeKind.PAID:
-        return f"{payout} has paid {points} for {name}", [_SENT]
-    return f"{payout} will pay {points} for {name}", [
-        "The points were deducted from its balance. You will be notified when the money is sent."
-    ]
-
-
-def _money_in_payout(event: Event, part: MoneyInPayout, network: NetworkFacts) -> EventText:
-    payment = part.payment
-    payout = f"payout {as_text(part.payout)}"
-    money = f"{payment.amount} {as_text(payment.currency)}"
-    period = f"Period: {part.period}." if part.period else "It pays your balance."
-    if event.follower:
-        payee = as_text(network.name(event.follower))
+        subject = f"The ban of {name} was lifted"
+        opening = paragraph(f"{subject}.", state, _reason(notice.reason))
     else:
-        payee = as_text(payment.name or payment.payee)
-
-    if part.only_follower:
-        earned = f"{payee} has earned {money}"
-        if event.kind == NoticeKind.PAYOUT:
-            return f"{earned} in {payout}", [period]
-        outcome = "paid" if event.kind == NoticeKind.PAID else "canceled"
-        return f"{payout}, in which {earned}, was {outcome}", [period]
-
-    if event.kind == NoticeKind.UNDONE:
-        return f"{payout} of {money} to {payee} was canceled", [period, "A later payout can replace it."]
-    if event.kind == NoticeKind.PAID:
-        return f"{payout} has paid {money} to {payee}", [period, _SENT]
-    if is_zero(payment.amount):
-        return f"{payout} has no payment for {payee}", [period, _carried(payment)]
-    details = [period, "You will be notified when the money is sent.", _carried(payment)]
-    return f"{payout} will pay {money} to {payee}", details
+        subject = f"The ban of {name} has ended"
+        opening = paragraph(f"{subject}.", state or f"Now {_how_scoring_resumes(event)}.")
+    return Letter(subject, [opening], service_link(notice.follower))
 
 
-def _carried(payment: NotifiedPayment) -> str:
-    """Return the sentence on what is carried to the next payout; "" if nothing is."""
-    if is_zero(payment.carried):
-        return ""
-    carried = f"{payment.carried} {as_text(payment.currency)} is carried to the next payout"
-    if payment.held == HoldReason.NOT_HELD:
-        return f"{carried}."
-    if payment.held == HoldReason.NO_ACCOUNT:
-        return f"{carried}, because there is no account to pay it to."
-    return f"{carried}, because it is below the minimum."
-
-
-def _payment(notice: PaymentNotice) -> EventText:
-    name = as_text(notice.owner_name)
-    money = f"{notice.amount} {as_text(notice.currency)}"
-    payout = as_text(notice.payout)
-
-    if notice.kind == NoticeKind.SENT:
-        detail = _SENT
-        if notice.effect == BalanceEffect.DEDUCTED:
-            detail = (
-                "The money was sent although this payment was canceled or already paid. It is deducted from "
-                "your balance, and later payouts withhold a negative balance."
-            )
-        return f"payout {payout} has paid {money} to {name}", [detail]
-
-    if notice.kind == NoticeKind.REOPENED:
-        detail = f"It was marked as paid by mistake, and remains part of payout {payout}."
-        return f"the payment of {money} to {name} is still pending", [detail]
-
-    effect = "You are owed the amount again, and a later payout pays it."
-    if notice.effect in (BalanceEffect.SET_OFF, BalanceEffect.IN_DEBT):
-        effect = "The amount first repays your negative balance. If any is left, a later payout pays it."
-    detail = f"It was part of payout {payout}. {effect}"
-    if notice.effect == BalanceEffect.SET_OFF:
-        return f"the payment of {money} to {name} was set off, and will not be sent", [detail]
-    advice = "If your account has changed, propose the new account on your page, or tell the operator."
-    return f"the payment of {money} to {name} did not arrive", [detail, advice]
+def _reason(reason: str) -> str:
+    return f"The operator's reason: “{as_text(reason)}”" if reason else ""
 
 
 # --- Enrollment and owners
 
 
-def _enrollment(event: Event, notice: EnrollmentNotice | CorrectedNotice, network: NetworkFacts) -> EventText:
-    change, _ = ENROLLMENT_TEXTS[event.kind]
-    summary = f"{as_text(notice.name or notice.follower)} was {change}"
-    if isinstance(notice, CorrectedNotice):
-        if notice.since:
-            summary += f" from {network.minute(notice.since)} on"
-    elif notice.owner_name and notice.kind != NoticeKind.RETIRED:  # owners may share a mailbox
-        summary += f" ({as_text(notice.owner_name)})"
-    return summary, []
+def _enrollment(event: Event, notice: EnrollmentNotice, network: NetworkFacts) -> Letter:
+    change, effect = ENROLLMENT_TEXTS[notice.kind]
+    subject = f"{as_text(notice.name or notice.follower)} was {change}"
+    link = owner_link("") if notice.kind == NoticeKind.TRANSFERRED else service_link(notice.follower)
+    paragraphs = [f"{subject} on {network.minute(event.at)}.", effect, _UNEXPECTED]
+    return Letter(subject, paragraphs, link, notice.owner_name)
 
 
-def _escaped_by_word(text: str) -> str:
-    return " ".join(map(as_text, text.split()))
+def _corrected(event: Event, notice: CorrectedNotice, network: NetworkFacts) -> Letter:
+    name = as_text(notice.name or notice.follower)
+    details = event.details
+    advice = ["This also changes the pay for past time. Your page has the new amounts.", _UNEXPECTED]
+    span = network.span(notice.since, details.until)
+    start = f" from {network.minute(notice.since)} on" if notice.since else ""
+    values = f": {as_text(details.values)}" if details.values else ""
+
+    if details.change == PayChange.EXCUSE and not details.is_undo:
+        subject = f"The outage of {name} is excused"
+        opening = f"The downtime of {name} {span} is excused."
+        advice = ["That time no longer counts as downtime. You need not do anything."]
+    elif details.change == PayChange.EXCUSE:
+        subject = f"The outage of {name} counts as downtime again"
+        opening = f"The downtime of {name} {span} is no longer excused."
+    elif details.change == PayChange.POINTS:
+        subject = f"An adjustment of the points of {name} no longer applies"
+        opening = f"{subject}."
+    elif details.is_undo:
+        subject = f"A correction of {name} no longer applies"
+        opening = f"This correction of {name} no longer applies{start}{values}."
+    else:
+        subject = f"{name} was corrected{values}"
+        opening = f"{name} was corrected{start}{values}."
+    return Letter(subject, [opening, _reason(details.reason), *advice], owner_link(details.owner))
 
 
-def _owner_change(notice: AccountNotice | EmailNotice) -> EventText:
-    name = as_text(notice.owner_name)
-    advice = "If you did not ask for this change, contact the fleet's operator now, before the next payout."
-    if isinstance(notice, AccountNotice):
-        change = _escaped_by_word(f"from {notice.old_account} to {notice.new_account}")
-        return f"the payment account of {name} was changed", [f"It was changed {change}.", advice]
+def _changed_email(event: Event, notice: EmailNotice) -> Letter:
+    if notice.is_for_new_address:
+        paragraphs = [
+            "From now on, the mails about your services and your pay come to this address. If you have a "
+            "login, use this address to log in.",
+            "If this mail is not meant for you, please contact the operator.",
+        ]
+        link = owner_link(event.details.owner)
+        return Letter("Your mails now come to this address", paragraphs, link, notice.owner_name)
 
-    change = _escaped_by_word(f"to {notice.new_email}")
-    effect = "Notifications for this owner no longer go to this address."
-    return f"the email address of {name} was changed", [f"It was changed {change}. {effect}", advice]
+    opening = (
+        f"Your email address was changed to {pay_texts.shortened(notice.new_email)}. The mails about your "
+        "services and your pay no longer come to this address."
+    )
+    paragraphs = [opening, pay_texts.IF_NOT_REQUESTED]
+    # There is no link, because this address can no longer log in.
+    return Letter("Your email address was changed", paragraphs, None, notice.owner_name)
 
 
-def _request(event: Event, notice: RequestNotice, network: NetworkFacts) -> EventText:
+def _request(event: Event, notice: RequestNotice, network: NetworkFacts) -> Letter:
     request = request_of(notice)
     owner = as_text(notice.owner_name)
     service = as_text(network.name(request.follower))
@@ -444,48 +392,95 @@ def _request(event: Event, notice: RequestNotice, network: NetworkFacts) -> Even
     if_declined = "Nothing has changed."
     if request.kind == RequestKind.DISPUTE:
         action = f"disputes an outage of {service}"
-        subject = f"the dispute about {service}"
-        detail = f"Disputed: {network.minute(request.begins_at)} to {network.minute(request.until)}."
+        matter = f"dispute about {service}"
+        detail = f"It covers the time {network.span(request.begins_at, request.until)}."
         if_accepted = "This time no longer counts as downtime."
         if_declined = "This time counts as downtime."
     elif request.kind == RequestKind.ACCOUNT:
         action = "proposes a new payment account"
-        subject = f"the new account of {owner}"
-        detail = f"Proposed: {as_text(request.value)}, held by {as_text(request.holder) or owner}."
+        matter = f"new account of {owner}"
+        holder = as_text(request.holder) or owner
+        detail = f"The proposed account is {pay_texts.shortened(request.value)}, held by {holder}."
         if_accepted = "Payments that are not yet in a payment file go to this account."
     else:
         assert_type(request.kind, Literal[RequestKind.URL])  # or a kind from a newer release
         action = f"proposes a new URL for {service}"
-        subject = f"the new URL of {service}"
-        detail = f"Proposed: {as_text(without_path(request.value))}"
-        if_accepted = "The nodes now probe this URL."
+        matter = f"new URL of {service}"
+        detail = f"The proposed URL is {as_text(without_path(request.value))}"
+        if_accepted = "The nodes now check this URL."
 
+    link = PageLink("See the request", f"/requests/{request.id}")
+    reader = notice.owner_name if event.address else ""  # only the owner's event has an address
     if request.state != RequestState.OPEN:
-        reason = f"The operator's reason: {as_text(request.reason)}" if request.reason else ""
+        subject = f"The {matter} was {request.state}"
         effect = if_accepted if request.state == RequestState.ACCEPTED else if_declined
-        return f"{subject} was {request.state}", [detail, reason, effect]
+        return Letter(subject, [f"{subject}. {detail}", _reason(request.reason), effect], link, reader)
 
-    note = f"The owner's note: {as_text(request.note)}" if request.note else ""
+    subject = f"{owner} {action}"
+    note = f"The note with it: “{as_text(request.note)}”" if request.note else ""
     advice = "Nothing changes until an operator accepts it."
-    if event.address:  # only the owner's event has an address
+    if event.address:
+        subject = f"The {matter} waits for the operator"
         advice += " If you did not make this request, contact the operator now."
-    return f"{owner} {action}", [detail, note, advice]
+    else:
+        link = link._replace(label="Accept or reject it")
+    return Letter(subject, [f"{subject}. {detail}", note, advice], link, reader)
 
 
 # --- For the operator
 
 
-def _excused(notice: ExcusedNotice, network: NetworkFacts) -> EventText:
-    effect = "They get no penalty for now, and earn nothing."
-    if network.pays_for_time:
-        effect = "Confirmed failures still count as downtime."
-    return f"many services have been down at once for {notice.intervals_in_row} intervals", [
-        f"Interval {notice.interval}: {notice.excuse}. {effect}",
-        "Check whether the services and the nodes can reach each other.",
+def _many_fail(event: Event, network: NetworkFacts) -> Letter:
+    """Return the letter for a cluster that cannot name the services: see outage_mail.py."""
+    moment = network.minute(event.at)
+    if event.kind == NoticeKind.EXCUSED:
+        subject = "Many services are down at once"
+        opening = f"Many services were down on {moment}. Check their power and their network."
+    else:
+        subject = "The outage of many services is over, or has become lasting"
+        opening = f"Since {moment}, the services are up again, or get penalty points as in any other outage."
+    effect = "A confirmed failure counts as downtime, and reduces their pay."
+    return Letter(subject, [f"{opening} {effect}", IF_NOT_THEIR_FAULT], PageLink(EXCUSE_LINK, "/excuses/new"))
+
+
+def _expiry(notice: ExpiringNotice | ExpiredNotice) -> Letter:
+    period = capitalized(period_title(notice.period))
+    if isinstance(notice, ExpiringNotice):
+        subject = f"{period} has no payout, and expires soon"
+        text = f"{subject}. After {counted(notice.periods_left, 'more period')}, it can no longer be paid."
+        return Letter(subject, [text], PageLink("Review and pay it", f"/payouts/periods/{notice.period}"))
+
+    paragraphs = [
+        f"{period} can no longer be paid: only the last {notice.periods_kept} closed periods are kept.",
+        "Its points stay in the balances, and MongoDB has its figures in the collection shares.",
     ]
+    return Letter(
+        f"{period} has expired without a payout", paragraphs, PageLink("See the payouts", "/payouts")
+    )
 
 
-def _unmeasured(notice: UnmeasuredNotice, network: NetworkFacts) -> EventText:
+def _loss(notice: OutboxNotice | DroppedNotices) -> Letter:
+    if isinstance(notice, DroppedNotices):
+        subject = f"The notifier missed {counted(notice.count, 'notice')}"
+        cause = f"the cluster keeps only the last {notices.MAX_NOTICES:,}"
+        advice = "Those messages will not be sent. Keep notify running at all times."
+    else:
+        subject = "MongoDB will lack some outcomes, days or bans"
+        cause = "it was unavailable or behind for too long"
+        advice = "Balances and payouts are complete. Check that MongoDB is running and is not overloaded."
+    return Letter(subject, [f"{subject}, because {cause}.", advice], CLUSTER_PAGE)
+
+
+def _measured(notice: MeasuredNotice) -> Letter:
+    cause, _ = explain_unmeasured(notice.cause)
+    paragraphs = [
+        f"Services are measured again. Before, {cause}.",
+        "The cluster's page lists any other cause.",
+    ]
+    return Letter("Services are measured again", paragraphs, CLUSTER_PAGE)
+
+
+def _unmeasured(notice: UnmeasuredNotice, network: NetworkFacts) -> Letter:
     affected = ", ".join(as_text(network.name(follower)) for follower in notice.examples)
     if notice.services > len(notice.examples):
         affected += f" and {notice.services - len(notice.examples):,} more"
@@ -499,4 +494,5 @@ def _unmeasured(notice: UnmeasuredNotice, network: NetworkFacts) -> EventText:
         effect = "They earn no points until they are measured."
 
     _, fix = explain_unmeasured(notice.cause)
-    return services.problem(), [f"Affected: {affected}. {effect}", f"{fix}."]
+    subject = services.problem()
+    return Letter(subject, [f"{subject}. This affects {affected}.", f"{effect} {fix}."], CLUSTER_PAGE)

@@ -15,6 +15,7 @@ from super_node.ledger.notification.notice_kinds import (
     BanOverNotice,
     BanWarningNotice,
     NoticeContent,
+    NoticeDetails,
     NoticeKind,
     RequestNotice,
 )
@@ -42,6 +43,7 @@ class MoneyInPayout(msgspec.Struct, frozen=True):
     period: str
     payment: NotifiedPayment
     only_follower: str = ""
+    is_for_payee: bool = False  # only the owner's own mailbox may see the account
 
 
 class DroppedNotices(msgspec.Struct, frozen=True):
@@ -65,6 +67,7 @@ class Event(NamedTuple):
     state: str = ""
     measured_by: int = MeasuredBy.REPORTS
     why: str = ""
+    details: NoticeDetails = NoticeDetails()  # read when the message is written
 
     @classmethod
     def of(cls, row: NoticeRow) -> Event:

@@ -10,12 +10,15 @@ from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREF
 from super_node.ledger.notification.notice_kinds import OF_LOGIN, LoginNotice, NoticeKind
 from super_node.notify.delivery import Message
 from super_node.notify.events import Event
+from super_node.notify.letters import (
+    Letter,
+)
 from super_node.notify.marks import Marks
 from super_node.notify.network import NetworkFacts
 from super_node.operations.people import link_validity, new_link
 from super_node.runtime.asking import NoPermissionError, OldRulesError
 
-_FOR_OWNERS = " There you see your uptime and your pay, announce maintenance, and can dispute an outage."
+_FOR_OWNERS = " There you see your uptime and your pay, plan maintenance, and can dispute an outage."
 
 
 def of_one_message(events: Sequence[Event]) -> list[Event]:
@@ -56,17 +59,18 @@ def with_links(
         return None
 
     if invited:
-        subject = "your invitation"
+        subject = "Your invitation"
         opening = f"You now have access to {title}."
         if invited[0].startswith(OWNER_PREFIX):
             opening += _FOR_OWNERS
     else:
-        subject = "your login link"
+        subject = "Your login link"
         opening = "You have asked for a login link. If that was not you, ignore this mail."
     closing = (
-        "Do not forward this mail. You need no password: to get a "
-        f"new link at any time, enter this email address at {site}/login"
+        "Do not forward this mail. You need no password: to get a new link at any time, enter this email "
+        "address on the login page."
     )
-    return Message(
-        f"{title}: {subject}", network.signed("\n\n".join([opening, *links, closing])), private=True
-    )
+    names = {login.person_name for login, _ in latest.values()}
+    reader = names.pop() if len(names) == 1 else ""
+    letter = Letter(subject, [opening, *links, closing], link=None, reader=reader)
+    return letter.message(title, site, network.contact)._replace(private=True)

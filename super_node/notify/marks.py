@@ -7,6 +7,7 @@
     reminded KEY   when that operator was last sent all open alerts, in epoch milliseconds
     daily KEY      JSON: the time of the last summary, and the totals of the followers in it
     work KEY       JSON: when that address was last sent its pending work, and hashes of those tasks
+    outages KEY    JSON: the wide outages that this operator knows of, by group
     down after     the setting notify.down_after, which the ledger applies; absent for the default
     mails links    the lease's generation if its holder can send email; only then do the pages mail links
     sends moves    the lease's generation if its holder knows the notice `moved`; else the ledger adds none

@@ -1,32 +1,38 @@
-"""Builds the title and body of each notification."""
+"""Writes one letter for all events of an address, for the operator's alerts, or for a day."""
 
 from __future__ import annotations
 
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from urllib.parse import quote
+from contextlib import suppress
 
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED
-from super_node.ledger.measurement.push_urls import KEPT_DAYS
-from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.notification.notice_kinds import (
     OF_HEALTH,
-    EnrollmentNotice,
+    OF_PAYOUT,
     NoticeKind,
-    RequestNotice,
-    StaffNews,
-    StaffNotice,
+    PayChange,
     UnmeasuredNotice,
 )
 from super_node.ledger.notification.notice_replies import NotifiedFollower, TurnSums
-from super_node.notify.delivery import Message
+from super_node.notify.alerts import Alert
 from super_node.notify.event_texts import ENROLLMENT_TEXTS, describe_event
-from super_node.notify.events import DROPPED, OF_OWNER, Event, MoneyInPayout, request_of
+from super_node.notify.events import DROPPED, OF_OWNER, Event, MoneyInPayout
+from super_node.notify.letters import (
+    CLUSTER_PAGE,
+    START_PAGE,
+    Letter,
+    PageLink,
+    service_link,
+    with_others,
+)
+from super_node.notify.marks import Marks
 from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
 from super_node.notify.sent_alerts import AlertNews
+from super_node.runtime.asking import NoPermissionError, OldRulesError
 from super_node.runtime.formatting import counted
 
-IN_FULL = 10  # different events of one message that get advice
 LISTED = 200  # events in one message
 # The most urgent first.
 _FOR_TITLE = (
@@ -41,7 +47,7 @@ _FOR_TITLE = (
 )
 # No number of other events can hide these.
 _LISTED_FIRST = (NoticeKind.STAFF, NoticeKind.ACCOUNT, NoticeKind.EMAIL)
-_ALWAYS_IN_FULL = (*OF_OWNER, NoticeKind.REQUEST, NoticeKind.STAFF)
+_WITH_DETAILS = (*OF_OWNER, NoticeKind.CORRECTED)
 _ALARMING = (
     *_FOR_TITLE,
     NoticeKind.CERTIFICATE,
@@ -56,71 +62,88 @@ _ALARMING = (
 _OF_MANY: dict[NoticeKind, str] = {
     NoticeKind.DOWN: "are down",
     NoticeKind.UP: "are up again",
-    NoticeKind.FLAPPING: "are flapping",
+    NoticeKind.FLAPPING: "keep going down and up",
     NoticeKind.STILL_DOWN: "are still down",
 }
-_UNEXPECTED = "If you did not expect this, contact the operator before the period is paid."
-_HOW_TO_MOVE = (
-    "On the machine of each service that has a new push URL, run `crontab -e`, and replace the part before "
-    "/push/ with the new address. Keep the token after /push/ as it is. If the line already has the new "
-    "address, you need not change it.",
-    "The former address works until the operator turns it off. A service that still uses it is then "
-    f"unmeasured for up to {KEPT_DAYS} days, and afterwards counts as down.",
-)
 
 
-def of_events(cluster: str, site: str, events: Sequence[Event], network: NetworkFacts) -> Message:
-    """Return one message for all events. site: the URL of the pages, without a trailing slash."""
-    events = sorted(events, key=lambda event: [event.kind != kind for kind in _LISTED_FIRST])
-    lines = _event_lines(site, events[:LISTED], network)
+def with_details(marks: Marks, events: Sequence[Event]) -> list[Event]:
+    """Return the events with the details that their letter shows. Raises ClusterError or LeaseLost."""
+    detailed = _in_listed_order(events)
+    with suppress(OldRulesError, NoPermissionError):  # the letter then lacks the account or the reason
+        for position, event in enumerate(detailed[:LISTED]):
+            payee = None
+            if isinstance(event.content, MoneyInPayout) and event.content.is_for_payee:
+                payee = event.content.payment.payee
+            if payee or event.kind in _WITH_DETAILS:
+                detailed[position] = event._replace(details=marks.with_lease.details(event.serial, payee))
+    return detailed
+
+
+def _in_listed_order(events: Sequence[Event]) -> list[Event]:
+    return sorted(events, key=lambda event: [event.kind != kind for kind in _LISTED_FIRST])
+
+
+def of_events(events: Sequence[Event], network: NetworkFacts) -> Letter:
+    """Return one letter for all events."""
+    events = _in_listed_order(events)
+    letters = [describe_event(event, network) for event in events[:LISTED]]
+    readers = {letter.reader for letter in letters} - {""}
+    paragraphs = _merged(events, letters, network, names_readers=len(readers) > 1)
     if len(events) > LISTED:
-        lines.append(f"And {len(events) - LISTED:,} more. {site}/")
-    lines += _closing_lines(events)
-    body = network.signed("\n".join(lines).strip())
+        paragraphs.append(f"And {len(events) - LISTED:,} more.")
 
     current = _current_events(events)
-    headline, covered = _headline(current, network)
-    is_alarming = any(event.kind in _ALARMING for event in current)
-    return Message(title_of(cluster, headline, len(events) - covered), body, is_alarming)
+    urgent = _most_urgent(current)
+    alike = [event for event in current if event.kind == urgent.kind]
+    headline, covered = _headline(alike, network)
+    links = {describe_event(event, network).link for event in alike[:LISTED]}
+    overview = PageLink("See the requests", "/requests") if urgent.kind == NoticeKind.REQUEST else START_PAGE
+    return Letter(
+        subject=with_others(headline, len(events) - covered),
+        paragraphs=paragraphs,
+        link=links.pop() if len(links) == 1 else overview,
+        reader=readers.pop() if len(readers) == 1 else "",
+        alarming=any(event.kind in _ALARMING for event in current),
+    )
 
 
-def _event_lines(site: str, events: Sequence[Event], network: NetworkFacts) -> list[str]:
-    """Return a line for each event. Of repeated events, only the latest gets details and a link."""
-    latest = {_repetition_key(event): event for event in events}.values()
-    lines = []
-    for event in events:
-        summary, details = describe_event(event, network)
-        line = f"{network.minute(event.at)}: {summary}."
-        if event.kind in _ALWAYS_IN_FULL or (len(latest) <= IN_FULL and event in latest):
-            lines.append(line)
-            lines += filter(None, [*details, _link(site, event)])
-            lines.append("")
-        elif event in latest:
-            lines.append(f"{line} {_link(site, event)}".rstrip())
+def _merged(
+    events: Sequence[Event], letters: Sequence[Letter], network: NetworkFacts, *, names_readers: bool
+) -> list[str]:
+    """List the letters that have the same advice together, so that it appears once.
+
+    names_readers: several owners share the mailbox."""
+    corrected = {event.subject for event in events if event.kind == NoticeKind.CORRECTED}
+    current = {event.serial for event in _current_events(events)}
+    history = []
+    corrections = Counter[str]()  # a service's corrections must stay in order
+    openings: dict[tuple[int, tuple[str, ...]], list[str]] = defaultdict(list)
+    for event, letter in zip(events, letters, strict=False):
+        opening, *advice = letter.paragraphs
+        if names_readers and letter.reader:
+            opening = f"For {as_text(letter.reader)}: {opening}"
+        if event.kind in (NoticeKind.TRANSFERRED, NoticeKind.RECEIVED) and event.subject in corrected:
+            advice = []  # the transfer may be backdated
+
+        if event.kind == NoticeKind.CORRECTED:
+            corrections[event.subject] += 1
+
+        if event.serial in current:
+            openings[corrections[event.subject], tuple(advice)].append(opening)
         else:
-            lines.append(line)
-    return lines
+            history.append(f"{letter.subject} ({network.minute(event.at)}).")
+
+    paragraphs = []
+    for (_, shared_advice), lines in openings.items():
+        paragraphs += [_as_list(lines) if len(lines) > 1 else lines[0], *shared_advice]
+    if history:
+        paragraphs.append(f"Also since our last message:\n{_as_list(history)}")
+    return paragraphs
 
 
-def _repetition_key(event: Event) -> object:
-    """Return a value that is equal for events that repeat each other."""
-    if isinstance(event.content, MoneyInPayout):
-        return event.subject, event.kind, event.content.payment, event.content.only_follower
-    return event.subject, event.kind
-
-
-def _closing_lines(events: Sequence[Event]) -> list[str]:
-    """Return the explanations that a message has once, however many events need them."""
-    kinds = {event.kind for event in events}
-    if NoticeKind.CORRECTED in kinds:  # the transfer may be backdated
-        kinds -= {NoticeKind.TRANSFERRED, NoticeKind.RECEIVED}
-
-    lines = [effect for kind, (_, effect) in ENROLLMENT_TEXTS.items() if kind in kinds]
-    if lines:
-        lines.append(_UNEXPECTED)
-    if NoticeKind.MOVED in kinds:
-        lines += _HOW_TO_MOVE
-    return lines
+def _as_list(lines: Sequence[str]) -> str:
+    return "\n".join(f"- {line}" for line in lines)
 
 
 def _current_events(events: Sequence[Event]) -> list[Event]:
@@ -157,93 +180,101 @@ def _most_urgent(events: Sequence[Event]) -> Event:
         for event in events:
             if event.kind == kind:
                 return event
-    return events[0]
+    return next((event for event in reversed(events) if event.kind in OF_PAYOUT), events[0])
 
 
-def _headline(events: Sequence[Event], network: NetworkFacts) -> tuple[str, int]:
-    """Return the most urgent news, and how many events it covers."""
-    urgent = _most_urgent(events)
-    alike = [event for event in events if event.kind == urgent.kind]
-    if len(alike) > 1 and urgent.kind in _OF_MANY:
-        return f"{len(alike):,} services {_OF_MANY[urgent.kind]}", len(alike)
+def _headline(alike: Sequence[Event], network: NetworkFacts) -> tuple[str, int]:
+    """Return the subject for events of one kind, and how many of them it covers."""
+    kind = alike[0].kind
+    if len(alike) > 1 and kind in _OF_MANY:
+        return f"{len(alike):,} services {_OF_MANY[kind]}", len(alike)
 
     services = len({event.subject for event in alike})
-    if services > 1 and urgent.kind in ENROLLMENT_TEXTS:
-        change, _ = ENROLLMENT_TEXTS[urgent.kind]
+    if services > 1 and kind in ENROLLMENT_TEXTS:
+        change, _ = ENROLLMENT_TEXTS[kind]
         return f"{services:,} services were {change}", len(alike)
-    if urgent.kind == NoticeKind.MOVED:
-        affected = f"{services:,} services" if services > 1 else as_text(network.name(urgent.follower))
-        return f"please change the push URL of {affected}", len(alike)
-
-    summary, _ = describe_event(urgent, network)
-    return summary, 1
-
-
-def _link(site: str, event: Event) -> str:
-    """Return the line with the URL of an event's page; "" if it has none."""
-    notice = event.content
-    match notice:
-        case RequestNotice():
-            return f"{site}/requests/{request_of(notice).id}"
-        case StaffNotice(news=StaffNews.PROPOSED):
-            return f"{site}/people/proposals"
-        case EnrollmentNotice(kind=NoticeKind.RETIRED | NoticeKind.RECEIVED):
-            return f"{site}/f/{notice.follower}"
-        case MoneyInPayout(payment=payment) if not payment.payee.startswith(UNOWNED):
-            if event.kind == NoticeKind.UNDONE:
-                return f"{site}/o/{payment.payee}"
-            return f"Statement: {site}/o/{payment.payee}/{quote(notice.payout, safe='')}"
-    return f"{site}/f/{event.follower}" if event.follower else ""
+    if services > 1 and kind == NoticeKind.MOVED:
+        return f"Please change the push URL of {services:,} services", len(alike)
+    if services > 1 and kind == NoticeKind.CORRECTED:
+        changes = {(event.details.change, event.details.is_undo) for event in alike[:LISTED]}
+        if changes == {(PayChange.EXCUSE, False)}:
+            return f"The outage of {services:,} services is excused", len(alike)
+        return f"{services:,} services were corrected", len(alike)
+    return describe_event(alike[0], network).subject, 1
 
 
-def title_of(cluster: str, what: str, others: int) -> str:
-    """Return a message's title. others: how many further items the message has."""
-    return f"{cluster}: {what}" + (f" (+{others:,} more)" if others else "")
+def of_alerts(news: AlertNews) -> Letter:
+    """Return the operator's letter."""
+    subjects = []
+    paragraphs = []
+    for alert in news.begun:
+        subjects.append(alert.title or alert.name)
+        paragraphs.append(_explained(alert))
+    for title in news.over:
+        subjects.append(f"Resolved: {title}")
+        paragraphs.append(f"This problem is resolved: {title}.")
+    for alert in news.repeated:
+        subjects.append(f"Reminder: {alert.title or alert.name}")
+        paragraphs.append(f"This problem still needs your attention. {_explained(alert)}")
 
-
-def of_alerts(cluster: str, news: AlertNews) -> Message:
-    """Return the operator's message."""
-    parts = [(each.title or each.name, each.detail) for each in news.begun]
-    parts += [(f"Resolved: {each}", "") for each in news.over]
-    parts += [(f"Reminder: {each.title or each.name}", each.detail) for each in news.repeated]
-    lines = [f"{heading}: {detail}." if detail else f"{heading}." for heading, detail in parts]
     is_alarming = bool(news.begun or news.repeated)
     if news.others:
-        lines.append(f"Still active: {'; '.join(news.others)}.")
+        paragraphs.append(f"Still active: {'; '.join(news.others)}.")
     elif not is_alarming:
-        lines.append("All problems are resolved.")
-    return Message(title_of(cluster, parts[0][0], len(parts) - 1), "\n".join(lines), is_alarming)
+        paragraphs.append("All problems are resolved.")
+    subject = with_others(subjects[0], len(subjects) - 1)
+    return Letter(subject, paragraphs, CLUSTER_PAGE, alarming=is_alarming)
+
+
+def _explained(alert: Alert) -> str:
+    title = alert.title or alert.name
+    return f"{title}: {alert.detail}." if alert.detail else f"{title}."
 
 
 def of_day(
-    cluster: str,
-    site: str,
     followers: Sequence[NotifiedFollower],
     before: Mapping[str, TurnSums],
     since_ms: int | None,
     network: NetworkFacts,
-) -> Message:
-    """before: the sums of the last summary, which was made at since_ms."""
+) -> Letter:
+    """Return the daily summary. before: the sums of the last summary, which was made at since_ms."""
     rows = []
-    for each in followers[:LISTED]:
-        answered, missed, excused, points = (
-            now - then for now, then in zip(each.sums, before.get(each.name, (0, 0, 0, 0)), strict=True)
-        )
-        turns = f"{counted(answered, 'check')} passed, {missed:,} failed, {excused:,} not counted"
-        ever = " since it joined" if since_ms and each.name not in before else ""
-        state = "" if each.state == ACTIVE else f"; {each.state}"
-        rest = ever if network.pays_for_time else f", {points:+,} points{ever}; balance {each.balance:,}"
-        line = f"{as_text(network.name(each.name))}: {turns}{rest}{state}"
-        rows.append((-missed, f"{line}. {site}/f/{each.name}"))
-    banned = 0 if network.pays_for_time else sum(each.state == BANNED for each in followers)
-    title = f"daily summary of {counted(len(followers), 'service')}" + f", {banned:,} banned" * bool(banned)
-    lines = [
-        f"Since {network.minute(since_ms)}."
-        if since_ms
-        else "Since they joined. The next summary will cover one day.",
-        *[f"Balance: {sum(each.balance for each in followers):,} points."] * (not network.pays_for_time),
-        "",
-        *(line for _, line in sorted(rows)),
-        *[f"And {len(followers) - LISTED:,} more, which joined later."] * (len(followers) > LISTED),
-    ]
-    return Message(f"{cluster}: {title}", network.signed("\n".join(lines)))
+    for follower in followers[:LISTED]:
+        is_new = bool(since_ms) and follower.name not in before
+        rows.append(_day_of(follower, before.get(follower.name, (0, 0, 0, 0)), network, is_new=is_new))
+    rows.sort(key=lambda row: (-row[0], row[1]))
+
+    subject = f"Your daily summary of {counted(len(followers), 'service')}"
+    if failed := sum(missed for missed, _ in rows):
+        subject += f": {counted(failed, 'check')} failed"
+    opening = "This is how your services have done since they joined. The next summary will cover one day."
+    if since_ms:
+        opening = f"This is how your services have done since {network.minute(since_ms)}."
+
+    paragraphs = [opening, _as_list([line for _, line in rows])]
+    if len(followers) > LISTED:
+        paragraphs.append(f"And {len(followers) - LISTED:,} more, which joined later.")
+    if not network.pays_for_time:
+        paragraphs.append(f"Your balance is {counted(sum(row.balance for row in followers), 'point')}.")
+        if banned := sum(follower.state == BANNED for follower in followers):
+            subject += f", {banned:,} banned"
+    return Letter(subject, paragraphs, service_link(followers[0].name) if len(followers) == 1 else START_PAGE)
+
+
+def _day_of(
+    follower: NotifiedFollower, before: TurnSums, network: NetworkFacts, *, is_new: bool
+) -> tuple[int, str]:
+    """Return the number of a service's failed checks, and its line."""
+    answered, missed, waived, points = (now - then for now, then in zip(follower.sums, before, strict=True))
+    line = f"{as_text(network.name(follower.name))}: {counted(answered, 'check')} passed, {missed:,} failed"
+    if waived:
+        line += f", {waived:,} not scored"
+    if not network.pays_for_time:
+        line += f", {points:+,} points"
+    if is_new:
+        line += " since it joined"
+    if not network.pays_for_time:
+        line += f"; balance {follower.balance:,}"
+    if follower.state != ACTIVE and not (follower.state == BANNED and network.pays_for_time):
+        line += f"; {follower.state}"
+    return missed, f"{line}."

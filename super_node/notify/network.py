@@ -41,9 +41,13 @@ class NetworkFacts:
         return self.names.get(follower) or follower
 
     def minute(self, at_ms: int) -> str:
-        """Return a moment such as "2026-11-01 08:30 CET"."""
-        return f"{datetime.fromtimestamp(at_ms // 1000, self.zone):%Y-%m-%d %H:%M %Z}"
+        """Return a moment such as "1 November at 08:30 CET"."""
+        moment = datetime.fromtimestamp(at_ms // 1000, self.zone)
+        return f"{moment.day} {moment:%B at %H:%M %Z}"
 
-    def signed(self, body: str) -> str:
-        """Return a message's body with the operator's contact."""
-        return f"{body}\n\nContact: {self.contact}" if self.contact else body
+    def span(self, since: int, until: int) -> str:
+        """Return a time such as "from 1 November at 08:30 CET to 09:15 CET"."""
+        begin = datetime.fromtimestamp(since // 1000, self.zone)
+        end = datetime.fromtimestamp(until // 1000, self.zone)
+        last = f"{end:%H:%M %Z}" if end.date() == begin.date() else self.minute(until)
+        return f"from {self.minute(since)} to {last}"

@@ -44,11 +44,15 @@ from super_node.notify.alerts import MAIL_FAILING, Alert, AlertTracker
 from super_node.notify.delivery import AddressError, MailRefused, MailServerDown, Message, mail_account
 from super_node.notify.delivery_health import Health
 from super_node.notify.events import DROPPED, OF_OWNER, DroppedNotices, Event, MoneyInPayout, PointsInPayout
+from super_node.notify.letters import (
+    Letter,
+)
 from super_node.notify.mail import Account
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
 from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of
 from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
+from super_node.notify.outage_mail import OutageMail
 from super_node.notify.pay_warnings import PayWarnings
 from super_node.notify.sent_alerts import SentAlerts
 from super_node.notify.work import WorkMail
@@ -150,6 +154,7 @@ class Notifier:
         self._bulk_until = -float("inf")
         self.site = ""
         self.network = NetworkFacts()
+        self.outages = OutageMail(marks, self.network)
         self.settings = NotifySettings()
         self.problem: str | None = None
         self._answered_at = -float("inf")  # when the cluster last granted or refused the lease
@@ -234,6 +239,7 @@ class Notifier:
             }
             self._queues = {}
             self._work.due = {}
+            self.outages.due = {}
         except ClusterError as error:
             self.problem = str(error)
             self._reread, state = True, "no notices can be read"
@@ -250,6 +256,7 @@ class Notifier:
         self._send_alerts(only_endings=not (self._marks.may_send or is_cut_off))
         if not self.problem:
             with suppress(ClusterError, LeaseLost):  # the next step reports it
+                self._send_outages()
                 self._send_notices(now)
                 self._send_work(now)
 
@@ -282,6 +289,7 @@ class Notifier:
         marks.put(DOWN_AFTER_MARK, "" if down_after == DOWN_AFTER else str(down_after))
         marks.put(MOVES_MARK, str(marks.generation))
         marks.save()
+        self.outages.read(now, self.addresses.operators)
         reread = self._reread or (bool(self._failures) and now >= self._reread_at + REREAD_S)
         if self._wait_for_shared_outages(now) or reread or now >= self._read_at + READ_S:
             self._read_at = now
@@ -415,6 +423,8 @@ class Notifier:
             yield from self._both_sides(event)
         elif event.kind in (*OF_OWNER, *OF_LOGIN, *OF_ENROLLMENT, NoticeKind.STAFF):
             yield event.address, event
+        elif event.kind in (NoticeKind.EXCUSED, NoticeKind.COUNTED) and self.outages.is_available:
+            self.outages.read_soon()
         else:
             for address in self.addresses.operators:
                 yield address, event
@@ -528,7 +538,16 @@ class Notifier:
             stale = MAIL_FAILING if may_be_fixed and self._server_of(address) is server else ""
             if news := self._sent_alerts.news(address, self._now_ms(), stale, only_endings=only_endings):
                 done = partial(self._sent_alerts.record, address, news.after)
-                self._begin(address, "the operator", messages.of_alerts(self.title, news), done)
+                self._begin(address, "the operator", self._message(messages.of_alerts(news)), done)
+
+    def _message(self, letter: Letter) -> Message:
+        return letter.message(self.title, self.site, self.network.contact)
+
+    def _send_outages(self) -> None:
+        for address, news in self.outages.due.items():
+            if self._marks.may_send and self._is_free(address):
+                done = partial(self.outages.record, address, news.after)
+                self._begin(address, "the operator", self._message(news.letter), done)
 
     def _send_notices(self, now: float) -> None:
         for address, queue in sorted(self._queues.items(), key=lambda each: not each[1].has_login):
@@ -539,7 +558,8 @@ class Notifier:
             if events := logins.of_one_message(queue.events):
                 done = partial(self._events_sent, address, events[-1].serial)
                 if events[0].kind not in OF_LOGIN:
-                    message = messages.of_events(self.title, self.site, events, self.network)
+                    detailed = messages.with_details(self._marks, events)
+                    message = self._message(messages.of_events(detailed, self.network))
                 elif found := self._with_links(events):
                     message = found
                 else:
@@ -547,7 +567,7 @@ class Notifier:
                     continue
             elif queue.day:
                 last = self._last_summary(address)
-                message = messages.of_day(self.title, self.site, queue.day, last.sums, last.at, self.network)
+                message = self._message(messages.of_day(queue.day, last.sums, last.at, self.network))
                 done = partial(self._day_sent, address, _Summary.of(self._day_at, queue.day))
             else:
                 continue
@@ -562,11 +582,11 @@ class Notifier:
         if not self.settings.pending_work:
             return
         self._work.read(now, self.addresses.operators, len(self._alerts.active.keys() - {MAIL_FAILING}))
-        for address, letter in self._work.due.items():
+        for address, news in self._work.due.items():
             has_route = self.addresses.mail_server or not _is_mail(address)
             if has_route and self._marks.may_send and self._is_free(address):
-                message = letter.message(self.title, self.site, self.network)
-                self._begin(address, "a staff user", message, partial(self._work.record, address, letter))
+                message = self._message(news.letter())
+                self._begin(address, "a staff user", message, partial(self._work.record, address, news))
 
     def _with_links(self, events: list[Event]) -> Message | None:
         try:

@@ -63,7 +63,7 @@ def _by_address(
 
     for address, visible_lines in lines_by_address.items():
         if len(visible_lines) == len(lines):
-            yield address, total
+            yield address, replace(total, is_for_payee=address == total.payment.email)
             continue
         for line in visible_lines:
             earned = replace(total.payment, amount=line.amount)

@@ -9,11 +9,13 @@ import msgspec
 
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification.work_replies import WorkFacts
-from super_node.notify.delivery import Message
+from super_node.notify.letters import (
+    Letter,
+    PageLink,
+    with_others,
+)
 from super_node.notify.marks import Marks, key_of
 from super_node.notify.markup import as_text
-from super_node.notify.messages import title_of
-from super_node.notify.network import NetworkFacts
 from super_node.operations.work import Mail, Task, pending_work, recipients
 from super_node.runtime.asking import NoPermissionError, OldRulesError
 
@@ -30,7 +32,7 @@ class _Sent(NamedTuple):
     keys: list[str]
 
 
-class Letter(NamedTuple):
+class WorkNews(NamedTuple):
     """A mail that is due. `cause` is the first of the tasks that is new, or needs a reminder."""
 
     tasks: list[Task]
@@ -38,12 +40,18 @@ class Letter(NamedTuple):
     is_reminder: bool
     at: int
 
-    def message(self, title: str, site: str, network: NetworkFacts) -> Message:
-        """Return the mail. site: the URL of the pages."""
-        parts = [f"{_text(each)}. {each.why}\n{site}{each.path}" for each in self.tasks]
-        body = "\n\n".join([*parts, f"A colleague may have done this already. The current list: {site}/"])
-        what = f"Reminder: {_text(self.cause)}" if self.is_reminder else _text(self.cause)
-        return Message(title_of(title, what, len(self.tasks) - 1), network.signed(body))
+    def letter(self) -> Letter:
+        """Return the mail, which begins with its cause and links to that task."""
+        subject = f"Reminder: {_text(self.cause)}" if self.is_reminder else _text(self.cause)
+        opening = "This still waits for you" if self.is_reminder else "This waits for you"
+        paragraphs = [f"{opening}: {_text(self.cause)}. {self.cause.why}"]
+
+        others = [f"- {_text(task)}. {task.why}" for task in self.tasks if task != self.cause]
+        if others:
+            paragraphs.append("\n".join(["Your start page also lists:", *others]))
+        paragraphs.append("A colleague may have done this already.")
+        link = PageLink("Begin with the first task" if others else "Open the task", self.cause.path)
+        return Letter(with_others(subject, len(others)), paragraphs, link)
 
 
 def _text(task: Task) -> str:
@@ -56,7 +64,7 @@ class WorkMail:
     def __init__(self, marks: Marks) -> None:
         self._marks = marks
         self._read_at = -float("inf")
-        self.due: dict[str, Letter] = {}
+        self.due: dict[str, WorkNews] = {}
 
     def read(self, now: float, fallback: Sequence[str], problems: int) -> None:
         """Update `due` if it is time. Raises ClusterError or LeaseLost.
@@ -78,14 +86,14 @@ class WorkMail:
         for key in self._marks.named("work").keys() - map(key_of, by_address):
             self._marks.put(f"work {key}", "")
         for address, tasks in by_address.items():
-            if letter := _letter(tasks, self._still_open(address, tasks), facts.at):
-                self.due[address] = letter
+            if news := _news(tasks, self._still_open(address, tasks), facts.at):
+                self.due[address] = news
 
-    def record(self, address: str, letter: Letter) -> None:
+    def record(self, address: str, news: WorkNews) -> None:
         """Note that a mail has been delivered."""
         self.due.pop(address, None)
         if not self._marks.stands_by:
-            self._put(address, _Sent(letter.at, [key_of(each.key) for each in letter.tasks]))
+            self._put(address, _Sent(news.at, [key_of(each.key) for each in news.tasks]))
 
     def _facts(self) -> WorkFacts | None:
         try:
@@ -105,14 +113,14 @@ class WorkMail:
         self._marks.put(f"work {key_of(address)}", msgspec.json.encode(sent).decode() if sent.keys else "")
 
 
-def _letter(tasks: list[Task], sent: _Sent, now_ms: int) -> Letter | None:
+def _news(tasks: list[Task], sent: _Sent, now_ms: int) -> WorkNews | None:
     for task in tasks:
         if task.mail is Mail.AT_ONCE and key_of(task.key) not in sent.keys:
-            return Letter(tasks, task, False, now_ms)
+            return WorkNews(tasks, task, False, now_ms)
     if now_ms < sent.at + QUIET_MS:
         return None
     for task in tasks:
         reminders = (task.since + days * DAY_MS for days in REMINDER_DAYS)
         if task.mail is not Mail.NEVER and any(sent.at < each <= now_ms for each in reminders):
-            return Letter(tasks, task, True, now_ms)
+            return WorkNews(tasks, task, True, now_ms)
     return None

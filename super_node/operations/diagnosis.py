@@ -321,9 +321,12 @@ def _measurement(cluster: ClusterFacts) -> Iterator[Problem]:
     if cluster.excused_intervals >= EXCUSED_IN_ROW:
         yield Problem(
             code=Code.INTERVALS_EXCUSED,
-            text="Too many followers miss their turns",
-            detail=f"the last {cluster.excused_intervals:,} intervals are excused",
-            fix="Check their network. Self-reporting followers are unmeasured while no report at all arrives",
+            text="Many services are down at once",
+            detail="they get no penalty points for now, but a confirmed failure counts as downtime, and "
+            "reduces their pay",
+            fix="Check their power and their network. If the owners are not at fault, excuse the outage "
+            "on the start page, or with `fleet excuse`. Self-reporting services are unmeasured while no "
+            "report at all arrives",
         )
 
 

@@ -93,7 +93,7 @@ class WideOutage(Struct, frozen=True):
         if not self.cost.money:
             return "This counts as downtime, and can reduce their pay if it lasts."
         period = period_title(self.cost.period, year=False)
-        return f"This reduces their pay for {period}, so far by about {self.cost.money}."
+        return f"This reduces their pay for {period} by about {self.cost.money}, going by the uptime so far."
 
     @property
     def sentence(self) -> str:

@@ -137,6 +137,8 @@ class Rules(IntEnum):
 
     FORMER_DOMAINS = 12  # pushes keep working at a former web.url
 
+    NOTICE_DETAILS = 12  # a notice has details; an excuse, a new address and a new colleague have notices
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

@@ -152,9 +152,7 @@ def test_services_that_cannot_be_measured_are_shown_with_the_fix() -> None:
 @pytest.mark.parametrize("excused", [2, 3])
 def test_a_fleet_that_stays_silent_is_shown(excused: int) -> None:
     cluster = judge(reports(f"{info(1, 'leader')}\r\nexcused_intervals:{excused}", info(2), None))
-    assert any("the last 3 intervals are excused" in each for each in to_tree(cluster)["notes"]) is (
-        excused == 3
-    )
+    assert any("reduces their pay" in each for each in to_tree(cluster)["notes"]) is (excused == 3)
 
 
 @pytest.mark.parametrize(

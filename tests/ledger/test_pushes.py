@@ -101,7 +101,7 @@ def test_the_owner_is_advised_to_check_the_job() -> None:
     events = [Event.of(msgspec.convert(each, NoticeRow)) for each in fleet.read("NOTICE LIST 0")[1]]
     assert {"down", "ban"} <= {each.kind for each in events}
     for event in events:
-        body = of_events("c", "", [event], NetworkFacts()).body
+        body = of_events([event], NetworkFacts()).message("c", "", "").body
         assert "cron" in body and "JOIN" not in body
 
 

@@ -389,7 +389,7 @@ def test_a_transfer_names_the_owners_of_a_shared_mailbox(post: Post) -> None:
     transfer(post)
     post.wait(30)
     mail = str([each.body for _, each in post.got])
-    assert "from you (Kim)" in mail and "to you (Lee)" in mail
+    assert "Kim: roof was transferred from you" in mail and "Lee: roof was transferred to you" in mail
 
 
 def test_a_notifier_of_0_10_gets_no_kind_that_it_does_not_know(post: Post) -> None:

@@ -134,7 +134,7 @@ def test_an_owner_gets_one_message_for_all_that_happens_at_once(world: World) ->
     world.miss(1)
     world.wait()
     assert world.take() == WARNED
-    assert "http://n/f/a2" in world.bodies["ann"] and "a1" not in world.bodies["bob"]
+    assert "- a2 has been down" in world.bodies["ann"] and "a1" not in world.bodies["bob"]
     world.restart()
     assert world.take() == {}
     assert world.book.ledger.notices.marks.keys() == {"place", "sender", "sends moves"}
@@ -319,7 +319,7 @@ def test_the_end_of_a_trouble_names_those_that_go_on(world: World) -> None:
     for world.troubles in (["One: x", "Two: y"], ["Two: y"]):
         world.wait(70)
     world.take()
-    assert world.bodies["ops"] == "Resolved: One.\nStill active: Two."
+    assert "resolved: One.\n\nStill active: Two.\n" in world.bodies["ops"]
 
 
 def test_it_asks_nobody_to_run_it_again(world: World) -> None:
@@ -379,10 +379,10 @@ def test_a_payout_reaches_those_who_are_paid(world: World) -> None:
     world.start()
     world.miss(1, "a1", "a2")
     for words, title in (
-        (("PAYOUT", "p", 0), "payout p will pay 10 points for a2"),
-        (("UNDO", "p", 0), "payout p was undone, which returns 10 points to a2"),
-        (("PAYOUT", "q", 0), "payout q will pay 10 points for a2"),
-        (("PAID", "q"), "payout q has paid 10 points for a2"),
+        (("PAYOUT", "p", 0), "10 points of a2 will be paid"),
+        (("UNDO", "p", 0), "The payout of 10 points for a2 was canceled"),
+        (("PAYOUT", "q", 0), "10 points of a2 will be paid"),
+        (("PAID", "q"), "The pay for 10 points of a2 was sent"),
     ):
         world.book.do("REWARD", *words)
         world.wait()
@@ -403,7 +403,7 @@ def test_the_operator_hears_once_how_many_notices_went_unread(monkeypatch: pytes
     world.failing = set()
     world.restart()
     world.restart()
-    assert world.take()["ops"] == ["notify missed 7 notices"]
+    assert world.take()["ops"] == ["The notifier missed 7 notices"]
 
 
 def test_a_summary_comes_once_a_day_with_that_days_turns(world: World) -> None:
@@ -421,12 +421,12 @@ def test_a_summary_comes_once_a_day_with_that_days_turns(world: World) -> None:
     world.wait()
     world.restart()
     assert world.take() == {
-        "ann": ["daily summary of 2 services"],
-        "own@example.org": ["daily summary of 1 service"],
+        "ann": ["Your daily summary of 2 services: 1 check failed"],
+        "own@example.org": ["Your daily summary of 1 service"],
     }
-    assert world.bodies["ann"].splitlines()[-2:] == [
-        "a2: 1 check passed, 1 failed, 0 not counted, +5 points; balance 15. http://n/f/a2",
-        "a1: 2 checks passed, 0 failed, 0 not counted, +20 points; balance 23. http://n/f/a1",
+    assert world.bodies["ann"].splitlines()[4:6] == [
+        "- a2: 1 check passed, 1 failed, +5 points; balance 15.",
+        "- a1: 2 checks passed, 0 failed, +20 points; balance 23.",
     ]
     assert "NAME" not in world.bodies["ann"]
 
@@ -441,7 +441,8 @@ def test_a_crowds_events_make_one_message_that_is_not_too_long() -> None:
     world.wait()
     assert len(world.take()["many"]) == 1
     assert (
-        world.bodies["many"].endswith("http://n/f/w199\nAnd 50 more. http://n/")
+        world.bodies["many"].count("\n- w") == 200
+        and "And 50 more." in world.bodies["many"]
         and "NAME" not in world.bodies["many"]
     )
 
@@ -511,10 +512,10 @@ def test_a_changed_account_reaches_the_earlier_address_and_not_the_operator(worl
     world.ask("OWNER", "SET", "o", "EMAIL", "new@example.org")
     world.ask("OWNER", "SET", "o", "ACCOUNT", "GB82WEST12345698765432")
     world.wait()
-    changed = "the payment account of Ann was changed"
-    assert world.take() == {"ann@example.org": [f"{changed} (+1 more)"], "new@example.org": [changed]}
+    changed = "Your payment account was changed (+1 more)"
+    assert world.take() == {"ann@example.org": [changed], "new@example.org": [changed]}
     body = world.bodies["ann@example.org"]
-    assert "DE89...3000" in body and "GB82...5432" in body and "to this address" in body
+    assert "DE89…3000" in body and "GB82…5432" in body and "to this address" in body
     assert "http" not in body
 
 
@@ -528,6 +529,6 @@ def test_an_owner_gets_one_message_about_a_new_push_url(world: World) -> None:
     for _ in range(3):
         world.miss(1, "b")
         world.wait()
-    assert world.take() == {"ann": ["please change the push URL of 2 services"]}
+    assert world.take() == {"ann": ["Please change the push URL of 2 services"]}
     assert world.bodies["ann"].count("replace https://old.test with https://new.test") == 2
     assert world.bodies["ann"].count("crontab -e") == 1

@@ -204,7 +204,7 @@ def test_a_url_cannot_follow_redirects_or_hide_a_failure() -> None:
 def test_what_people_wrote_is_no_markup_and_calls_nobody(kind: str) -> None:
     text = "@all `[x](http://x) <!here> a@b.org"
     content = PardonNotice("_w_", text) if kind == "pardon" else PointsInPayout(text, "_w_", 0)
-    message = of_events("c", "", [Event(1, 0, NoticeKind(kind), content, "_w_")], NetworkFacts())
+    message = of_events([Event(1, 0, NoticeKind(kind), content, "_w_")], NetworkFacts()).message("c", "", "")
     assert "`@\u200ball '[x](http://x) <\u200b!here> a@b.org`" in message.body
     assert "`_w_`" in message.title and "@all" not in message.title
 

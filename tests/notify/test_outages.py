@@ -58,7 +58,7 @@ def test_an_outage_is_one_message_and_its_end_another(world: World, misses: int)
     world.settings = NotifySettings(bans=False)
     world.start()
     assert run(world, "+" + "r" * misses + "+" * 7) == {
-        "ann": ["a1 is down: connection refused", f"a1 is up again after {misses} min 0 s"]
+        "ann": ["a1 is down: connection refused", f"a1 is up again after {misses} min"]
     }
     assert "http://n/f/a1" in world.bodies["ann"]
     assert ("has to wait" in world.bodies["ann"]) == (misses == 5)
@@ -73,7 +73,7 @@ def test_a_ban_and_its_end_are_sent_for_each_outage(world: World) -> None:
             "a1 is down:",
             "a1 is banne",
             "a1 is up ag",
-            "the ban of ",
+            "The ban of ",
         ]
 
 
@@ -97,7 +97,7 @@ def test_later_bans_of_one_outage_are_not_sent_even_after_a_restart(bans: bool |
         world.book.join("b")
     world.wait()
     text = "".join(message.body for _, message in world.got)
-    assert (text.count("b is banned"), text.count("the ban of b has ended")) == (sent, sent)
+    assert (text.count("b is banned"), text.count("The ban of b has ended")) == (sent, sent)
 
 
 def test_a_shared_outage_is_one_message_for_each_stage_although_the_turns_are_spread() -> None:
@@ -124,7 +124,7 @@ def test_all_warnings_and_bans_can_be_sent(world: World) -> None:
     world.settings = NotifySettings(bans=True)
     world.start()
     titles = str(run(world, "r" * 5 + "+" * 6))
-    assert "missed 3 turns" in titles and "is banned" in titles and "the ban of a1 has ended" in titles
+    assert "failed 3 checks" in titles and "is banned" in titles and "The ban of a1 has ended" in titles
 
 
 def test_a_ban_outside_an_outage_is_sent(world: World) -> None:
@@ -145,7 +145,7 @@ def test_the_number_of_misses_is_a_setting(world: World) -> None:
 def test_flapping_is_reported_once(world: World) -> None:
     world.start()
     flapping, stable = run(world, "r+" * 10 + "+" * 15)["ann"]
-    assert "a1 is flapping" in flapping and "stopped flapping" in stable
+    assert "a1 keeps going down and up" in flapping and "stable again" in stable
 
 
 def test_a_shared_outage_is_one_message_although_it_begins_and_ends_between_two_probes(world: World) -> None:
@@ -154,7 +154,7 @@ def test_a_shared_outage_is_one_message_although_it_begins_and_ends_between_two_
     assert run(world, "rrr+++", "+rrr++", "+rrr++") == {
         "ann": ["2 services are down", "2 services are up again"],
         "all": ["3 services are down", "3 services are up again"],
-        "bob": ["b is down: connection refused", "b is up again after 3 min 0 s"],
+        "bob": ["b is down: connection refused", "b is up again after 3 min"],
     }
 
 
@@ -267,7 +267,7 @@ def test_a_subject_describes_the_reason_from_its_code(saw: FindingCode, number: 
     event = Event.of(
         NoticeRow(1, 0, NoticeKind.DOWN, "shop", of=reason_of(saw, number), why="the ledger's words")
     )
-    title = messages.of_events("fleet", "http://n", [event], NetworkFacts()).title
+    title = messages.of_events([event], NetworkFacts()).message("fleet", "http://n", "").title
     assert expected in title and event.why not in title
 
 
@@ -332,8 +332,8 @@ def pay_period(world: World, owner_of_b: str = "bob") -> None:
 @pytest.mark.parametrize(
     ("then", "title", "state"),
     [
-        (("PAID", "dec/1"), "has paid 12.50 EUR to Ann", "paid"),
-        (("UNDO", "dec/1", 0), "of 12.50 EUR to Ann was canceled", "canceled"),
+        (("PAID", "dec/1"), "was sent to an… at example.org", "was settled with its owner"),
+        (("UNDO", "dec/1", 0), "will not be sent as announced", "will not be sent as announced"),
     ],
 )
 def test_a_payout_has_the_amount_and_the_statement(
@@ -341,29 +341,30 @@ def test_a_payout_has_the_amount_and_the_statement(
 ) -> None:
     pay_period(world)
     assert world.take() == {
-        "ann@example.org": ["payout dec/1 will pay 12.50 EUR to Ann"],
-        "of a1": ["a1 has earned 10.00 EUR in payout dec/1"],
-        "of a2": ["payout dec/1 has no payment for a2"],
+        "ann@example.org": ["Your pay for 0, 12.50 EUR, will be sent to an… at example.org"],
+        "of a1": ["The pay of a1 for 0, 10.00 EUR, is part of a payout"],
+        "of a2": ["The pay of a2 for 0, 12.50 EUR, waits for a later payout"],
     }
     assert "http://n/o/ann/dec%2F1" in world.bodies["ann@example.org"]
-    assert "12.50 EUR is carried" in world.bodies["of a2"] and "no account" in world.bodies["of a2"]
+    assert "12.50 EUR, waits" in world.bodies["of a2"] and "no account" in world.bodies["of a2"]
     world.book.do("REWARD", *then)
     world.wait()
     assert world.take() == {
-        "ann@example.org": [f"payout dec/1 {title}"],
-        "of a1": [f"payout dec/1, in which a1 has earned 10.00 EUR, was {state}"],
+        "ann@example.org": [f"Your pay for 0, 12.50 EUR, {title}"],
+        "of a1": [f"The pay of a1 for 0, 10.00 EUR, {state}"],
     }
 
 
 def test_only_an_address_of_all_its_services_gets_an_owner_s_total(world: World) -> None:
     pay_period(world, owner_of_b="ann")
     titles = world.take()
-    assert titles["of both"] == titles["ann@example.org"] == ["payout dec/1 will pay 12.50 EUR to Ann"]
-    assert titles["of b"] == ["b has earned 2.50 EUR in payout dec/1"]
+    assert titles["of both"] == ["Your pay for 0, 12.50 EUR, will be sent"]
+    assert titles["ann@example.org"] == ["Your pay for 0, 12.50 EUR, will be sent to an… at example.org"]
+    assert titles["of b"] == ["The pay of b for 0, 2.50 EUR, is part of a payout"]
     assert "12.50" not in world.bodies["of a1"] + world.bodies["of b"]
 
 
 def test_a_user_of_release_0_8_0_still_sends_payouts(world: World) -> None:
     refuse(world, "PAYMENTS")
     pay_period(world)
-    assert "points for a1" in world.take()["of a1"][0] and "+notice|payments" in str(world.log)
+    assert "points of a1" in world.take()["of a1"][0] and "+notice|payments" in str(world.log)

@@ -24,14 +24,14 @@ def start(world: World, keys: str = "steps: {50: 0.5, 80: 1}") -> None:
 
 
 def warnings(world: World, *turns: str) -> list[str]:
-    return [title for titles in run(world, *turns).values() for title in titles if "the pay for" in title]
+    return [title for titles in run(world, *turns).values() for title in titles if "The pay for" in title]
 
 
 def test_one_warning_comes_in_time_in_each_period(world: World) -> None:
     start(world)
     assert warnings(world, "+rrrr+") == []
     (title,) = warnings(world, "rrr")
-    assert title.startswith(("the pay for a1 falls after 3 min", "the pay for a1 falls after 4 min"))
+    assert title.startswith(("The pay for a1 falls after 3 min", "The pay for a1 falls after 4 min"))
     world.restart()
     assert warnings(world, "r" * 15 + "+" * 28) == []
     assert len(warnings(world, "r" * 8)) == 1

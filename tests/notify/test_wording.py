@@ -49,7 +49,7 @@ def test_both_sides_get_one_message_for_a_request_and_one_for_its_decision() -> 
     for words, expected in [
         (("DISPUTE", "d", "web-1", "-2s", "now", "your DNS"), ("Ann Müller", "Shop", "your DNS", local)),
         (("REJECT", "d", "ours was fine"), ("rejected", "ours was fine", "http://n/requests/d")),
-        (("ACCOUNT", "a", "o-1", IBAN, ""), ("DE89...3000", "help@example.org")),
+        (("ACCOUNT", "a", "o-1", IBAN, ""), ("DE89…3000", "help@example.org")),
     ]:
         world.got.clear()
         world.book.ok("REQUEST", *words)
@@ -77,7 +77,7 @@ def test_a_title_counts_services_and_not_their_events(services: str, title: str)
     events = [
         Event.of(NoticeRow(serial, 0, NoticeKind.CORRECTED, each)) for serial, each in enumerate(services)
     ]
-    assert title in of_events("club", "", events, NetworkFacts()).title
+    assert title in of_events(events, NetworkFacts()).message("club", "", "").title
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ def test_a_message_names_a_failed_check_without_its_url(
             1, 0, NoticeKind(kind), "rpc", of=reason_of(saw, number), why=f"node 1: {why}; 2 and 3: {why}"
         )
     )
-    message = of_events("club", "", [event], NetworkFacts())
+    message = of_events([event], NetworkFacts()).message("club", "", "")
     assert "hunter2" not in message.title + message.body
     assert "check 2 (https)" in message.body and kept in message.body
 

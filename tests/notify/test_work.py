@@ -100,7 +100,9 @@ def test_each_step_is_requested_once_from_those_who_can_take_it() -> None:
     club.restart()
     assert club.mails() == {}
     club.approve("otto")
-    assert club.mails() == to_both("Send the payments of p") | {"ann": "payout p will pay 10.00 EUR to ann"}
+    assert club.mails() == to_both("Send the payments of p") | {
+        "ann": "Your pay for 15 November, 10.00 EUR, will be sent to an… at example.org"
+    }
     club.export()
     assert club.mails() == to_both("Confirm the payments of p")
     club.ask("MONEY", "RETURN", LedgerClient(club.cluster).money.all_payments()[0].id, "closed")
@@ -146,7 +148,7 @@ def test_a_lone_admin_learns_why_a_payout_waits() -> None:
     club.ask("SETTINGS", "SET", "payouts.approval", "false")
     assert "Send the payments" in club.mails()["admin"]
     club.export()
-    assert "will pay" in club.mails()["ann"]
+    assert "will be sent" in club.mails()["ann"]
 
 
 @pytest.mark.parametrize(

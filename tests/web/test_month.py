@@ -162,11 +162,11 @@ def test_a_month_needs_no_terminal(club: Club) -> None:
     dilek = club.window(viewport={"width": 390, "height": 800}, color_scheme="dark")
     with services.service() as roof, services.service() as mill:
         set_up(club, olga, roof.url(), mill.url())
-        log_in(tina, club.link(TINA, "Valley Net: your invitation"))
-        club.mailed(DILEK, "your invitation")
+        log_in(tina, club.link(TINA, "Valley Net: Your invitation"))
+        club.mailed(DILEK, "Your invitation")
         dilek.goto(f"{club.url}/")
         send(dilek, "Mail me", "on its way", email=DILEK)
-        log_in(dilek, club.link(DILEK, "your login link"))
+        log_in(dilek, club.link(DILEK, "Your login link"))
         expect(dilek.locator("#health")).to_have_text("The service is up")
 
         roof.answer = services.page(status=503)

@@ -26,7 +26,7 @@ EMAIL = "OWNER SET o-2 EMAIL bob@example.org"
 def last_mail(desk: Desk) -> str:
     it = desk.club.machine.ledger.notices.kept[-1]
     event = Event.of(NoticeRow(it.serial, it.at, NoticeKind(it.kind), it.about, it.number, it.of, it.text))
-    return of_events("club", "", [event], NetworkFacts()).body
+    return of_events([event], NetworkFacts()).message("club", "", "").body
 
 
 def listing(desk: Desk) -> str:
@@ -40,7 +40,7 @@ def test_a_set_off_is_explained_and_is_no_failed_account(desk: Desk) -> None:
     cancelled = bank.at("NtryDtls", bank.transfer(LedgerClient(desk.club).money.all_payments()[-1].id))
     desk.make("--pool", "150", "--sepa", "b.xml")
     reconcile(desk.club, bank.statement(bank.entry("DBIT", cancelled, amount="200")))
-    assert "sent has paid 200.00 EUR" in last_mail(desk) and "deducted" in last_mail(desk)
+    assert "200.00 EUR was sent" in last_mail(desk) and "deducted" in last_mail(desk)
     desk.do(RETURN)
     assert "was set off" in last_mail(desk) and "account" not in last_mail(desk)
     assert LedgerClient(desk.club).notice.work().totals[0].debts == "100.00"

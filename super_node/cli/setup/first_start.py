@@ -163,13 +163,15 @@ class FirstStart:
 
     def _send_first_mail(self, route: _MailRoute, settings: Settings) -> None:
         """Mail the operator. Only its arrival proves the address, and some servers refuse only after DATA."""
-        from super_node.notify.delivery import AddressError, Message, send  # Apprise is large
+        from super_node.notify.delivery import AddressError, send  # Apprise is large
+        from super_node.notify.letters import Letter
         from super_node.notify.mail import Connections
 
-        message = Message(
-            f"{settings.web.title or settings.cluster.name}: mail works",
-            "`setup` has sent this message. This address receives the cluster's alerts and your login links.",
+        text = (
+            "`setup` has sent this message. This address receives the cluster's alerts and your login links."
         )
+        title = settings.web.title or settings.cluster.name
+        message = Letter("Your mail works", [text]).message(title, settings.web.url or "", contact="")
 
         def deliver() -> None:
             with closing(Connections(web_url=settings.web.url)) as connections:

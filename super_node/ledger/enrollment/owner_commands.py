@@ -23,7 +23,7 @@ from super_node.ledger.enrollment.owner_replies import ListedOwner, OwnerListPag
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import handler
-from super_node.ledger.notification.notice_kinds import AccountNotice, EmailNotice
+from super_node.ledger.notification.notice_kinds import AccountNotice, EmailNotice, NoticeDetails
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -125,6 +125,9 @@ def _notify(ledger: Ledger, context: Context, before: Owner, after: Owner) -> No
     if after.email != before.email and before.email:
         email_notice = EmailNotice(owner_name=name, new_email=abbreviated(after.email))
         ledger.notices.announce(context, email_notice, to=before.email)
+        if after.email and ledger.notices.sends_details(context):
+            welcome = msgspec.structs.replace(email_notice, is_for_new_address=True)
+            ledger.notices.announce(context, welcome, to=after.email, details=NoticeDetails(owner=after.id))
 
 
 @_owner(

@@ -296,7 +296,7 @@ def _excuse_disputed(ledger: Ledger, context: Context, dispute: OwnerRequest) ->
 
 def excuse_id(dispute: OwnerRequest) -> str:
     """Return the id of the excuse that accepting a dispute makes."""
-    return f"dispute {dispute.serial} {dispute.id}"
+    return f"{excuse_commands.DISPUTE_PREFIX}{dispute.serial} {dispute.id}"
 
 
 def reject_after_all(ledger: Ledger, context: Context, withdrawn_id: str, reason: str) -> None:

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Sequence
 from itertools import islice
 
 from super_node.commands import RefusedError
+from super_node.ledger.enrollment.account_syntax import abbreviated
 from super_node.ledger.money import journal, own_ids
 from super_node.ledger.money.approval import account_of, require_approval
 from super_node.ledger.money.books import BookedPayment, PayoutBook
@@ -28,7 +29,12 @@ from super_node.ledger.money.journal import (
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, Payment, ResultPage
-from super_node.ledger.notification.notice_kinds import BalanceEffect, NoticeKind, PaymentNotice
+from super_node.ledger.notification.notice_kinds import (
+    BalanceEffect,
+    NoticeDetails,
+    NoticeKind,
+    PaymentNotice,
+)
 from super_node.ledger.points.claims import OfPeriod, PayoutRecord, key
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -407,7 +413,8 @@ def notify(
         payout=payment.payout,
         effect=effect,
     )
-    ledger.notices.announce(context, notice, to=owner.email)
+    details = NoticeDetails(owner=owner.id, account=abbreviated(payment.account) if payment.account else "")
+    ledger.notices.announce(context, notice, to=owner.email, details=details)
 
 
 def state_entry(ledger: Ledger, payment: BookedPayment, state: PaymentState) -> JournalEntry:

@@ -25,6 +25,7 @@ from super_node.ledger.money.corrections import (
     CorrectedValues,
     Correction,
     PayTerms,
+    Withdrawal,
     spans_of,
 )
 from super_node.ledger.money.excuse_commands import CorrectionId
@@ -32,7 +33,7 @@ from super_node.ledger.money.period_commands import readable_period
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.shares import PeriodReader, bonuses_in, payouts_by_period
 from super_node.ledger.money.tally import Part, PeriodFigures, Tally
-from super_node.ledger.notification.notice_kinds import CorrectedNotice
+from super_node.ledger.notification.notice_kinds import CorrectedNotice, NoticeDetails, PayChange
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
@@ -299,7 +300,12 @@ def set_values(ledger: Ledger, context: Context, follower: Follower, values: Cor
 
 
 def notify_owners(
-    ledger: Ledger, context: Context, follower: Follower, correction: Correction, periods: Sequence[Period]
+    ledger: Ledger,
+    context: Context,
+    follower: Follower,
+    correction: Correction,
+    periods: Sequence[Period],
+    withdrawal: Withdrawal | None = None,
 ) -> None:
     """Add a notice for each owner of that time, with or without the corrections."""
     owners = set()
@@ -315,7 +321,25 @@ def notify_owners(
             if part.until > correction.begins_at:
                 owners.add(part.owner)
 
-    emails = {ledger.owners[owner].email for owner in owners if owner in ledger.owners}
-    for email in sorted(emails - {""}):
-        since = max(correction.begins_at, periods[0].begins_at)
-        ledger.notices.announce(context, CorrectedNotice(follower.id, terms.name, since), to=email)
+    by_email = {ledger.owners[owner].email: owner for owner in sorted(owners) if owner in ledger.owners}
+    for email in sorted(by_email.keys() - {""}):
+        notice = CorrectedNotice(follower.id, terms.name, max(correction.begins_at, periods[0].begins_at))
+        details = _details_for(by_email[email], correction, withdrawal)
+        ledger.notices.announce(context, notice, to=email, details=details)
+
+
+def _details_for(owner: str, correction: Correction, withdrawal: Withdrawal | None) -> NoticeDetails:
+    """They name no other owner, because OWNER ERASE would not find that name."""
+    change = PayChange.POINTS if correction.points else PayChange.EXCUSE
+    values = ""
+    if correction.values:
+        change = PayChange.CORRECTION
+        values = correction.values.in_words(lambda new: "is you" if new == owner else "is somebody else")
+    return NoticeDetails(
+        owner=owner,
+        change=str(change),
+        values=values,
+        until=correction.until,
+        reason=(withdrawal or correction).reason,
+        is_undo=withdrawal is not None,
+    )

@@ -27,11 +27,13 @@ from super_node.ledger.measurement.uptime import DOWN, overlap_ms
 from super_node.ledger.money import cuts
 from super_node.ledger.money.correction_replies import ExcuseProgress
 from super_node.ledger.money.corrections import Correction, Downtime, spans_of
+from super_node.ledger.notification.notice_kinds import CorrectedNotice, NoticeDetails, PayChange
 from super_node.ledger.outbox import OutageRow
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 MAX_EXCUSES = 100_000
+DISPUTE_PREFIX = "dispute "  # of the id of an excuse that accepts a dispute
 # The work of one piece. A follower counts 1, more for its kept outages, and _CHANGE more if it changes.
 _PIECE = 2000
 _CHANGE = 20
@@ -226,7 +228,23 @@ def _excuse_follower(
         _apply(ledger, context, follower, row)
         new = {"down_s": timesheet.down_ms / 1000, "id": excuse_id, "reason": excuse.reason}
         ledger.audit(context, AuditAction.EXCUSE, old, new, follower=follower.id)
+        _notify_owner(ledger, context, row)
     return True
+
+
+def _notify_owner(ledger: Ledger, context: Context, row: ExcuseRow) -> None:
+    """An accepted dispute has a notice of its own."""
+    if row.id.startswith(DISPUTE_PREFIX) or not ledger.notices.sends_details(context):
+        return
+
+    since = row.spans[0][0]
+    until = row.spans[-1][1]
+    terms = ledger.terms.of(row.node)
+    owner = ledger.owners.get(terms.owner_at(until))
+    if owner and owner.email:
+        details = NoticeDetails(owner=owner.id, change=str(PayChange.EXCUSE), until=until, reason=row.reason)
+        notice = CorrectedNotice(row.node, terms.name, since)
+        ledger.notices.announce(context, notice, to=owner.email, details=details)
 
 
 def _excuse_again(ledger: Ledger, context: Context, name: str, excuse_id: str, excuse: Excuse) -> None:

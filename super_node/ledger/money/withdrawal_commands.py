@@ -80,7 +80,7 @@ def withdraw(
         _withdraw_excuse(ledger, context, follower, record, withdrawal)
     else:
         periods = ledger.periods.overlapping(spans)
-        notify_owners(ledger, context, follower, record, periods)
+        notify_owners(ledger, context, follower, record, periods, withdrawal)
         kind = WithdrawnKind.ADJUSTMENT if record.points else WithdrawnKind.CORRECTION
         _keep(ledger, context, follower, record, withdrawal, kind)
         _mark_corrected(ledger, context, spans)
@@ -171,7 +171,7 @@ def _withdraw_excuse(
         return
 
     periods = ledger.periods.overlapping(((withdrawal.begins_at, excuse.until),))
-    notify_owners(ledger, context, follower, excuse, periods)
+    notify_owners(ledger, context, follower, excuse, periods, withdrawal)
     excuse_commands.reinstate(ledger, context, follower, excuse.id, withdrawal.reason, outages)
     request_commands.reject_after_all(ledger, context, excuse.id, withdrawal.reason)
 

@@ -116,7 +116,12 @@ def to_columns(notice: NoticeContent) -> NoticeColumns:  # noqa: C901
             text = f"from {notice.old_account} to {notice.new_account}"
             return NoticeColumns(NoticeKind.ACCOUNT, notice.owner_name, text=text)
         case EmailNotice():
-            return NoticeColumns(NoticeKind.EMAIL, notice.owner_name, text=f"to {notice.new_email}")
+            return NoticeColumns(
+                NoticeKind.EMAIL,
+                notice.owner_name,
+                int(notice.is_for_new_address),
+                text=f"to {notice.new_email}",
+            )
         case RequestNotice():
             return NoticeColumns(NoticeKind.REQUEST, notice.owner_name, text=notice.request_json)
         case LoginNotice():
@@ -198,7 +203,9 @@ def from_columns(kind: str, about: str, number: int, of: int, text: str) -> Noti
             old_account, _, new_account = text.removeprefix("from ").partition(" to ")
             return AccountNotice(owner_name=about, old_account=old_account, new_account=new_account)
         case NoticeKind.EMAIL:
-            return EmailNotice(owner_name=about, new_email=text.removeprefix("to "))
+            return EmailNotice(
+                owner_name=about, new_email=text.removeprefix("to "), is_for_new_address=bool(number)
+            )
         case NoticeKind.REQUEST:
             return RequestNotice(owner_name=about, request_json=text)
         case NoticeKind.LOGIN | NoticeKind.INVITED:

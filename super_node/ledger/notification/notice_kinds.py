@@ -80,6 +80,27 @@ OF_PAYOUT = (NoticeKind.PAYOUT, NoticeKind.PAID, NoticeKind.UNDONE)
 OF_LOGIN = (NoticeKind.LOGIN, NoticeKind.INVITED)
 
 
+class PayChange(OpenEnum):
+    """What a CorrectedNotice is about. The values are stored."""
+
+    CORRECTION = "correction"
+    EXCUSE = "excuse"
+    POINTS = "points"
+
+
+class NoticeDetails(Struct, frozen=True, gc=False, omit_defaults=True):
+    """What NOTICE DETAILS adds to a notice, because NOTICE LIST has no column for it."""
+
+    owner: str = ""  # the recipient's id
+    account: str = ""  # abbreviated
+
+    change: str = ""  # a PayChange
+    values: str = ""  # of a correction, in words
+    until: int = 0
+    reason: str = ""
+    is_undo: bool = False
+
+
 # --- A follower's health and points
 
 
@@ -188,7 +209,7 @@ class EnrollmentNotice(Struct, frozen=True):
 
 
 class CorrectedNotice(Struct, frozen=True):
-    """A correction has changed a service's pay from `since` on."""
+    """A correction or an excuse has changed a service's pay from `since` on."""
 
     follower: str
     name: str
@@ -243,6 +264,7 @@ class EmailNotice(Struct, frozen=True):
 
     owner_name: str
     new_email: str
+    is_for_new_address: bool = False
 
 
 class RequestNotice(Struct, frozen=True):
@@ -268,6 +290,7 @@ class StaffNews(OpenEnum):
     LINK = "link"
     EMAIL = "email"
     USER = "user"
+    ADDED = "added"
     REVOKED = "revoked"
     PROPOSED = "proposed"
     REISSUED = "reissued"

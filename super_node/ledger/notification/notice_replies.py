@@ -113,6 +113,15 @@ class FleetHealth(Struct, kw_only=True):
     groups: dict[str, int] = {}  # the number of services that are not in maintenance
     down: list[DownService] = []
 
+    def add(self, page: FleetHealth) -> None:
+        """Add the next page."""
+        self.cursor = page.cursor
+        self.services += page.services
+        self.up += page.up
+        self.down += page.down
+        for group, size in page.groups.items():
+            self.groups[group] = self.groups.get(group, 0) + size
+
 
 class NotifiedPayment(Struct, frozen=True, array_like=True, gc=False):
     """What a payout pays to a payee, which is an owner's id, or UNOWNED and a follower's id."""

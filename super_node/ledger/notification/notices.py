@@ -33,6 +33,7 @@ from super_node.ledger.notification.notice_kinds import (
     ExcusedNotice,
     MeasuredNotice,
     NoticeContent,
+    NoticeDetails,
     NoticeKind,
     OutageNotice,
     OutboxNotice,
@@ -85,6 +86,7 @@ class Notice(msgspec.Struct, frozen=True, array_like=True, gc=False):
     of: int = 0
     text: str = ""
     to: Annotated[str, Rules.OWNERS] = ""  # the recipient of a notice about an owner
+    details: Annotated[NoticeDetails | None, Rules.NOTICE_DETAILS] = None
 
     @classmethod
     def with_content(cls, serial: int, at: int, content: NoticeContent, to: str = "") -> Notice:
@@ -130,12 +132,18 @@ class Notices:
             return False
         return self.marks.get(MOVES_MARK) == str(self.lease.generation)
 
+    def sends_details(self, when: When) -> bool:
+        """Whether the notifier reads details. An older one would misreport the notices that rely on them."""
+        return when.rules >= Rules.NOTICE_DETAILS and self.sends_moves
+
     @property
     def newest(self) -> int:
         """The last notice's serial; 0 before the first."""
         return self.kept[-1].serial if self.kept else 0
 
-    def announce(self, when: When, content: NoticeContent, *, to: str = "") -> None:
+    def announce(
+        self, when: When, content: NoticeContent, *, to: str = "", details: NoticeDetails | None = None
+    ) -> None:
         """Add a notice, unless the notifier is too old for its kind. to: the recipient's email address, if
         the notice is for one person."""
         if when.rules < Rules.NOTICES:
@@ -143,6 +151,8 @@ class Notices:
         notice = Notice.with_content(self.newest + 1, when.at_ms, content, to)
         if notice.kind in _SINCE_0_11 and self.has_old_sender:
             return
+        if details and when.rules >= Rules.NOTICE_DETAILS:
+            notice = msgspec.structs.replace(notice, details=details)
         self.kept.append(notice)
 
     @property

@@ -76,7 +76,7 @@ def test_each_message_comes_once_whatever_is_killed(tmp_path: Path) -> None:
         say("FOLLOWER", "JOIN", "w-1", "1.0")
         say("FOLLOWER", "NOTIFY", "w-1", own)
         cluster.kill(leader)
-        eventually(lambda: "w-1 is down" in mails.text("ann@example.org") and noted("ann@example.org"))
+        eventually(lambda: "w-1 has been down" in mails.text("ann@example.org") and noted("ann@example.org"))
         eventually(lambda: "ban over" in str(say("NOTICE", "LIST", 0)))
         eventually(lambda: f"Node {leader} is unreachable" in hook.text("/ops"))
         eventually(lambda: f"Node {leader} is away" in str(say("NOTICE", "MARKS", 0)))
@@ -86,10 +86,10 @@ def test_each_message_comes_once_whatever_is_killed(tmp_path: Path) -> None:
         say("REWARD", "ADJUST", "w-1", 115, "a gift", "gift")
         say("REWARD", "PAYOUT", "november", 0)
         for box, to in ((mails, "ann@example.org"), (hook, f"/{SECRET}")):
-            eventually(lambda box=box, to=to: "november will pay 100 points for w-1" in box.text(to))  # type: ignore[misc]
-            for said in ("w-1 is down", "w-1 is banned", "the ban of w-1 has ended", "november"):
+            eventually(lambda box=box, to=to: "100 points from the balance of w-1" in box.text(to))  # type: ignore[misc]
+            for said in ("w-1 has been down", "w-1 is banned", "The ban of w-1 has ended", "november"):
                 assert box.text(to).count(said) == 1, box.text(to)
-        eventually(lambda: f"Resolved: Node {leader} is unreachable" in hook.text("/ops"))
+        eventually(lambda: f"resolved: Node {leader} is unreachable" in hook.text("/ops"))
         assert hook.text("/ops").count(f"Node {leader} is unreachable") == 2
         assert "quorum" not in hook.text("/ops"), "a failover is no trouble"
         assert notify.start("trial", "--test", "w-1").wait(30) == 0

@@ -213,7 +213,7 @@ def check_mail(office: Upgrade, amounts: list[Decimal]) -> None:
     assert office.mailed_amounts("ann", "will pay") == amounts
     assert Counter(office.mailed_amounts("ann", "has paid")) == Counter(amounts)
     assert office.mails.text("bob@example.org").count("did not arrive") == 1
-    assert not re.search("unknown kind|notify missed|shared settings", office.mails.text(OPERATOR))
+    assert not re.search("unknown kind|notif(y|ier) missed|shared settings", office.mails.text(OPERATOR))
 
 
 @pytest.fixture(scope="module")

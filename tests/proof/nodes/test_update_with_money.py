@@ -207,7 +207,9 @@ class Office:
 
     def mailed_amounts(self, owner: str, verb: str) -> list[Decimal]:
         text = self.mails.text(f"{owner}@example.org")
-        return [Decimal(each) for each in re.findall(rf"payout pay-\d {verb} (\S+) EUR", text)]
+        in_letter = {"will pay": "will be sent", "has paid": "was sent"}[verb]  # since 0.12.0
+        amounts = re.findall(rf"payout pay-\d {verb} (\S+) EUR|(\S+) EUR,? {in_letter}", text)
+        return [Decimal((old or new).replace(",", "")) for old, new in amounts]
 
 
 @pytest.fixture

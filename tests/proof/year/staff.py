@@ -19,9 +19,10 @@ from tests.support.inboxes import Got
 from tests.support.visitors import Document, Visitor
 
 OPERATOR, TREASURER = "operator@example.org", "treasurer@example.org"
-_TASK = re.compile(r"^(.+?)\. .*\n(http://\S+)$", re.MULTILINE)
-_NEWS = re.compile("created a login link|many services have been down")  # by figures.py, and by the storm
-_PAID = re.compile(r"ayout (\S+) has paid ([\d.]+) EUR")
+_TASK = re.compile(r"^(?:This (?:still )?waits for you:|-) (.+?)\. ", re.MULTILINE)
+_LINK = re.compile(r"http://\S+")
+_NEWS = re.compile("created a login link|services .*(down|up again)")  # by figures.py, and by the storm
+_PAID = re.compile(r"([\d,.]+) EUR,? was sent")
 
 
 class Staff(Office):
@@ -36,7 +37,7 @@ class Staff(Office):
         self._disputes: list[Dispute] = []
         self._transfers: dict[str, dict[str, int]] = {}  # by payout, as the model has them
         self._at_bank: dict[str, Payments] = {}
-        self._receipts: Counter[str] = Counter()  # the cents that the owners were notified of
+        self._receipts: Counter[str] = Counter()  # the mails about each owner and amount
         self._duties: dict[str, tuple[str, Callable[[str, Document], None]]] = {
             "Review and pay (.+)": (TREASURER, self._make_payout),
             "Approve payout (.+)": (OPERATOR, self._approve),
@@ -74,17 +75,19 @@ class Staff(Office):
                 self._unread.append(mail)
             else:
                 self.done["mails to owners"] += 1
-                for payout, amount in _PAID.findall(mail.body):
-                    self._receipts[f"{payout} {mail.to.partition('@')[0]}"] += int(100 * Decimal(amount))
+                for amount in _PAID.findall(mail.body):
+                    cents = int(100 * Decimal(amount.replace(",", "")))
+                    self._receipts[f"{mail.to.partition('@')[0]} {cents}"] += 1
 
     def _read(self, mail: Got) -> None:
-        if "The current list" in mail.body:
+        if "waits for you" in mail.body:
             is_reminder = "Reminder" in mail.title
             self.done["reminders"] += is_reminder
-            for task, link in _TASK.findall(mail.body):
+            (first_link,) = _LINK.findall(mail.body)
+            for position, task in enumerate(_TASK.findall(mail.body)):
                 is_overlooked = task.startswith("Check the account") and self.done["returns"] % 2
                 if task not in self._finished and (is_reminder or not is_overlooked):
-                    self._do(mail.to, task, link)
+                    self._do(mail.to, task, "" if position else first_link)
         elif "dispute" in mail.title:
             self._decide_disputes(mail)
         elif not _NEWS.search(mail.title):
@@ -94,6 +97,7 @@ class Staff(Office):
         for pattern, (person, duty) in self._duties.items():
             if match := re.fullmatch(pattern, task):
                 if person == reader:
+                    link = link or self._link_on_start_page(reader, task)
                     duty(match[1], self._open(reader, link))
                     self._finished.add(task)
                     self.done["tasks"] += 1
@@ -101,6 +105,9 @@ class Staff(Office):
         self.differences.append(f"{self._today}: {reader} has an unexpected task: {task}")
 
     # --- pages
+
+    def _link_on_start_page(self, person: str, task: str) -> str:
+        return next(url for text, url in self._open(person, "/").links.items() if task in text)
 
     def _open(self, person: str, link: str) -> Document:
         """If the session has ended, a mailed login link must lead back to the page."""
@@ -168,7 +175,8 @@ class Staff(Office):
         self._disputes.append(dispute)
 
     def _decide_disputes(self, mail: Got) -> None:
-        for dispute in [each for each in self._disputes if f"/requests/{each.id}\n" in mail.body]:
+        (link,) = _LINK.findall(mail.body)
+        for dispute in [one for one in self._disputes if link.endswith(("/requests", f"/requests/{one.id}"))]:
             self._disputes.remove(dispute)
             self._decide(dispute)
 
@@ -179,7 +187,9 @@ class Staff(Office):
     def audit(self) -> None:
         """Nothing is left undone, and each owner was notified of each transfer once."""
         super().audit()
-        sent = {f"{name} {owner}": it[owner] for name, it in self._transfers.items() for owner in it}
+        sent = Counter(
+            f"{owner} {cents}" for paid in self._transfers.values() for owner, cents in paid.items()
+        )
         self._compare("mails about transfers", self._receipts, sent)
         if self._disputes or self._at_bank:
             self.differences.append(f"nobody was asked to settle {[*self._disputes, *self._at_bank]}")

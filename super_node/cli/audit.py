@@ -30,11 +30,11 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node audit`."""
     parser.description = (
         "Show who changed what, oldest first. An owner's login sees the entries about that owner and their "
-        "followers."
+        "services."
     )
     add_config(parser)
-    parser.add_argument("name", nargs="?", metavar="NAME", help="only this follower or owner (name or id)")
-    parser.add_argument("--owner", metavar="NAME", help="only this owner and their followers")
+    parser.add_argument("name", nargs="?", metavar="NAME", help="only this service or owner (name or id)")
+    parser.add_argument("--owner", metavar="NAME", help="only this owner and their services")
     parser.add_argument(
         "--count",
         type=Between(1, 2 * MAX_AUDIT_ENTRIES),

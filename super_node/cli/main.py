@@ -1,7 +1,7 @@
 """The command line of super node: finds the command's module, nothing else. `--help` lists the commands.
 
 Each of these modules has add_options(parser) and run(options), which returns the exit code: 0 done, 1 failed,
-2 wrong arguments or settings. To add a command, write such a module and give it a line in COMMANDS.
+2 wrong arguments or settings. To add a command, write such a module and give it a line in GROUPS.
 """
 
 from __future__ import annotations
@@ -16,39 +16,61 @@ from importlib import import_module
 from pathlib import Path
 
 from super_node.cli.options import PROGRESS_FILE, add_config, config_file, whole_number
-from super_node.cli.streams import escape_unencodable
+from super_node.cli.parser import SuggestingParser
+from super_node.cli.streams import escape_unencodable, isolating_terminals
 from super_node.runtime.program import INSTALLED, PROGRAM, VERSION, how_it_runs
 from super_node.runtime.threads import run_program
 
 NODE = "cli.node"  # runs where no command is given
-COMMANDS = {
-    "setup": ("cli.setup.setup", "install the first machine of a cluster, with HTTPS, mail and backups"),
-    "invite-node": ("cli.setup.invite", "print the line with which another machine joins"),
-    "join": ("cli.setup.join", "add this machine to a cluster, or replace a lost machine"),
-    "init": ("cli.init.init", "generate the configuration, certificates and users of a new cluster"),
-    "demo": ("demo.demo", "run a database, a cluster and sample followers on this machine"),
-    "fleet": ("cli.fleet.command", "apply, export and list the followers and their owners"),
-    "follower": ("cli.follower", "run a follower that reports to the cluster in each of its turns"),
-    "follower-access": ("cli.follower_access", "create a follower's login and the access file for its owner"),
-    "owner-access": ("cli.owner_access", "create an owner's login for all of their followers"),
-    "login-link": ("cli.login_link", "print a link that logs a user or an owner in to the pages"),
-    "audit": ("cli.audit", "show who changed what, and when"),
-    "status": ("cli.status", "show the state of every node and the health of the cluster"),
-    "settings": ("cli.settings", "show or change the settings that all nodes share"),
-    "cli": ("cli.shell.shell", "send a command to the cluster, or open an interactive shell"),
-    "rewards": ("cli.payouts.rewards", "report each follower's turns, points and uptime from MongoDB"),
-    "payout": ("cli.payouts.payout", "pay a period, what is owed, or all followers' points"),
-    "payouts": ("cli.payouts.payouts", "list all payouts and their states"),
-    "plan": ("cli.payouts.plan", "show or change the pay plan"),
-    "money": ("cli.payouts.money", "show balances and payments, correct them, and read the bank's replies"),
-    "notify": ("cli.notify", "send notifications to owners and alerts to the operator"),
-    "backup": ("cli.backup.backup", "back up a running cluster to a file"),
-    "restore": ("cli.backup.restore", "create the data directories of a new cluster from a backup"),
-    "replace": ("cli.replace", "rebuild a node whose data is damaged or lost"),
-    "certs": ("cli.certs", "create a CA, or issue a certificate for a node or a client"),
-    "update-caddy": ("cli.setup.caddy", "update Caddy's site; systemd runs this after `setup` or `join`"),
-    "verify": ("cli.verify", "recompute a payout's record, or check a backup or a data directory"),
+GROUPS = {
+    "set up": {
+        "demo": ("demo.demo", "try it on this machine, with sample services"),
+        "setup": ("cli.setup.setup", "install the first machine, with HTTPS, mail and backups"),
+        "invite-node": ("cli.setup.invite", "print the line with which another machine joins"),
+        "join": ("cli.setup.join", "add this machine to a cluster, or replace a lost one"),
+        "init": ("cli.init.init", "generate a cluster's configuration and certificates"),
+        "login-link": ("cli.login_link", "print a link that logs a user or an owner in"),
+        "settings": ("cli.settings", "show or change the settings that all nodes share"),
+    },
+    "services": {
+        "fleet": ("cli.fleet.command", "add, list, test and correct services"),
+        "owner-access": ("cli.owner_access", "create an owner's login for all of their services"),
+        "follower-access": ("cli.follower_access", "create the login of a service that reports by itself"),
+        "follower": ("cli.follower", "report to the cluster that a service is up"),
+    },
+    "money": {
+        "plan": ("cli.payouts.plan", "show or change the pay plan"),
+        "payout": ("cli.payouts.payout", "pay a period, what is owed, or all services' points"),
+        "payouts": ("cli.payouts.payouts", "list all payouts and their states"),
+        "money": ("cli.payouts.money", "show and correct balances, and read the bank's replies"),
+        "rewards": ("cli.payouts.rewards", "report each service's uptime and points"),
+        "verify": ("cli.verify", "check a payout's record, a backup or a data directory"),
+    },
+    "operate": {
+        "status": ("cli.status", "show whether all is well, and how to fix what is not"),
+        "audit": ("cli.audit", "show who changed what, and when"),
+        "notify": ("cli.notify", "send mails to owners and alerts to the operator"),
+        "backup": ("cli.backup.backup", "back up a running cluster to a file"),
+        "restore": ("cli.backup.restore", "create a new cluster's data from a backup"),
+        "replace": ("cli.replace", "rebuild a node whose data is damaged or lost"),
+        "certs": ("cli.certs", "create a CA, or issue a certificate"),
+        "cli": ("cli.shell.shell", "send a command to the cluster, or open a shell"),
+    },
+    "internal": {
+        "update-caddy": ("cli.setup.caddy", "update Caddy's site; only systemd runs this"),
+    },
 }
+COMMANDS = {name: command for group in GROUPS.values() for name, command in group.items()}
+_PURPOSE = f"""\
+Checks that services are up, and pays their owners for the uptime.
+
+example:
+  {PROGRAM} fleet apply services.csv
+  {PROGRAM} status
+  {PROGRAM} payout 2027-11 --period 2027-11 --sepa november.xml"""
+_EPILOG = f"""\
+`{PROGRAM} help COMMAND` explains a command. The exit code is 0 for success,
+1 for a failure, and 2 for invalid arguments or configuration."""
 # Commands of older scripts: the exit code, and what to type instead.
 OLD_COMMANDS = {
     "bench": (
@@ -134,6 +156,8 @@ def _without_collections() -> Iterator[None]:
 
 def _run(given: Sequence[str] | None) -> int:
     arguments = sys.argv[1:] if given is None else given
+    if arguments and arguments[0] == "help":
+        arguments = [*(word for word in arguments[1:] if word != "help"), "--help"]
     importing = _without_collections if given is None else nullcontext  # not in another program
     if arguments and arguments[0] in OLD_COMMANDS:
         code, instead = OLD_COMMANDS[arguments[0]]
@@ -158,22 +182,32 @@ def _run(given: Sequence[str] | None) -> int:
     if has_none and is_set_up and options.command not in _OWN_CONFIG:
         options.config = SERVICE_CONFIG
     try:
-        exit_code: int = module.run(options)
+        with isolating_terminals():
+            exit_code: int = module.run(options)
     except ConfigError as error:
         print(f"{PROGRAM}: {error}", file=sys.stderr)
         return 2
     return exit_code
 
 
+def _overview() -> str:
+    """Return the purpose, an example, and the commands in their groups."""
+    lines = [_PURPOSE]
+    for title, group in GROUPS.items():
+        lines += ["", f"{title}:"]
+        lines += [f"    {name:<17}{text}" for name, (_, text) in group.items()]
+    return "\n".join(lines)
+
+
 def build_parser(arguments: Sequence[str]) -> argparse.ArgumentParser:
     """The parser for these arguments. It knows the options of those commands alone that are among them, so
     that a node does not load what only other commands need."""
-    parser = argparse.ArgumentParser(
+    parser = SuggestingParser(
         prog=PROGRAM,
-        description="A Raft cluster that checks a fleet's uptime and keeps a replicated ledger of rewards "
-        "and penalties. Run a node with --id N, or give a command.",
-        epilog="Each command has its own --help. Exit codes: 0 for success, 1 for a failure, 2 for invalid "
-        "arguments or configuration.",
+        usage="%(prog)s [-h] [--config FILE] COMMAND ...",
+        description=_overview(),
+        epilog=_EPILOG,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument(
         "--id", type=whole_number, metavar="N", help="run node N of the configuration until SIGTERM or Ctrl-C"
@@ -187,11 +221,11 @@ def build_parser(arguments: Sequence[str]) -> argparse.ArgumentParser:
     parser.add_argument("--die-with-parent", type=whole_number, metavar="PID", help=argparse.SUPPRESS)
     add_config(parser)
     parser.set_defaults(config=config_file())
-    commands = parser.add_subparsers(dest="command", title="commands", metavar="COMMAND")
-    # Only --help and the error about an unknown command list the commands.
-    may_list_commands = not arguments or arguments[0] not in COMMANDS
+    commands = parser.add_subparsers(dest="command", prog=PROGRAM, metavar="COMMAND", help=argparse.SUPPRESS)
+    # Only the suggestion for an unknown command needs the other commands.
+    may_be_unknown = not arguments or arguments[0] not in COMMANDS
     for name, (module, text) in COMMANDS.items():
-        if not may_list_commands and name not in arguments:
+        if not may_be_unknown and name not in arguments:
             continue
         command = commands.add_parser(name, help=text)
         if name in arguments:

@@ -57,7 +57,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     instead.add_argument(
         "--test",
         metavar="WHO",
-        help="send a test message to the addresses of follower WHO, or of the operator if WHO is `operator`, "
+        help="send a test message to the addresses of service WHO, or of the operator if WHO is `operator`, "
         "and exit",
     )
     parser.add_argument(

@@ -10,6 +10,8 @@ from pathlib import Path
 from super_node.runtime.numbers import UNITS, parse_whole
 from super_node.runtime.program import PROGRAM
 
+OptionGroup = argparse._ActionsContainer  # a parser, or a group of its options
+
 PROGRESS_FILE = "setup.json"  # beside the config.yaml that `setup` or `join` has written
 
 
@@ -31,12 +33,12 @@ def add_config(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--config", type=Path, default=argparse.SUPPRESS, metavar="FILE", help=text)
 
 
-def add_json(parser: argparse.ArgumentParser) -> None:
+def add_json(parser: OptionGroup) -> None:
     """Adds --json."""
     parser.add_argument("--json", action="store_true", help="print JSON")
 
 
-def add_csv(parser: argparse.ArgumentParser) -> None:
+def add_csv(parser: OptionGroup) -> None:
     """Adds --csv."""
     parser.add_argument(
         "--csv",
@@ -45,13 +47,13 @@ def add_csv(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def add_xlsx(parser: argparse.ArgumentParser) -> None:
+def add_xlsx(parser: OptionGroup) -> None:
     """Adds --xlsx FILE: options.xlsx is a Path or None."""
     text = "also write a spreadsheet; a file that another program has saved is never overwritten"
     parser.add_argument("--xlsx", type=Path, metavar="FILE", help=text)
 
 
-def add_no_members(parser: argparse.ArgumentParser) -> None:
+def add_no_members(parser: OptionGroup) -> None:
     """Adds --no-members."""
     parser.add_argument("--no-members", action="store_true", help="exclude the cluster's own nodes")
 

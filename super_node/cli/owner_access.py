@@ -23,7 +23,7 @@ _COMMAND = "owner-access"
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node owner-access`."""
     parser.description = (
-        "Create a user for each owner, and print their access file. The user has access to all followers "
+        "Create a user for each owner, and print their access file. The user has access to all services "
         "that the owner has at any time, and no others. The password is shown only once."
     )
     add_config(parser)

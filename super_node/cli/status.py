@@ -6,7 +6,7 @@ import argparse
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from super_node.cli.deployment import (
     database_is_local,
@@ -25,6 +25,7 @@ from super_node.cli.output import (
     styled,
     table_lines,
 )
+from super_node.cli.status_summary import FleetOverview, read_overview, summary_line
 from super_node.cli.status_timing import timing_table
 from super_node.ledger.arguments import MEMBER_PREFIX
 from super_node.ledger.field_types import LAST_MS
@@ -32,7 +33,7 @@ from super_node.ledger_client.follower import list_command
 from super_node.operations.unmeasured import parse_unmeasured
 from super_node.remote.link import Failure, client_settings, whole_number
 from super_node.remote.reports import ClusterReport, NodeReport, ask_cluster
-from super_node.runtime.formatting import duration, utc_minute
+from super_node.runtime.formatting import capitalized, duration, printable, utc_minute
 from super_node.runtime.node_names import Sites, node_label
 from super_node.settings import DatabaseSettings, Settings, is_loopback
 from super_node.settings.managed import managed_machine
@@ -50,41 +51,55 @@ _WAITS = "keeps a copy of the data, and waits for the next machine before it vot
 _SOME_FOLLOWERS = list_command(count=100)
 
 
-def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[str]:
+class SetupStep(NamedTuple):
+    """Something that remains to be done. problem: the key of a Problem with the same cause, if any.
+    fix: what the step adds to that problem."""
+
+    text: str
+    problem: tuple[str, str] | None = None
+    fix: str = ""
+
+
+def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[SetupStep]:
     """Return the setup steps that remain, as commands for this config.yaml."""
     if cluster.having(Code.SUPERSEDED):
         return []
-    found = []
+    steps = []
     for report in cluster.nodes:
         label = node_label(cluster.sites, report.member.id)
         if report.problem is not None and cluster.healthy and not cluster.lists(report):
-            found.append(
-                f"{label} is not a member: remove it from {config}, or start it and add it with RAFT ADD"
-            )
+            fix = f"is not a member: remove it from {config}, or start it and add it with RAFT ADD"
+            key = (Code.NODE_UNREACHABLE, str(report.member.id))
+            steps.append(SetupStep(f"{label} {fix}", key, f"it {fix}"))
         elif step := _how_to_start(report, label, settings, config):
-            found.append(step)
+            steps.append(step)
     running = [each for each in cluster.nodes if each.problem is None and each.info.get("role") != "removed"]
     running += [report for report in cluster.nodes if report.denies_login]
     voters = cluster.voters
     needed = len(voters) // 2 + 1
     if not cluster.healthy and sum(each.member.id in voters for each in running) < needed:
         noun = "voters" if len(voters) < len(cluster.nodes) else "nodes"
-        found.append(f"no majority yet: {needed} of {len(voters)} {noun} must be running and reachable")
+        majority = f"no majority yet: {needed} of {len(voters)} {noun} must be running and reachable"
+        steps.append(SetupStep(majority, (Code.NO_LEADER, "")))
     if settings.cluster.managed and cluster.healthy and len(voters) % 2 == 0:
-        found.append(
-            f"{len(voters)} voters are less available than {len(voters) - 1}: add a machine with "
-            "`invite-node`, or remove one more"
+        steps.append(
+            SetupStep(
+                f"{len(voters)} voters are less available than {len(voters) - 1}: add a machine with "
+                "`invite-node`, or remove one more"
+            )
         )
-    found += [each.sentence() for each in cluster.having(Code.LINK_DOWN)]
+    steps += [SetupStep(problem.sentence(), problem.key) for problem in cluster.having(Code.LINK_DOWN)]
     # Nodes that reach a MongoDB while config.yaml names none may have its URI in their environment.
     unnamed = settings.database.uri == DatabaseSettings().uri
     is_reached = unnamed and cluster.healthy and cluster.database_state == "ok"
     is_enabled = settings.database.enabled and cluster.database_state != "disabled"
     if is_enabled and database_is_local(settings) and not is_reached:
-        found.append(
-            "no shared MongoDB: with this database.uri, each leader writes to its own machine.\n"
-            "  Payouts work without MongoDB; for `rewards`, set a shared server in each config.yaml and "
-            "restart the nodes"
+        steps.append(
+            SetupStep(
+                "no shared MongoDB: with this database.uri, each leader writes to its own machine.\n"
+                "  Payouts work without MongoDB; for `rewards`, set a shared server in each config.yaml and "
+                "restart the nodes"
+            )
         )
     leader = cluster.leader_report
     if leader is not None and _has_no_follower(leader):
@@ -93,34 +108,37 @@ def missing(cluster: ClusterReport, settings: Settings, config: Path) -> list[st
         if settings.security.users_file:
             words, does = ["follower-access", "NAME"], "creates a login for a self-reporting follower"
         many = f"`{command_line(config, 'fleet', 'apply', 'FILE')}` adds services"
-        found.append(f"no follower yet: {many}; `{command_line(config, *words)}` {does}")
-    return found
+        steps.append(SetupStep(f"no follower yet: {many}; `{command_line(config, *words)}` {does}"))
+    return steps
 
 
-def _how_to_start(report: NodeReport, label: str, settings: Settings, config: Path) -> str | None:
-    number, host = report.member.id, report.member.host
+def _how_to_start(report: NodeReport, label: str, settings: Settings, config: Path) -> SetupStep | None:
+    member = report.member
+    problem = (Code.NODE_UNREACHABLE, str(member.id))
     if report.failure is Failure.REFUSED:
-        if settings.cluster.managed:
-            start = f"run `sudo systemctl start super-node@{number}`"
-            if service_of(config, number) is None:
-                start = "repeat its `setup` or `join` line"
-            return f"{label} is not running: on {host}, {start}"
-        if is_loopback(host):
-            return f"{label} is not running: run `{start_line(config, number)}`"
-        return (
-            f"{label} is not running: on {host}, run `{install_line(number)}`\n"
-            f"  (once installed: `sudo systemctl start super-node@{number}`; "
-            f"by hand: `super-node --id {number}`)"
-        )
-    if report.failure is Failure.UNREACHABLE and not is_loopback(host):
-        moved = ""
-        if settings.cluster.managed:
-            moved = ". If its address has changed, correct `host` in its config.yaml, and restart it"
-        return (
-            f"{label}: check that {host} is up, that its name resolves, and that its port "
-            f"{report.member.client_port} is open{moved}"
-        )
-    return None
+        fix = _start_advice(member.id, member.host, settings, config)
+        return SetupStep(f"{label} is not running: {fix}", problem, fix)
+    if report.failure is not Failure.UNREACHABLE or is_loopback(member.host):
+        return None
+
+    port = member.client_port
+    fix = f"check that {member.host} is up, that its name resolves, and that its port {port} is open"
+    if settings.cluster.managed:
+        fix += ". If its address has changed, correct `host` in its config.yaml, and restart it"
+    return SetupStep(f"{label}: {fix}", problem, fix)
+
+
+def _start_advice(number: int, host: str, settings: Settings, config: Path) -> str:
+    if settings.cluster.managed and service_of(config, number) is None:
+        return f"on {host}, repeat its `setup` or `join` line"
+    if settings.cluster.managed:
+        return f"on {host}, run `sudo systemctl start super-node@{number}`"
+    if is_loopback(host):
+        return f"run `{start_line(config, number)}`"
+    return (
+        f"on {host}, run `{install_line(number)}`\n"
+        f"  (once installed: `sudo systemctl start super-node@{number}`; by hand: `super-node --id {number}`)"
+    )
 
 
 def _has_no_follower(leader: NodeReport) -> bool:
@@ -131,32 +149,65 @@ def _has_no_follower(leader: NodeReport) -> bool:
     return False
 
 
-def _problem_lines(cluster: ClusterReport, steps: Sequence[str]) -> StyledLines:
-    unreachable = {each.subject for each in cluster.having(Code.NODE_UNREACHABLE)}
-    lines = [
-        (f"{node_label(cluster.sites, each.member.id)}: {each.problem}", "bold red")
-        for each in cluster.nodes
-        if each.problem and str(each.member.id) not in unreachable
-    ]
+def _problem_lines(
+    cluster: ClusterReport, steps: Sequence[SetupStep], overview: FleetOverview
+) -> StyledLines:
+    """Name each fault once, with its fix below."""
+    fixes = {step.problem: capitalized(step.fix) for step in steps if step.fix}
+    shown = {problem.key for problem in cluster.problems}
+    lines = []
+    for report in cluster.nodes:  # those that only this program cannot reach
+        key = (Code.NODE_UNREACHABLE, str(report.member.id))
+        if report.problem and key not in shown:
+            shown.add(key)
+            lines.append((f"{node_label(cluster.sites, report.member.id)}: {report.problem}", "bold red"))
+            if key in fixes:
+                lines.append((f"  {fixes[key]}", ""))
+
     for problem in cluster.problems:
+        if problem.code == Code.INTERVALS_EXCUSED and overview.outages:
+            continue
         since = f" (since {utc_minute(problem.since)})" if 0 < problem.since <= LAST_MS else ""
         lines.append((problem.description + since, "bold red" if problem.code in _URGENT else "bold yellow"))
-        lines.append((f"  {problem.fix}", ""))
-    shown = {each.sentence() for each in cluster.problems}
-    return lines + [(step, "bold yellow") for step in steps if step not in shown]
+        if cluster.healthy or problem.key not in fixes:  # otherwise the missing leader has this advice
+            lines.append((f"  {problem.fix}", ""))
+        if problem.key in fixes:
+            lines.append((f"  {fixes[problem.key]}", ""))
+
+    for outage in overview.outages:
+        lines.append((printable(f"{outage.headline}: {outage.sentence}"), "bold yellow"))
+        lines.append((f"  If the owners are not at fault, excuse it: {overview.site}{outage.path}", ""))
+    return lines + [(step.text, "bold yellow") for step in steps if step.problem not in shown]
 
 
-def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> StyledLines:
-    """The table for people, and below it a line for each node that needs them. steps: what is missing."""
+def _login_lines(cluster: ClusterReport) -> StyledLines:
+    """A login that every node rejects is one fault."""
+    reasons = dict.fromkeys(report.problem or "" for report in cluster.nodes)
+    fix = "  Correct security.login in config.yaml or in the environment. Its user needs +raft|info"
+    return [*((reason, "bold red") for reason in reasons), (fix, "")]
+
+
+def to_table(
+    cluster: ClusterReport, steps: Sequence[SetupStep] = (), overview: FleetOverview | None = None
+) -> StyledLines:
+    """Return the output for people: a summary, the faults, and the tables if any node has answered."""
+    overview = overview or FleetOverview()
+    if all(report.denies_login for report in cluster.nodes):
+        faults = _login_lines(cluster)
+    else:
+        faults = _problem_lines(cluster, steps, overview)
+
+    lines = [summary_line(cluster, overview, time.time())]
+    if faults:
+        lines += [("", ""), *faults]
+    if any(report.problem is None for report in cluster.nodes):
+        lines += [("", ""), *_node_tables(cluster)]
+    return lines
+
+
+def _node_tables(cluster: ClusterReport) -> StyledLines:
     sites = cluster.sites
     waiting = cluster.leader_report.ids("waiting") if cluster.leader_report else ()
-    if cluster.healthy:
-        verdict = f"leader: {node_label(sites, cluster.leader)}, term {cluster.term}"
-    elif any(report.denies_login for report in cluster.nodes):
-        verdict = "LOGIN REJECTED: the leader is unknown"
-    else:
-        verdict = f"NO LEADER: {cluster.problem or ''}"
-
     newest_commit = max((report.number("commit_index") or 0 for report in cluster.nodes), default=0)
     rows = [_row(report, sites, newest_commit) for report in cluster.nodes]
     table = table_lines(_HEAD, rows, right=_RIGHT)
@@ -164,13 +215,12 @@ def to_table(cluster: ClusterReport, steps: Sequence[str] = ()) -> StyledLines:
         for row in rows:
             row[_HEAD.index("log")] = ""  # an empty column is left out; --json has it
         table = table_lines(_HEAD, rows, right=_RIGHT)
-    return [
-        *zip(table, ["bold", *map(_style, cluster.nodes)], strict=False),
-        (verdict, "bold green" if cluster.sound and not cluster.having(Code.UNMEASURED) else "bold red"),
-        *((f"{node_label(sites, each)} {_WAITS}", "") for each in waiting),
-        *((line, "") for line in timing_table(cluster)),
-        *_problem_lines(cluster, steps),
-    ]
+
+    lines = list(zip(table, ["bold", *map(_style, cluster.nodes)], strict=False))
+    if cluster.healthy:
+        lines.append((f"leader: {node_label(sites, cluster.leader)}, term {cluster.term}", ""))
+    lines += [(f"{node_label(sites, node)} {_WAITS}", "") for node in waiting]
+    return lines + [(line, "") for line in timing_table(cluster)]
 
 
 _HEAD = ("id", "site", "clients", "role", "term", "leader", "commit", "behind", "log", "MongoDB", "up")
@@ -203,7 +253,7 @@ def _row(report: NodeReport, sites: Sites, newest_commit: int) -> list[str]:
     ]
 
 
-def to_tree(cluster: ClusterReport, steps: Sequence[str] = ()) -> dict[str, Any]:
+def to_tree(cluster: ClusterReport, steps: Sequence[SetupStep] = ()) -> dict[str, Any]:
     """Return the JSON output. `refusals`, `database`, `unmeasured` and `notes` show parts of `problems`."""
     blocked = next((each.sentence() for each in cluster.having(Code.DATABASE_BLOCKED)), None)
     nodes: list[dict[str, Any]] = []
@@ -233,7 +283,7 @@ def to_tree(cluster: ClusterReport, steps: Sequence[str] = ()) -> dict[str, Any]
             for each in parse_unmeasured(cluster.leader_info.get("unmeasured", ""))
         ],
         "notes": [each.sentence() for each in cluster.having(*_NOTES)],
-        "missing": [" ".join(step.split()) for step in steps],
+        "missing": [" ".join(step.text.split()) for step in steps],
         "nodes": nodes,
     }
 
@@ -246,7 +296,8 @@ def _value(text: str) -> int | str:
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node status`."""
     parser.description = (
-        "Show the state of every node, and how to fix any problem found. The exit code is 1 if there is "
+        "Sum up the nodes, services, money and backups, and show how to fix any problem. "
+        "The exit code is 1 if there is "
         "no leader with a quorum, if the cluster rejects one of its nodes, or if writes to MongoDB are "
         "blocked until the operator acts."
     )
@@ -271,7 +322,7 @@ def run(options: argparse.Namespace) -> int:
     settings = client_settings(options.config)
     require_known_members(settings, options.config)
 
-    def ask() -> tuple[ClusterReport, list[str]]:
+    def ask() -> tuple[ClusterReport, list[SetupStep]]:
         cluster = ask_cluster(
             settings.cluster.nodes,
             settings.security,
@@ -280,6 +331,9 @@ def run(options: argparse.Namespace) -> int:
         )
         return cluster, missing(cluster, settings, options.config)
 
+    def for_people(cluster: ClusterReport, steps: list[SetupStep]) -> StyledLines:
+        return to_table(cluster, steps, read_overview(cluster, settings))
+
     cluster, steps = ask()
     if options.json:
         print_json(to_tree(cluster, steps))
@@ -287,14 +341,14 @@ def run(options: argparse.Namespace) -> int:
             time.sleep(options.watch)
             print_json(to_tree(*ask()))
     elif options.watch is None:
-        print_styled(to_table(cluster, steps))
+        print_styled(for_people(cluster, steps))
     else:
         from rich.live import Live  # here, because it loads slowly
 
-        with Live(styled(to_table(cluster, steps)), console=console(), auto_refresh=False) as live:
+        with Live(styled(for_people(cluster, steps)), console=console(), auto_refresh=False) as live:
             while True:
                 time.sleep(options.watch)
-                live.update(styled(to_table(*ask())), refresh=True)
+                live.update(styled(for_people(*ask())), refresh=True)
     if options.strict and cluster.problems:
         return 1
     return 0 if cluster.sound else 1

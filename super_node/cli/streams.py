@@ -1,7 +1,9 @@
 """Keeps output correct where the encoding of standard output or standard error lacks a character.
 
-Text for people gets a backslash escape for such a character. That would corrupt data, so JSON and CSV have
-their own functions. This module needs no package, because `--help` uses it.
+Text for people gets a backslash escape for such a character, and on a terminal its right-to-left phrases are
+isolated. Both would corrupt data, so JSON and CSV have their own functions.
+
+This module needs no package, because `--help` uses it.
 """
 
 from __future__ import annotations
@@ -10,8 +12,9 @@ import io
 import json
 import re
 import sys
-from collections.abc import Iterable
-from typing import TextIO
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
+from typing import Any, TextIO, cast
 
 _NOT_ASCII = re.compile(r"[^\x00-\x7f]+")
 
@@ -23,9 +26,46 @@ def escape_unencodable() -> None:
             stream.reconfigure(errors="backslashreplace")
 
 
+class _Terminal:
+    """A stream on which a user's text cannot reorder a line. exact: the stream below."""
+
+    def __init__(self, exact: TextIO) -> None:
+        self.exact = exact
+
+    def write(self, text: str) -> int:
+        self.exact.write(_for_terminal(text))
+        return len(text)
+
+    def writelines(self, lines: Iterable[str]) -> None:
+        self.exact.writelines(map(_for_terminal, lines))
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.exact, name)
+
+
+def _for_terminal(text: str) -> str:
+    if text.isascii():
+        return text
+    from super_node.runtime.bidi import isolated  # here, because its patterns compile slowly
+
+    return isolated(text)
+
+
+@contextmanager
+def isolating_terminals() -> Iterator[None]:
+    """Isolate right-to-left text on each stream that is a terminal. Pipes and files get the text as it is."""
+    with ExitStack() as stack:
+        if sys.stdout and sys.stdout.isatty():
+            stack.enter_context(redirect_stdout(cast("TextIO", _Terminal(sys.stdout))))
+        if sys.stderr and sys.stderr.isatty():
+            stack.enter_context(redirect_stderr(cast("TextIO", _Terminal(sys.stderr))))
+        yield
+
+
 def json_for(stream: TextIO, document: str) -> str:
-    """Return the JSON document for this stream: with JSON's own escapes, unless the stream is UTF-8."""
-    if (stream.encoding or "utf-8").lower().replace("-", "") == "utf8":
+    """Return the JSON document for this stream: with JSON's own escapes, if the stream would alter it."""
+    is_utf8 = (stream.encoding or "utf-8").lower().replace("-", "") == "utf8"
+    if is_utf8 and not (stream.isatty() and _for_terminal(document) != document):
         return document
     return _NOT_ASCII.sub(lambda found: json.dumps(found[0])[1:-1], document)
 
@@ -46,7 +86,7 @@ def print_csv(lines: Iterable[str]) -> None:
         sys.stdout.flush()
         sys.stdout.buffer.write(text.encode())
     else:
-        sys.stdout.write(text)
+        getattr(sys.stdout, "exact", sys.stdout).write(text)
 
 
 def _warn(text: str) -> None:

@@ -64,8 +64,7 @@ MAX_SECURE = 200  # followers with a login, and so a thread, of their own
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node demo`."""
     parser.description = (
-        "Run a database, a cluster, sample followers and sample web services on this machine. Ctrl-C "
-        "stops all of them."
+        "Run a database, a cluster, and sample services on this machine. Ctrl-C stops all of them."
     )
     add_config(parser)
     parser.add_argument(
@@ -76,7 +75,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         type=Between(0, 5000),
         default=12,
         metavar="N",
-        help="number of followers that send reports (default: 12)",
+        help="number of services that send reports (default: 12)",
     )
     parser.add_argument(
         "--data-dir",
@@ -427,7 +426,7 @@ class Demo:
         if self._relays:
             relay = self._relays[0].id
             as_relay = f"redis-cli{self._login(relay)} -3 -p {port}"
-            of_relay.append(("one follower", f"{as_relay} FOLLOWER INFO {relay}"))
+            of_relay.append(("one service", f"{as_relay} FOLLOWER INFO {relay}"))
             if self._secure:
                 others = f"{as_relay} FOLLOWER LEAVE {DISPUTED.id}"
                 of_relay.append(("not allowed", f"{others}    # NOPERM: it may act only for itself"))

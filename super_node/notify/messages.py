@@ -228,7 +228,8 @@ def of_alerts(news: AlertNews) -> Letter:
 
 def _explained(alert: Alert) -> str:
     title = alert.title or alert.name
-    return f"{title}: {alert.detail}." if alert.detail else f"{title}."
+    separator = "." if alert.detail[:1].isupper() else ":"
+    return f"{title}{separator} {alert.detail}." if alert.detail else f"{title}."
 
 
 def of_day(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Collection, Iterator
 from datetime import datetime, tzinfo
 from typing import NamedTuple
@@ -21,7 +22,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.pay.plan import Plan, currency_of, typed_amount
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, begin_step, quiet
-from super_node.runtime.wording import worded
+from super_node.runtime.wording import moment_label, worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
 
@@ -248,6 +249,27 @@ def adjust(
 
     owed = client.money.adjust(owner, amount, currency, reason, key)
     return Posted(owner, amount, currency, owed)
+
+
+def new_adjustment_key(
+    cluster: Asker, settings: PayoutSettings, owner: str, typed: str, currency: str | None, reason: str
+) -> str:
+    """Return a key that is the same for a repeated adjustment. Also raises ConfigError.
+
+    A repetition is refused and not ignored, because it may be meant as another month's bonus."""
+    client = LedgerClient(cluster)
+    owner = owner_id(client.owner.list_all(), owner)
+    currency, amount = _amount(cluster, settings, owner, typed, currency)
+    content = ascii((owner, journal.exact(amount), currency, reason.split()))
+    key = f"adjust-{hashlib.sha256(content.encode()).hexdigest()[:10]}"
+
+    for transaction, _ in client.money.all_entries(owner):
+        if transaction.key == key:
+            raise ClusterError(
+                f"this was already entered as {key} at {moment_label(transaction.at)}, so nothing has "
+                "changed. To enter it a second time, give another --reason, or an --id"
+            )
+    return key
 
 
 def move(

@@ -179,7 +179,7 @@ def test_the_table_fits_into_80_columns(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.setenv("COLUMNS", "80")
     table = shown(cluster, width=80)
-    assert table.splitlines()[1].endswith("1 h 2 min")
+    assert next(line for line in table.splitlines() if line.startswith(" 1 ")).endswith("1 h 2 min")
     assert "192.168.100.200:27201 leader" in table
     assert "…" not in table
 
@@ -249,7 +249,7 @@ def test_a_rejected_login_is_not_a_lost_cluster(
     assert super_node.main(["status", "--config", str(cluster.config(tmp_path))]) == 1
     printed = capsys.readouterr().out
     assert "security.login" in printed
-    for wrong in ("NO LEADER", "restore", "Start the node", "majority"):
+    for wrong in ("Unavailable", "No leader", "restore", "Start the node", "majority"):
         assert wrong not in printed
 
 
@@ -274,14 +274,16 @@ def test_it_says_what_to_type_on_which_machine(uri: str, local: bool) -> None:
         NodeReport(nodes[1], {}, "connection refused", Failure.REFUSED),
         NodeReport(nodes[2], {}, "no answer in time", Failure.UNREACHABLE),
     )
-    start, reach, majority, *database = missing(judge((first, refused, away)), settings, Path("config.yaml"))
+    steps = missing(judge((first, refused, away)), settings, Path("config.yaml"))
+    start, reach, majority, *database = (step.text for step in steps)
     assert "on host-2, run `sudo sh machine-2/install.sh 2`" in start
     assert "host-3" in reach and "7201" in reach
     assert "2 of 3" in majority
     assert ["database.uri" in each for each in database] == [True] * local
     second = replace(refused, info=parse_info(info(2, leader=0)), problem=None, failure=None)
     assert (
-        "open port 7101 of host-2" in missing(judge((first, second, away)), settings, Path("config.yaml"))[1]
+        "open port 7101 of host-2"
+        in missing(judge((first, second, away)), settings, Path("config.yaml"))[1].text
     )
     just_started = replace(second, info=second.info | {"uptime_s": "1"})
     assert "7101" not in str(missing(judge((first, just_started, away)), settings, Path("config.yaml")))
@@ -290,7 +292,7 @@ def test_it_says_what_to_type_on_which_machine(uri: str, local: bool) -> None:
 def test_it_does_not_ask_to_start_a_node_that_was_removed() -> None:
     cluster = judge(reports(info(1, "leader", voters="1,2"), info(2, voters="1,2"), None))
     (step,) = missing(cluster, settings_from({}), Path("config.yaml"))
-    assert "node 3 is not a member" in step
+    assert "node 3 is not a member" in step.text
 
 
 @pytest.mark.parametrize(("names", "lacks"), [(["node-1"], True), (["node-1", "w-1"], False), (None, False)])

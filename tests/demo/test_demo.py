@@ -285,7 +285,7 @@ def test_a_secure_demo_in_a_terminal(
             return done.stdout + done.stderr
 
         eventually(lambda: "mill-lane-relay" in type_in("points"), "the balances, for an admin", 30)
-        eventually(lambda: "misses_in_row" in type_in("one follower"), "a follower that sees itself", 30)
+        eventually(lambda: "misses_in_row" in type_in("one service"), "a follower that sees itself", 30)
         assert "NOPERM" in type_in("not allowed")
         assert "leader: node" in type_in("status")
         assert [link[:6] for link in demo.links()] == ["https:"] * 3

@@ -4584,6 +4584,15 @@ state in a snapshot 14:
   - of int
   - text str
   - to str
+  - details NoticeDetails | None
+  NoticeDetails:
+    owner: str
+    account: str
+    change: str
+    values: str
+    until: int
+    reason: str
+    is_undo: bool
   OfPeriod:
   - period str
   - plan str

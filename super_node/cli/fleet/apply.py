@@ -43,7 +43,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("file", type=Path, metavar="FILE", help="a CSV, xlsx or YAML file")
     parser.add_argument("--dry-run", action="store_true", help="print the plan, and change nothing")
-    parser.add_argument("--prune", action="store_true", help="retire followers that are not in the file")
+    parser.add_argument("--prune", action="store_true", help="retire services that are not in the file")
     parser.add_argument(
         "--scale-weights",
         type=partial(_argument, parse_factor),
@@ -68,7 +68,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="OWNER",
-        help="let this owner share an account or email address with a follower's former owner (repeatable)",
+        help="let this owner share an account or email address with a service's former owner (repeatable)",
     )
     parser.add_argument(
         "--browser-changes",

@@ -16,11 +16,11 @@ from super_node.remote.cluster import ClusterError
 SUBCOMMANDS = {
     "apply": ("apply", "update the fleet to match a CSV, xlsx or YAML file"),
     "export": ("export", "write the fleet to a file"),
-    "list": ("listing", "list the followers with their health, uptime and owner"),
+    "list": ("listing", "list the services with their health, uptime and owner"),
     "test": ("trial", "probe a service from every node now, and print the results"),
     "push": ("push", "print a cron line with which a service reports over HTTP, or revoke its token"),
     "window": ("windows", "announce, cancel or list maintenance windows"),
-    "excuse": ("excuse", "turn the downtime in a past window into maintenance"),
+    "excuse": ("excuse", "excuse an outage, so that it does not reduce pay"),
     "correct": ("correct", "correct a service's weight, group, owner or enrollment in an unpaid period"),
     "withdraw": ("withdraw", "list or withdraw the excuses and corrections that are in no payout"),
 }
@@ -28,7 +28,7 @@ SUBCOMMANDS = {
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the subcommands of `super-node fleet`, each with --config."""
-    parser.description = "Manage the followers and their owners."
+    parser.description = "Manage the services and their owners."
     subcommands = parser.add_subparsers(dest="subcommand", required=True, metavar="SUBCOMMAND")
     for name, (module, text) in SUBCOMMANDS.items():
         subcommand = subcommands.add_parser(name, help=text)

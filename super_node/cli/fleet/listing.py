@@ -22,13 +22,13 @@ _HEAD = ("name", "id", "owner", "group", "weight", "state", "health", "since", "
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet list`."""
     parser.description = (
-        "List the followers with their owner, health, failure reason and uptime since enrollment. "
-        "An owner's login lists only that owner's followers."
+        "List the services with their owner, health, failure reason and uptime since enrollment. "
+        "An owner's login lists only that owner's services."
     )
-    parser.add_argument("--down", action="store_true", help="list only the followers that are down")
-    parser.add_argument("--owner", metavar="NAME", help="list only this owner's followers (name or id)")
+    parser.add_argument("--down", action="store_true", help="list only the services that are down")
+    parser.add_argument("--owner", metavar="NAME", help="list only this owner's services (name or id)")
     parser.add_argument("--group", metavar="NAME", help="list only this group")
-    parser.add_argument("--retired", action="store_true", help="include retired followers")
+    parser.add_argument("--retired", action="store_true", help="include retired services")
     add_json(parser)
 
 

@@ -27,7 +27,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "Create a push token for a service, and print the cron line that reports with it. If the service "
         "has a token, keep the token, and show or change its schedule."
     )
-    parser.add_argument("service", metavar="NAME", help="a follower's name or id")
+    parser.add_argument("service", metavar="NAME", help="a service's name or id")
     for flag, text in (
         ("--every", "how often the job runs, up to 24h (at first: 1m)"),
         ("--grace", "how late a push may be (at first: a tenth of the period, and at least 1m)"),

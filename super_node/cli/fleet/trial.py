@@ -35,11 +35,11 @@ from super_node.runtime.rules import Rules
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `fleet test`."""
     parser.description = (
-        "Probe a follower or a URL from every node now. The result does not affect points or uptime. "
+        "Probe a service or a URL from every node now. The result does not affect points or uptime. "
         "The exit code is 0 only if the service passes."
     )
     text = (
-        f"a follower's name or id, for all of its checks; or a URL with one of the schemes {', '.join(TYPES)}"
+        f"a service's name or id, for all of its checks; or a URL with one of the schemes {', '.join(TYPES)}"
     )
     parser.add_argument("service", metavar="NAME|URL", help=text)
     text = f"with a URL, the options of FOLLOWER CHECK: {SYNTAX}"

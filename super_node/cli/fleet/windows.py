@@ -24,7 +24,7 @@ _HEAD = ("id", "for", "next", "length", "repeats", "reason")
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node fleet window`."""
     parser.description = (
-        "Announce a maintenance window for a follower, a group or all, once or weekly, or cancel one. It "
+        "Announce a maintenance window for a service, a group or all, once or weekly, or cancel one. It "
         "does not count against the owners' budgets. Without ID, list the current and future windows."
     )
     parser.add_argument("window", nargs="?", metavar="ID", help="a name for the window")
@@ -33,9 +33,9 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--reason", metavar="TEXT", help="the reason, which owners can see")
     parser.add_argument("--weekly", action="store_true", help="repeat at the same local time in --timezone")
     scope = parser.add_mutually_exclusive_group()
-    scope.add_argument("--follower", metavar="NAME", help="one follower (name or id)")
-    scope.add_argument("--group", metavar="NAME", help="the followers of this group")
-    scope.add_argument("--all", action="store_true", help="all followers except the cluster's own nodes")
+    scope.add_argument("--follower", metavar="NAME", help="one service (name or id)")
+    scope.add_argument("--group", metavar="NAME", help="the services of this group")
+    scope.add_argument("--all", action="store_true", help="all services except the cluster's own nodes")
     scope.add_argument("--cancel", action="store_true", help="end the window now, and cancel its repetitions")
     add_timezone(parser)
     add_json(parser)

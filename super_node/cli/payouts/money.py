@@ -73,17 +73,14 @@ def add_options(parser: argparse.ArgumentParser) -> None:
             "--reason", required=True, metavar="TEXT", help="why; the owner's statement shows it"
         )
         each.add_argument(
-            "--id",
-            dest="key",
-            required=True,
-            metavar="ID",
-            help="such as a ticket; it applies once, so a retry is safe",
-        )
-        each.add_argument(
             "--currency", metavar="CODE", help="a currency of the books (default: that of the plan)"
         )
+    once = "such as a ticket; it applies once, so a retry is safe"
+    derived = "default: derived from the owner, the amount and the reason"
+    adjust.add_argument("--id", dest="key", metavar="ID", help=f"{once} ({derived})")
+    move.add_argument("--id", dest="key", required=True, metavar="ID", help=once)
     undo = add("undo", _undo, "undo a bonus, a deduction or a move with the opposite entry")
-    undo.add_argument("key", metavar="ID", help="the --id of `money adjust` or `money move`")
+    undo.add_argument("key", metavar="ID", help="the id that `money adjust` or `money move` has printed")
     undo.add_argument("--reason", default="", metavar="TEXT", help="why (default: entered by mistake)")
     _add_payment_changes(add)
 
@@ -144,8 +141,10 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _adjust(cluster: Asker, settings: Settings, options: argparse.Namespace) -> None:
-    given = options.owner, options.amount, options.currency, options.reason, options.key
-    _print_posted(books.adjust(cluster, settings.payouts, *given), "credited", options)
+    given = options.owner, options.amount, options.currency, options.reason
+    if options.key is None:
+        options.key = books.new_adjustment_key(cluster, settings.payouts, *given)
+    _print_posted(books.adjust(cluster, settings.payouts, *given, options.key), "credited", options)
 
 
 def _move(cluster: Asker, settings: Settings, options: argparse.Namespace) -> None:

@@ -14,6 +14,7 @@ from datetime import date
 from itertools import permutations
 from pathlib import Path
 
+from super_node.cli.options import OptionGroup
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     Export,
@@ -27,7 +28,7 @@ from super_node.runtime.formatting import counted
 from super_node.runtime.private_files import check_writable, write_private
 
 
-def add_options(parser: argparse.ArgumentParser) -> None:
+def add_options(parser: OptionGroup) -> None:
     """Add --sepa, --safe, --paypal, --execute-on and --reissue."""
     for name, text in (
         ("sepa", "write a SEPA credit transfer (pain.001.001.09) for the owners with an IBAN"),

@@ -5,10 +5,12 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
+from pathlib import Path
 
 from super_node.cli.gc_pause import gc_paused
 from super_node.cli.options import (
     Between,
+    OptionGroup,
     add_config,
     add_csv,
     add_json,
@@ -16,7 +18,7 @@ from super_node.cli.options import (
     add_xlsx,
     command_line,
 )
-from super_node.cli.output import failed, print_json, print_table, step_bar
+from super_node.cli.output import failed, is_interactive, print_json, print_table, step_bar
 from super_node.cli.payouts import payment_files, period_payout
 from super_node.cli.payouts.common import (
     RETRY_S,
@@ -36,7 +38,7 @@ from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.points.payout_replies import PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.concern import Concern
+from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns import of_points, of_undoing
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.points_payout import pay_points, preview_points
@@ -55,30 +57,45 @@ _HEAD = ("follower", "points")
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node payout`."""
+    parser.usage = "%(prog)s [--period PERIOD | --owed] [options] NAME"
     parser.description = (
-        "With --period, pay a closed period: compute each owner's amount under the pay plan, claim the "
-        "period's points, and write payment files and statements. With --owed, pay what the books owe. "
-        "Without either, claim every follower's "
-        "balance, and print the points. The command is idempotent: with the same NAME it resumes an "
-        "interrupted payout or prints the same list again, and never claims points twice."
+        "Pay the owners for a closed period, as in `payout 2027-11 --period 2027-11 --sepa november.xml`. "
+        "With --owed, pay what the books owe. Without either, claim every service's points, and print them; "
+        "a terminal asks first if there is a pay plan. The command is idempotent: with the same NAME it "
+        "resumes an interrupted payout or prints the same list again, and never pays twice."
     )
-    add_config(parser)
-    add_json(parser)
-    add_csv(parser)
-    add_xlsx(parser)
-    add_no_members(parser)
     parser.add_argument("name", metavar="NAME", help="name of the payout, such as 2026-11")
-    parser.add_argument(
+    add_config(parser)
+    period_payout.add_options(parser.add_argument_group("what to pay"))
+    _add_steps(parser.add_argument_group("before and after the payout"))
+    payment_files.add_options(parser.add_argument_group("payment files"))
+
+    lists = parser.add_argument_group("statements and lists")
+    lists.add_argument(
+        "--statements",
+        type=Path,
+        metavar="DIR",
+        help="write an HTML statement for each owner, and the record that `verify` recomputes",
+    )
+    add_json(lists)
+    add_csv(lists)
+    add_xlsx(lists)
+
+    points = parser.add_argument_group("a payout of points")
+    add_no_members(points)
+    points.add_argument(
         "--min",
         type=Between(1, 10**15),
         default=1,
         metavar="N",
-        help="skip followers with fewer than N points, which keep them for the next payout; the first run of "
+        help="skip services with fewer than N points, which keep them for the next payout; the first run of "
         "a payout fixes N (default: 1)",
     )
-    period_payout.add_options(parser)
-    instead = parser.add_mutually_exclusive_group()
-    instead.add_argument("--dry-run", action="store_true", help="print the list without claiming any points")
+
+
+def _add_steps(group: OptionGroup) -> None:
+    instead = group.add_mutually_exclusive_group()
+    instead.add_argument("--dry-run", action="store_true", help="print the list, and change nothing")
     instead.add_argument(
         "--undo",
         action="store_true",
@@ -195,6 +212,11 @@ def _list_kind(options: argparse.Namespace) -> str:
     return "payout"
 
 
+def _may_ask(options: argparse.Namespace) -> bool:
+    """A script that reads the list may run in a terminal too, and must not wait for an answer."""
+    return is_interactive() and not (options.dry_run or options.json or options.csv)
+
+
 def _pay_points(
     cluster: Asker, settings: Settings, options: argparse.Namespace, existing: PayoutDescription | None
 ) -> None:
@@ -213,6 +235,9 @@ def _pay_points(
     print_concerns(concerns)
     if concerns and options.undo:
         confirm([], f"Undo payout {name}?")
+    elif _may_ask(options) and any(concern.code == ConcernCode.NO_PERIOD for concern in concerns):
+        confirm([], "To pay money, add --period, such as --period 2027-11. Claim all points instead?")
+
     with step_bar() as progress:
         progress(f"payout {name}", 0, 0)
         if options.paid:

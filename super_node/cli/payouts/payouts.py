@@ -40,7 +40,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     """Add the options of `super-node payouts`."""
     parser.description = (
         "List all payouts, newest first, with the state of each and the next step for unfinished ones. "
-        "Also list the periods that have no payout, what is still owed, and the followers' own claims that "
+        "Also list the periods that have no payout, what is still owed, and the services' own claims that "
         "wait for payment."
     )
     add_config(parser)

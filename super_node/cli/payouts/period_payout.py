@@ -8,10 +8,9 @@ import sys
 from collections.abc import Iterable
 from contextlib import closing
 from functools import partial
-from pathlib import Path
 from typing import Any
 
-from super_node.cli.options import command_line
+from super_node.cli.options import OptionGroup, command_line
 from super_node.cli.output import print_json, print_table, step_bar
 from super_node.cli.payouts import payment_files, statements
 from super_node.cli.payouts.common import (
@@ -31,8 +30,8 @@ from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
-from super_node.ledger.money.journal import is_zero
-from super_node.ledger.money.payments import Line
+from super_node.ledger.money.journal import as_decimal, exact, is_zero
+from super_node.ledger.money.payments import Line, Payment
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts import approvals, changes, downloads, exports, money_list
 from super_node.operations.payouts.concern import Concern
@@ -54,7 +53,7 @@ from super_node.settings import Settings
 from super_node.settings.shared import keys_in, with_values
 
 
-def add_options(parser: argparse.ArgumentParser) -> None:
+def add_options(parser: OptionGroup) -> None:
     """Add the options that pay a period."""
     parser.add_argument(
         "--period",
@@ -77,13 +76,6 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         "--back-pay",
         action="store_true",
         help="with --owed, also pay the back pay that the next period's payout would have",
-    )
-    payment_files.add_options(parser)
-    parser.add_argument(
-        "--statements",
-        type=Path,
-        metavar="DIR",
-        help="write an HTML statement for each owner, and the record that `verify` recomputes",
     )
 
 
@@ -311,6 +303,7 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
         "earned",
         "back pay",
         "carried in",
+        "withheld",
         "amount",
         "carried",
         "account",
@@ -318,32 +311,29 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
         "state",
         "note",
     )
-    table, steps = [], thresholds(plan)
-    for each in result.payments:
-        lines = services.get(each.owner, [])
+    table = []
+    steps = thresholds(plan)
+    for payment in result.payments:
+        lines = services.get(payment.owner, [])
         uptime = percent(sum(line.up_ms for line in lines), sum(line.down_ms for line in lines), steps=steps)
-        table.append(
-            (
-                *(
-                    each.name,
-                    *(
-                        (f"{len(lines):,}", "–" if uptime is None else f"{uptime:.2f}%", display(each.earned))
-                        if period.name
-                        else ("", "", "")
-                    ),
-                ),
-                *(_unless_zero(each.back_pay), _unless_zero(each.carried_in), display(each.amount)),
-                *(
-                    _unless_zero(each.carried),
-                    each.account,
-                    holders.get(each.owner, ""),
-                    states.get(each.owner, ""),
-                    money_list.note_of(each),
-                ),
-            )
+        earnings = (f"{len(lines):,}", "–" if uptime is None else f"{uptime:.2f}%", display(payment.earned))
+        row = (
+            payment.name,
+            *(earnings if period.name else ("", "", "")),
+            _unless_zero(payment.back_pay),
+            _unless_zero(payment.carried_in),
+            _withheld(payment, plan.decimals),
+            display(payment.amount),
+            _unless_zero(payment.carried),
+            payment.account,
+            holders.get(payment.owner, ""),
+            states.get(payment.owner, ""),
+            money_list.note_of(payment),
         )
+        table.append(row)
+
     subject = f"period {period.name}, {period_span(period)}" if period.name else "what is owed"
-    print_table(head, table, right=head[1:8], title=f"{title}: {subject}")
+    print_table(head, table, right=head[1:9], title=f"{title}: {subject}")
     paid = counted(sum(1 for each in result.payments if _unless_zero(each.amount)), "owner")
     print(f"to pay: {display(totals.total, totals.currency)} to {paid}")
     used = {"to pay": totals.total, "carried": totals.carried, "remainder": totals.remainder}
@@ -356,3 +346,11 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
 
 def _unless_zero(amount: str) -> str:
     return "" if is_zero(amount) else display(amount)
+
+
+def _withheld(payment: Payment, decimals: int) -> str:
+    """Return the part of the pay that repays the owner's debt; "" if there is none."""
+    if is_zero(payment.debt):
+        return ""
+    pay = exact(payment.earned) + exact(payment.back_pay) + exact(payment.carried_in)
+    return _unless_zero(as_decimal(min(pay, exact(payment.debt)), decimals))

@@ -61,7 +61,7 @@ def last_day(text: str) -> datetime:
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     """The options of `super-node rewards`."""
-    parser.description = "Report each follower's turns, points and uptime, from the history in MongoDB."
+    parser.description = "Report each service's turns, points and uptime, from the history in MongoDB."
     add_config(parser)
     add_json(parser)
     add_csv(parser)

@@ -1,0 +1,108 @@
+"""The first line of `super-node status`: nodes, services, money and backups.
+
+It leaves out what the user may not read, and what an older cluster cannot tell.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from super_node.ledger_client import LedgerClient
+from super_node.pay.currency_units import display
+from super_node.remote.cluster import ClusterClient
+from super_node.remote.link import client_address
+from super_node.remote.reports import ClusterReport
+from super_node.runtime.asking import ClusterError
+from super_node.runtime.formatting import capitalized, counted, short_duration
+from super_node.runtime.titles import period_title
+from super_node.settings import Settings
+from super_node.status.problems import Code
+
+if TYPE_CHECKING:  # `status --json` must start quickly
+    from super_node.ledger.notification.notice_replies import FleetHealth
+    from super_node.ledger.notification.work_replies import WorkFacts
+    from super_node.operations.wide_outages import WideOutage
+
+
+@dataclass
+class FleetOverview:
+    """What the leader's ledger adds to the nodes' reports. site: the URL of the pages."""
+
+    health: FleetHealth | None = None
+    work: WorkFacts | None = None
+    outages: list[WideOutage] = field(default_factory=list)
+    site: str = ""
+
+
+def read_overview(cluster: ClusterReport, settings: Settings) -> FleetOverview:
+    """Ask the leader, if there is one. Never raises for what a node does."""
+    overview = FleetOverview()
+    leader = cluster.leader_report
+    if leader is None:
+        return overview
+
+    with ClusterClient([client_address(leader.member)], settings.security) as client, suppress(ClusterError):
+        overview.work = LedgerClient(client).notice.work()
+        overview.health = LedgerClient(client).notice.fleet_health()
+        if overview.health and len(overview.health.down) > 1:
+            from super_node.operations.notifications import NotifierSetup
+            from super_node.operations.settings import read_if_possible
+            from super_node.operations.wide_outages import priced, wide_outages
+            from super_node.settings.shared import with_values
+
+            overview.outages = priced(client, wide_outages(overview.health))
+            shared = with_values(settings, read_if_possible(client).taken_by(settings, ()))
+            overview.site = NotifierSetup.of(shared, leader.member).site
+    return overview
+
+
+def summary_line(cluster: ClusterReport, overview: FleetOverview, now_s: float) -> tuple[str, str]:
+    """Return the line and its style."""
+    members = [report for report in cluster.nodes if not cluster.healthy or cluster.lists(report)]
+    ids = {report.member.id for report in members} | cluster.voters
+    unreachable = {problem.subject for problem in cluster.having(Code.NODE_UNREACHABLE)}
+    nodes = f"{sum(str(node) not in unreachable for node in ids)} of {counted(len(ids), 'node')}"
+
+    if not cluster.healthy:
+        if any(report.denies_login for report in cluster.nodes):
+            return "Unknown: this login may not read the state of the cluster.", "bold red"
+        return f"Unavailable: {nodes} up.", "bold red"
+
+    counts = f"{nodes} up"
+    if overview.health and overview.health.services:
+        counts = f"{nodes}, {overview.health.up:,} of {counted(overview.health.services, 'service')} up"
+    elif overview.health:
+        counts += ", no services yet"
+
+    needs_attention = bool(cluster.problems or overview.outages)
+    verdict = "Needs attention" if needs_attention else "Healthy"
+    sentences = [f"{verdict}: {counts}.", _money(overview.work), _backup(cluster, now_s)]
+    return " ".join(filter(None, sentences)), "bold yellow" if needs_attention else "bold green"
+
+
+def _money(work: WorkFacts | None) -> str:
+    if work is None:
+        return ""
+
+    sentences = []
+    if len(work.unpaid) > 1:
+        sentences.append(f"{len(work.unpaid)} periods wait for their payouts.")
+    elif work.unpaid:
+        sentences.append(
+            f"{capitalized(period_title(work.unpaid[0].name, year=False))} waits for its payout."
+        )
+    if work.interrupted:
+        sentences.append("A payout is not finished.")
+    pending = [display(totals.pending, totals.currency) for totals in work.totals if float(totals.pending)]
+    if pending:
+        sentences.append(f"Payments of {' and '.join(pending)} are not confirmed yet.")
+    return " ".join(sentences) or ("No payout waits." if work.running else "No pay plan.")
+
+
+def _backup(cluster: ClusterReport, now_s: float) -> str:
+    newest_s = max(report.number("backup_at") or 0 for report in cluster.nodes)
+    if newest_s <= 0:
+        return "No automatic backup."
+    return f"Last backup {short_duration(max(0, int(now_s) - newest_s))} ago."

@@ -94,18 +94,18 @@ class Fleet(FragileCluster):
     def correct(self, values: CorrectedValues, number: int = 1, its_id: str = "fix", **options: Any) -> None:
         correction = CorrectionRequest(its_id, self.period(number).name, "a typo", **options)
         commands = [correction.command("a", values)]
-        previews, self.warnings = corrections.preview_correction(
+        previews, self.warnings, _ = corrections.preview_correction(
             self, read_roster(self), correction, {"a": values}
         )
         self.as_previewed(previews, lambda: corrections.send(self, commands))
 
     def excuse(self, begin: int, end: int, its_id: str = "storm") -> None:
-        previews, _ = corrections.preview_excuse(self, read_roster(self), begin, end)
+        previews, _, _ = corrections.preview_excuse(self, read_roster(self), begin, end)
         self.as_previewed(previews, lambda: excuse_downtime(self, its_id, str(begin), str(end), "a storm"))
 
     def withdraw(self, its_id: str, *services: str, onward: bool = False) -> None:
         listed = withdrawals.find_correction(self, its_id, services)
-        previews, self.warnings = withdrawals.preview_withdrawal(
+        previews, self.warnings, _ = withdrawals.preview_withdrawal(
             self, read_roster(self), listed, onward=onward
         )
         self.as_previewed(previews, lambda: withdrawals.withdraw(self, listed, "not so", onward=onward))
@@ -497,8 +497,8 @@ def test_giving_money_to_an_erased_owner_causes_a_warning() -> None:
     machine = fleet.machine
     erase(machine.ledger, Context(machine.applied_index, 1, fleet.now_ms, NEWEST), "ann")
     listed = withdrawals.find_correction(fleet, "wrong")
-    _, withdrawn = withdrawals.preview_withdrawal(fleet, read_roster(fleet), listed)
-    _, corrected = corrections.preview_correction(
+    _, withdrawn, _ = withdrawals.preview_withdrawal(fleet, read_roster(fleet), listed)
+    _, corrected, _ = corrections.preview_correction(
         fleet, read_roster(fleet), wrong._replace(id="right"), {"a": CorrectedValues(weight=1)}
     )
     assert "Erased owner 1" in withdrawn[0] and "Erased owner 1" in corrected[-1]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 import msgspec
@@ -46,7 +47,7 @@ class WorkNews(NamedTuple):
         opening = "This still waits for you" if self.is_reminder else "This waits for you"
         paragraphs = [f"{opening}: {_text(self.cause)}. {self.cause.why}"]
 
-        others = [f"- {_text(task)}. {task.why}" for task in self.tasks if task != self.cause]
+        others = [f"- {_text(task)}. {task.why}" for task in self.tasks if task.key != self.cause.key]
         if others:
             paragraphs.append("\n".join(["Your start page also lists:", *others]))
         paragraphs.append("A colleague may have done this already.")
@@ -64,6 +65,7 @@ class WorkMail:
     def __init__(self, marks: Marks) -> None:
         self._marks = marks
         self._read_at = -float("inf")
+        self._amounts: dict[str, str] = {}  # by period
         self.due: dict[str, WorkNews] = {}
 
     def read(self, now: float, fallback: Sequence[str], problems: int) -> None:
@@ -87,7 +89,25 @@ class WorkMail:
             self._marks.put(f"work {key}", "")
         for address, tasks in by_address.items():
             if news := _news(tasks, self._still_open(address, tasks), facts.at):
-                self.due[address] = news
+                self.due[address] = self._with_amount(news)
+        if not self.due:
+            self._amounts.clear()
+
+    def _with_amount(self, news: WorkNews) -> WorkNews:
+        """Add the amount of a period to pay. It is computed once for all recipients and attempts."""
+        period = news.cause.period
+        if not period:
+            return news
+
+        if period not in self._amounts:
+            # A notifier needs the code of payouts once a month, so it starts without it.
+            from super_node.operations.payouts.period_totals import read_period_totals
+
+            total = None
+            with suppress(NoPermissionError):
+                total = read_period_totals(self._marks, [period]).get(period)
+            self._amounts[period] = total.text if total else ""
+        return news._replace(cause=news.cause._replace(amount=self._amounts[period]))
 
     def record(self, address: str, news: WorkNews) -> None:
         """Note that a mail has been delivered."""

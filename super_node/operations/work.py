@@ -91,7 +91,7 @@ _TEXTS = {
         "No other user can approve it.",
         "Invite",
     ),
-    TaskKind.EXPORT: ("Send {}", "The payout's page has the payments that remain to be sent.", "Download"),
+    TaskKind.EXPORT: ("Send {}", "The payout's page has the payments that remain to be sent.", "Send"),
     TaskKind.BY_HAND: (
         "Pay {} by hand",
         "No payment file has this money. Send it, and mark it as paid.",
@@ -143,6 +143,7 @@ class Task(NamedTuple):
     weight: int = 1  # in the navigation's counts
     identity: str = ""  # if the path does not identify it
     amount: str = ""  # with its currency
+    period: str = ""  # to pay; the facts do not have its amount
 
     @property
     def key(self) -> str:
@@ -172,11 +173,9 @@ class Task(NamedTuple):
         return has_role and user != self.excluded
 
 
-def pending_work(facts: WorkFacts, problems: int = 0, amounts: Mapping[str, str] | None = None) -> list[Task]:
-    """Return the tasks of all staff. problems: how many the cluster has; they have alerts of their own.
-
-    amounts: what the unpaid periods would pay, by name."""
-    tasks = [*_of_periods(facts, amounts or {}), *_of_payouts(facts), *_of_people(facts)]
+def pending_work(facts: WorkFacts, problems: int = 0) -> list[Task]:
+    """Return the tasks of all staff. problems: how many the cluster has; they have alerts of their own."""
+    tasks = [*_of_periods(facts), *_of_payouts(facts), *_of_people(facts)]
     if problems:
         subject = counted(problems, "problem")
         tasks.append(Task(TaskKind.PROBLEMS, subject, "/cluster", mail=Mail.NEVER, weight=problems))
@@ -217,12 +216,10 @@ def _payout_path(name: str) -> str:
     return f"/payouts/payout?{urlencode({'name': name})}"
 
 
-def _of_periods(facts: WorkFacts, amounts: Mapping[str, str]) -> Iterator[Task]:
+def _of_periods(facts: WorkFacts) -> Iterator[Task]:
     for period in facts.unpaid:
         path = f"/payouts/periods/{period.name}"
-        yield Task(
-            TaskKind.PAY, period_title(period.name), path, period.since, amount=amounts.get(period.name, "")
-        )
+        yield Task(TaskKind.PAY, period_title(period.name), path, period.since, period=period.name)
     for period in facts.unplanned:
         path = f"/plan?period={period.name}"
         yield Task(TaskKind.PLAN, period_title(period.name), path, period.since, identity="first")

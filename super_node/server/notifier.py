@@ -195,8 +195,8 @@ class NotifierSupervisor:
     def _serve(self, child: socket.socket) -> None:
         child.settimeout(HANGS_S)
         allowed = (f"+{each.shown_name}" for each in COMMANDS.values() if each.container == b"NOTICE")
-        for_costs = ("+period|list", "+period|shares", "+plan|show")  # see operations/wide_outages.py
-        user = User(["embedded-notifier", "on", "~*", *allowed, *for_costs])
+        for_amounts = "+period|list +period|shares +period|page +plan|show +owner|list +reward|payouts"
+        user = User(["embedded-notifier", "on", "~*", *allowed, *for_amounts.split()])
         with child.makefile("rb") as requests, self._asker_for(user, "notifier", RETRY_S) as cluster:
             for line in requests:
                 child.sendall(msgspec.json.encode(self._reply(_decode(line), cluster)) + b"\n")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
 
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.ledger.notification.work_replies import WorkFacts
@@ -14,8 +13,6 @@ from super_node.web.routes import Needs
 from super_node.web.visit import visit
 
 COUNTS_S = 10.0  # how old the counts may be, unless a form was sent to this node
-_TOTALS_PATIENCE_S = 2.0
-_LARGE_FLEET = 2000  # services or owners; such a page does not wait for its amounts
 _READER = Needs(*READ)
 _ROLES = {
     LoginRole.OPERATOR: Needs(*READ, "OWNER SET", "ACL SETUSER"),
@@ -26,7 +23,6 @@ _MENUS = {  # all other steps belong to the payouts
     TaskKind.REQUESTS: "requests.index",
     TaskKind.PLAN: "plan.edit",
     TaskKind.FIND_APPROVER: "people.index",
-    TaskKind.STAFF: "people.index",
     TaskKind.INVITE: "people.index",
 }
 
@@ -40,27 +36,27 @@ def role() -> str:
     return next((name for name, needs in _ROLES.items() if _has(needs)), "")
 
 
+def may_read_books() -> bool:
+    """Whether the user may see all owners' money."""
+    return _has(_READER)
+
+
 def current_facts() -> WorkFacts | None:
     """Return None if the user may not read the books, or if the cluster does not reply."""
-    return visit.site.work.get(0) if _has(_READER) else None
+    return visit.site.work.get(0) if may_read_books() else None
 
 
 def period_totals(facts: WorkFacts | None) -> dict[str, PeriodTotal] | None:
     """Return the amounts of the periods without a payout; None while the node computes them."""
-    if facts is None:
-        return {}
-    board = visit.site.board()
-    is_large = max(facts.size, len(board.rows) if board else 0) > _LARGE_FLEET
-    return visit.site.work.period_totals(facts, 0 if is_large else _TOTALS_PATIENCE_S)
+    return visit.site.work.period_totals(facts, visit.site.board()) if facts else {}
 
 
-def own_tasks(facts: WorkFacts | None, totals: Mapping[str, PeriodTotal] | None = None) -> list[Task] | None:
+def own_tasks(facts: WorkFacts | None) -> list[Task] | None:
     """Return what waits for the user; None if that is unknown, or if the user has no such work."""
     own_role = role()
     if facts is None or not own_role:
         return None
-    amounts = {name: total.text for name, total in (totals or {}).items()}
-    tasks = pending_work(facts, len(visit.site.problems()), amounts)
+    tasks = pending_work(facts, len(visit.site.problems()))
     return [task for task in tasks if task.is_for(visit.user.name, own_role)]
 
 

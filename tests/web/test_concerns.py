@@ -294,8 +294,8 @@ AS_A_CHANGE = {
     ConcernCode.PAYEE: "holder.*Mallory, was none eve.* 200.00",
     ConcernCode.MAINTENANCE: "s-2: .* 92% of its time eve.*works",
     ConcernCode.CORRECTION: "s-2: weight 7, was 2 eve.*typo",
-    ConcernCode.BACK_PAY: "s-2: back pay.* eve.*storm.* EUR of back pay",
-    ConcernCode.REPLACED_ACCOUNT: f"{NEW_IBAN}, was .* eve.*confirm {NEW_IBAN}",
+    ConcernCode.BACK_PAY: "EUR of back pay.*s-2: back pay.* eve.*storm",
+    ConcernCode.REPLACED_ACCOUNT: f"confirm {NEW_IBAN}.*{NEW_IBAN}, was .* eve",
 }
 
 
@@ -313,7 +313,7 @@ def test_both_interfaces_show_each_concern(
             assert re.search(AS_A_CHANGE.get(code, facts), page.text), page.text
             assert code in codes(page) or is_action(code)
         if page and code not in OF_A_FILE:
-            assert codes(page) == [other for other in codes(shown) if not is_action(other)]
+            assert sorted(codes(page)) == sorted(other for other in codes(shown) if not is_action(other))
             assert len(changes(page)) == len(shown["changes"])
 
     if code in BEFORE_THE_PAYOUT | ONLY_IN_A_PREVIEW:

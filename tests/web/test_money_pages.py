@@ -149,7 +149,7 @@ def test_back_pay_goes_by_hand_to_another_account_and_into_the_files(club: Club,
     preview = click(tess, "/payouts", "Pay the back pay")
     assert "costs 200.00 EUR more" in preview.text
     payout = tess.send(preview, MAKE)
-    assert account in payout.text and "By hand" in payout.text
+    assert f"by hand {account.removeprefix('other:')}" in payout.text
     assert "Back pay of" not in tess.get("/payouts").text
     tess.send(click(tess, payout, "Change state"), "Save", outcome="paid")
     balances = f"/payouts/balances?year={club.period[:4]}"
@@ -198,15 +198,17 @@ def test_the_payer_of_the_last_file_stands_in_for_missing_settings(club: Club, t
     assert not known_details(club, PayoutSettings(), "sepa", "USD")["payer_iban"]
 
 
-def test_the_review_has_warnings_first_and_the_change(club: Club, tess: Visitor) -> None:
+def test_the_review_has_the_amount_and_its_button_before_the_warnings(club: Club, tess: Visitor) -> None:
     make(tess)
     club.day(s_2=3)
     period, before = LedgerClient(club).period.all_periods()[1], click(tess, "/payouts", "Review")
-    assert "300.00 +200.00" in before.text and "0.00 -200.00" in before.text
+    assert "+200.00 300.00" in before.text and "-200.00 0.00" in before.text
     LedgerClient(club).request.dispute("d", "s-2", period.begins_at, period.until, "it was up")
     assert tess.send(before, MAKE).invalid == ["understood"]
     club.ok("OWNER", "SET", "o-1", "ACCOUNT", "")
-    assert re.search(f"without an account.*{ANN}.*open dispute.*{BOB}.*To pay", tess.get(before.url).text)
+    assert re.search(
+        f"EUR.*{MAKE}.*open dispute.*{BOB}.*without an account.*{ANN}", tess.get(before.url).text
+    )
 
 
 def test_a_payout_tells_of_a_dispute_that_was_accepted_since(club: Club, tess: Visitor) -> None:
@@ -285,7 +287,7 @@ def test_safe_files_in_parts_paypal_and_a_payment_by_hand(
         club.ok("OWNER", "SET", f"o-{number}", "ACCOUNT", account)
         club.ok("MONEY", "ADJUST", f"o-{number}", 5, "EUR", "bonus", number)
     payout = make(tess)
-    assert "By hand 1 5.00 EUR" in tess.get(payout).text
+    assert " 5.00 EUR by hand" in tess.get(payout).text
     form, stale = click(tess, payout, "Get the Safe"), click(tess, payout, "Mark the payout")
     assert tess.send(form, DOWNLOAD, token="native").invalid == ["token"]
     assert len(zipfile.ZipFile(io.BytesIO(tess.send(form, DOWNLOAD, token=WALLET).body)).namelist()) == 2

@@ -117,12 +117,12 @@ def bank_file(tina: Page, olga: Page, **payer: str) -> dict[str, tuple[str, str]
     """Make the payout that Tina is reviewing, and have Olga approve it. Return each IBAN's amount and id."""
     send(tina, "Make the payout", "The payout is made")
     expect(tina.get_by_role("link", name="Get the SEPA")).to_have_count(0)
-    follow(olga, "Payouts", "Approve")
+    follow(olga, "Money", "Approve")
     send(olga, "Approve the payout", "You have approved")
     tina.reload()
-    follow(tina, "Get the SEPA")
     with tina.expect_download() as download:
         send(tina, "Download the file", **payer)
+    expect(tina.locator("main")).to_contain_text("Downloaded. Next: confirm.")
     transfers = ElementTree.parse(download.value.path()).findall(".//{*}CdtTrfTxInf")
     rows = (
         [it.findtext(f".//{{*}}{tag}", "") for tag in ("IBAN", "InstdAmt", "EndToEndId")] for it in transfers
@@ -140,7 +140,8 @@ Mill;{mill};Jan Müller;jan@example.org;{OF_JAN};2
 """
     send(olga, "Show the changes", "Jan Müller", file=("fleet.csv", sheet.encode("utf-8-sig")))
     send(olga, "Apply", "The sheet is applied")
-    follow(olga, "Fleet", "Set the pay plan")
+    follow(olga, "Start page", "Set the pay plan")
+    olga.get_by_text("Minimum, cap and other options").click()
     # Any downtime costs Dilek all of her pay.
     send(
         olga,
@@ -152,7 +153,7 @@ Mill;{mill};Jan Müller;jan@example.org;{OF_JAN};2
         approval=True,
     )
     send(olga, "Apply this plan", "The plan is set")
-    follow(olga, "Fleet", "Invite")
+    follow(olga, "Start page", "Invite")
     send(olga, "Send invitation", "An invitation is on its way", user="tina", email=TINA)
     send(olga, "Invite 2 new owners", "Invited 2 owners")
 
@@ -178,7 +179,7 @@ def test_a_month_needs_no_terminal(club: Club) -> None:
         send(dilek, "Send the dispute", "Your dispute was sent", note="The club replaced its switch")
         assert "The club replaced its switch" in club.mailed(OLGA, "dispute").replace("&nbsp;", " ")
 
-        follow(olga, "Requests", "Decide")
+        follow(olga, "Services", "Requests", "Decide")
         olga.get_by_role("button", name="Accept").wait_for()
         (club.cluster.directory / "end").touch()
         club.cluster.kill(club.cluster.leader())
@@ -187,13 +188,13 @@ def test_a_month_needs_no_terminal(club: Club) -> None:
         survivor = club.cluster.alive()[0]
         eventually(lambda: '"closed"' in club.cluster.execute(survivor, "PERIOD", "LIST"), "the close", 60)
 
-        follow(tina, "Payouts", "Review")
+        follow(tina, "Money", "Review")
         first = bank_file(tina, olga, payer_name="Valley Net", payer_iban=PAYER)
         assert {iban: amount for iban, (amount, _) in first.items()} == {CLOSED: "100.00", OF_JAN: "200.00"}
         reply = status_report(
             "", listed(first[OF_JAN][1], "ACSC"), listed(first[CLOSED][1], "RJCT", why("AC04"))
         )
-        follow(tina, "Payouts", "Upload the bank's reply")
+        follow(tina, "Money", "Upload the bank's reply")
         send(tina, "Show the changes", "Dilek Yılmaz", file=("reply.xml", reply))
         send(tina, "Record", "1 payment paid, 1 returned")
 
@@ -203,12 +204,12 @@ def test_a_month_needs_no_terminal(club: Club) -> None:
         send(dilek, "Send the proposal", "wrong checksum", account=NEW[:-1] + "2")
         expect(dilek.locator("[name=account]")).to_be_focused()
         send(dilek, "Send the proposal", "Your proposal was sent", account=NEW)
-        follow(olga, "Requests", "Decide")
+        follow(olga, "Services", "Requests", "Decide")
         send(olga, "Accept", "The request is accepted")
 
-        follow(tina, "Payouts", "Pay what is owed")
+        follow(tina, "Money", "Pay what is owed")
         assert {iban: amount for iban, (amount, _) in bank_file(tina, olga).items()} == {NEW: "100.00"}
-        follow(tina, "Payouts", "Confirm", "Mark the payout as paid")
+        follow(tina, "Money", "Confirm", "Mark the payout as paid")
         send(tina, "Mark as paid", "are marked as paid")
         follow(dilek, "Payments")
         expect(dilek.get_by_role("row", name="Paid")).to_contain_text("100.00 EUR")

@@ -16,6 +16,7 @@ from playwright.sync_api import Browser, Page, expect
 
 from super_node.ledger.field_types import DAY_MS
 from super_node.operations.fleet.roster import read_roster
+from super_node.runtime.titles import period_title
 from tests.support.local_cluster import LocalCluster
 from tests.support.local_network import LocalNetwork, local_network
 from tests.web.browsing import assert_accessible, log_in
@@ -101,12 +102,10 @@ def pay(town: Town, olga: Page, period: str) -> dict[str, str]:
     town.log_in(olga, "operator", user="olga")  # a session lasts less than a day
     olga.goto(f"{town.url}/payouts/periods/{period}")
     send(olga, "Make the payout", "The payout is made")
-    payout = olga.url
-    follow(olga, "Get the SEPA")
     with olga.expect_download() as download:
         send(olga, "Download the file")
     transfers = ElementTree.parse(download.value.path()).findall(".//{*}CdtTrfTxInf")
-    olga.goto(payout)
+    expect(olga.locator("main")).to_contain_text("Downloaded. Next: confirm.")
     follow(olga, "Mark the payout as paid")
     send(olga, "Mark as paid", "marked as paid")
     return {each.findtext(".//{*}Nm", ""): each.findtext(".//{*}InstdAmt", "") for each in transfers}
@@ -118,11 +117,11 @@ def minute(from_now_s: int) -> str:
 
 def make_mistakes(town: Town, olga: Page, dee: Page) -> None:
     town.outage("Roof", "Mill")  # a power cut
-    follow(olga, "Fleet", "This time does not count")
+    follow(olga, "Money", "Corrections", "Excuse an outage")
     olga.select_option("[name=group]", "hill")
     send(olga, "Preview", "Who gains and who loses", begins=minute(-3600), reason="Power cut")
     send(olga, "Apply", "The downtime is excused")
-    follow(olga, "This time does not count")
+    follow(olga, "Services", "Maintenance", "Plan maintenance")
     send(olga, "Preview", "will not be measured", service="mill", ends=minute(86_400), reason="New mast")
     send(olga, "Apply", "The maintenance is planned")
     town.probe("maintenance", "Mill")
@@ -132,11 +131,11 @@ def make_mistakes(town: Town, olga: Page, dee: Page) -> None:
     dee.goto(f"{town.url}/f/{town.id_of('Shed')}/outages")
     follow(dee, "See the evidence")
     send(dee, "Send the dispute", "Your dispute was sent", note="Not my fault")
-    follow(olga, "Requests", "Decide")
+    follow(olga, "Services", "Requests", "Decide")
     expect(olga.locator("#effects")).to_contain_text("+80.00")
     send(olga, "Accept", "The request is accepted")
 
-    follow(olga, "Sheet")
+    follow(olga, "Services", "Sheet")
     send(olga, "Show the changes", "Who gains and who loses", file=town.sheet(WRONG), prune=True)
     send(olga, "Apply", "The sheet is applied")
     olga.goto(f"{town.url}/services/{town.id_of('Roof')}/edit")
@@ -150,20 +149,20 @@ def correct_them(town: Town, olga: Page, period: str) -> None:
     olga.goto(edited)
     follow(olga, "correct the period")
     olga.select_option("[name=period]", period)
-    send(olga, "Preview", f"Earned in {period}", weight="2", reason="Typed as 11")
+    send(olga, "Preview", f"Pay for {period_title(period)}", weight="2", reason="Typed as 11")
     send(olga, "Apply the correction", "Nothing has changed yet", weight="1")  # an edit needs a new preview
     expect(olga.locator("[name=weight]")).to_have_attribute("value", "1")
     send(olga, "Apply the correction", "The correction is applied")
-    follow(olga, "Withdraw dispute accepted")
-    send(olga, "Withdraw", "The excuse is withdrawn", reason="It was her router")
+    follow(olga, "Undo dispute accepted")
+    send(olga, "Undo the excuse", "The excuse no longer applies", reason="It was her router")
     assert_accessible(olga)
-    follow(olga, "Sheet")
-    olga.get_by_text("Take back a wrong sheet").click()
+    follow(olga, "Services", "Sheet")
+    olga.get_by_text("Apply it to the past").click()
     olga.select_option("[name=correct]", period)
     send(
         olga,
         "Show the changes",
-        f"Earned in {period}",
+        f"Pay for {period_title(period)}",
         file=town.sheet(RIGHT),
         prune=True,
         reason="An old sheet",
@@ -175,7 +174,7 @@ def test_a_corrected_month_pays_what_a_month_without_mistakes_pays(town: Town, b
     olga = browser.new_page()
     dee = browser.new_page(viewport={"width": 390, "height": 800}, color_scheme="dark")
     town.log_in(olga, "operator", user="olga")
-    follow(olga, "Sheet")
+    follow(olga, "Services", "Sheet")
     send(olga, "Show the changes", "Not applied yet", file=town.sheet(RIGHT))
     send(olga, "Apply", "The sheet is applied")
     town.probe("up", *RIGHT)
@@ -196,6 +195,6 @@ def test_a_corrected_month_pays_what_a_month_without_mistakes_pays(town: Town, b
     assert pay(town, olga, period) == first
 
     olga.get_by_role("row", name="Cy").locator("a[href*='/payment?']").first.click()
-    olga.get_by_label("Pending: it was marked as paid by mistake").check()
+    olga.get_by_label("Undo: it was marked as paid by mistake").check()
     send(olga, "Save the state", reason="The wrong row")
     expect(olga.get_by_role("row", name="Cy").first).to_contain_text("Pending")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from playwright.sync_api import Page, expect
 
@@ -29,19 +31,24 @@ def busy(net: Network) -> Network:  # noqa: F811
 def test_each_role_sees_its_own_work(busy: Network) -> None:
     otto, tina = busy.visitor("operator"), busy.visitor("treasurer")
     start = otto.get("/")
-    for task in ("Decide 1 request", "Enter an account for Zoe <b>", "Invite Zoe <b>", "Add a service"):
+    for task in (
+        "Decide 1 request",
+        "Enter an account for Zoe <b>: 3.00 EUR",
+        "Invite Zoe <b>",
+        "Add a service",
+    ):
         assert otto.get(start.links[task]).code == 200
-    assert "Requests 1 waiting Payouts 2 waiting" in otto.get("/plan").text
+    assert "Services 1 waiting Money 2 waiting" in otto.get("/plan").text
     assert "Nothing waits for you" in tina.get("/").text
     of_auditor = busy.visitor("auditor").get("/").text
     assert "20.00 EUR" in of_auditor and "wait" not in of_auditor
     assert "EUR" not in busy.visitor().get("/").text
     assert "1 waiting" not in busy.visitor(owner="ann").get("/requests").text
 
-    approval = next(url for text, url in start.links.items() if text.startswith("Approve payout"))
+    approval = next(url for text, url in start.links.items() if text.startswith("Approve the payout"))
     otto.send(approval, "Approve the payout", understood="y")
     assert "Payouts 1 waiting" in tina.get("/plan").text
-    assert "Send the payments" in tina.get("/").text
+    assert re.search("Send the payout for .*: 20.00 EUR", tina.get("/").text)
 
 
 def test_the_start_page_is_accessible(busy: Network, page: Page) -> None:

@@ -37,7 +37,7 @@ function usualDelayMs() {
 async function refresh() {
   if (document.hidden) return;
   const number = ++newest;
-  const isBrief = Date.now() < completeAt + COMPLETE_MS;
+  const isBrief = Date.now() < completeAt + COMPLETE_MS && !document.querySelector("[data-pending]");
   const { fresh, problem } = await load(isBrief).catch(() => ({ problem: "This node is unreachable" }));
   if (number !== newest) return;
 

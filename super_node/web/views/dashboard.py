@@ -9,18 +9,20 @@ from werkzeug import Response
 
 from super_node.commands import RefusedError
 from super_node.ledger.arguments import follower_id
+from super_node.ledger.enrollment.logins import LoginRole
+from super_node.runtime.wording import on_page
 from super_node.web import work
 from super_node.web.files import STATIC, tagged
-from super_node.web.first_steps import first_steps
 from super_node.web.pages import HTML, NOT_FOUND, Page, number, refusal
 from super_node.web.routes import PUBLIC, Needs, Routes
 from super_node.web.service_list import service_list
 from super_node.web.service_page import service_page
+from super_node.web.start_page import agenda, current_outages
 from super_node.web.visit import visit
+from super_node.web.wording import page_words
 
 OWN_FLEET = Needs("FOLLOWER LIST", owner=["FLEET LIST"])
 ONE_FOLLOWER = Needs("FOLLOWER INFO", owner=["FOLLOWER INFO"])
-_SETUP = Needs("FOLLOWER SET", "PLAN SET")
 _UNAVAILABLE = "The cluster is unavailable: it has no leader, or is overloaded"
 
 pages = Routes("dashboard", dashboard=True)
@@ -36,13 +38,18 @@ def frame(template: str, **context: Any) -> Page:
 def fleet() -> Page | Response:
     if visit.user.owner:
         return redirect(url_for("owners.page", typed=visit.user.owner))
-    if "x-brief" in visit.http.headers:  # see live.js; the steps and the tasks scan the whole fleet
-        return frame("fleet.html", listing=service_list())
 
-    is_operator = visit.is_logged_in and _SETUP.denial(visit.user, {}) is None
-    steps = first_steps(visit.site, is_operator=is_operator)
-    facts = work.current_facts()
-    return frame("fleet.html", listing=service_list(), steps=steps, facts=facts, tasks=work.own_tasks(facts))
+    listing = service_list()
+    is_brief = "x-brief" in visit.http.headers  # see live.js; the agenda scans the whole fleet
+    with on_page(page_words()):
+        return frame(
+            "start.html",
+            listing=listing,
+            lists_services=work.role() != LoginRole.TREASURER or bool(request.args),
+            has_books=work.may_read_books(),
+            outages=current_outages(listing),
+            agenda=None if is_brief else agenda(),
+        )
 
 
 @pages.get("/services", OWN_FLEET)

@@ -51,8 +51,8 @@ def preview_everything(cluster: Cluster, operator: Visitor) -> None:
         begins = time.strftime("%Y-%m-%dT%H:%M", time.gmtime(time.time() - 3600))
         page = operator.send("/excuses/new", "Preview", begins=begins, reason="storm")
     with on_a_steady_leader(cluster, operator, "excuse and withdrawal"):
-        page = click(operator, operator.send(page, "Apply"), "Withdraw storm")
-        assert "is withdrawn" in operator.send(page, "Withdraw", reason="no storm").text
+        page = click(operator, operator.send(page, "Apply"), "Undo storm")
+        assert "no longer applies" in operator.send(page, "Undo", reason="no storm").text
 
 
 def test_no_import_preview_or_payout_causes_an_election(tmp_path: Path) -> None:

@@ -8,9 +8,11 @@ from pathlib import Path
 import pytest
 
 from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.period_payout import pay_period
+from super_node.settings import PayoutSettings
 from tests.support.local_network import local_network
 from tests.support.visitors import Visitor
-from tests.web.test_money_pages import BOB, Club, click, club, make, net, otto  # noqa: F401 - fixtures
+from tests.web.test_money_pages import BOB, Club, click, club, net, otto  # noqa: F401 - fixtures
 
 # ruff: noqa: F811
 
@@ -18,8 +20,8 @@ USUAL = {"o-1": "100.00", "o-2": "200.00"}
 
 
 def amounts(club: Club, period: str) -> dict[str, str]:
-    payout = club.command("payout", "trial", "--period", period, "--dry-run", "--json").json
-    return {payment["owner"]: payment["amount"] for payment in payout["payments"]}
+    payout = pay_period(club, PayoutSettings(), "trial", period, dry_run=True)
+    return {payment.owner: payment.amount for payment in payout.result.payments}
 
 
 @pytest.mark.parametrize("page", ["/corrections", "/payouts/periods/{}"])
@@ -32,9 +34,8 @@ def test_undoing_a_change_needs_only_a_reason(club: Club, otto: Visitor, page: s
 
     form = click(otto, page.format(period), "Undo s-1")
     assert "overrides" not in form.text
-    refused = otto.send(form, "Apply")
-    assert refused.invalid == ["reason"]
-    listed = otto.send(refused, "Apply", reason="a typo")
+    assert otto.send(form, "Apply").invalid == ["reason"]
+    listed = otto.send(form, "Apply", reason="a typo")
     assert amounts(club, period) == amounts(club, club.day()) == USUAL
     assert "Recent changes" not in listed.text
 

@@ -18,7 +18,6 @@ from tests.web.test_money_pages import (  # noqa: F401 - fixtures
     Club,
     click,
     club,
-    export,
     make,
     net,
     otto,

@@ -9,13 +9,17 @@ from super_node.ledger.measurement.uptime_replies import MaintenanceSpan
 from super_node.ledger.times import YEAR_S
 from super_node.ledger_client import LedgerClient
 from super_node.runtime.asking import TRY_AGAIN, Asker, ClusterError, NoPermissionError
-from super_node.runtime.formatting import duration
+from super_node.runtime.formatting import short_duration
 
 _MINUTE_MS = 60_000
 
 
 class BeginError(ClusterError):
     """A window cannot begin at this time."""
+
+
+class AllowanceError(ClusterError):
+    """A window is more than an owner may plan without the operator."""
 
 
 def local_ms(local: datetime, zone: tzinfo) -> int:
@@ -43,7 +47,7 @@ def announce(
         begins_at = earliest
         begin = f"+{notice_s}"
     if not earliest <= begins_at <= now + 1000 * YEAR_S:
-        first = f"{duration(str(notice_s))} from now" if notice_s else "now"
+        first = f"{short_duration(notice_s)} from now" if notice_s else "now"
         raise BeginError(f"choose a time between {first} and a year ahead")
 
     client = LedgerClient(cluster)
@@ -53,10 +57,11 @@ def announce(
         if isinstance(error, NoPermissionError) or str(error).startswith(TRY_AGAIN):
             raise
         wanted = MaintenanceSpan(begins_at=begins_at, until=begins_at + 1000 * seconds, reason=reason)
-        _explain(client.follower.info(follower).away, wanted)
+        info = client.follower.info(follower)
+        _explain(info.away, wanted, info.away_left_s or 0)
 
 
-def _explain(windows: list[MaintenanceSpan], wanted: MaintenanceSpan) -> None:
+def _explain(windows: list[MaintenanceSpan], wanted: MaintenanceSpan, left_s: int) -> None:
     """Raise why a window was refused, unless it exists. The ledger's errors name commands and Unix times."""
     for window in windows:
         apart_ms = max(abs(window.begins_at - wanted.begins_at), abs(window.until - wanted.until))
@@ -66,10 +71,14 @@ def _explain(windows: list[MaintenanceSpan], wanted: MaintenanceSpan) -> None:
             raise BeginError(
                 "this overlaps other maintenance: end or cancel that first, or choose another time"
             )
-    raise ClusterError(
-        f"this exceeds the remaining maintenance time, or the limit of {MAX_ANNOUNCED} announcements: "
-        "choose a shorter duration, or contact the operator"
-    )
+
+    seconds = (wanted.until - wanted.begins_at) // 1000
+    problem = f"{short_duration(seconds)} is more than the allowance has left"
+    if seconds <= left_s:
+        problem += (
+            f" at that time, or the service has reached its limit of {MAX_ANNOUNCED} maintenance windows"
+        )
+    raise AllowanceError(problem)
 
 
 def end(cluster: Asker, follower: str, begins_at: int) -> None:

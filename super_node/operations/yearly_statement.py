@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import tzinfo
 from typing import NamedTuple
@@ -10,10 +12,14 @@ from super_node.ledger.money import journal
 from super_node.ledger.money.book_replies import ListedTransaction
 from super_node.ledger.money.books import Balance
 from super_node.ledger.money.journal import JournalEntry
-from super_node.ledger.money.journal_kinds import BookAccount, JournalEntryKind
+from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import year_start
+from super_node.operations.payouts.movements import adjustment_text
 from super_node.runtime.asking import Asker
+from super_node.runtime.titles import payout_title, short_account
+
+_Posted = tuple[ListedTransaction, JournalEntry]
 
 
 class YearlyLine(NamedTuple):
@@ -51,9 +57,12 @@ def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[Yearl
     begin = year_start(year, zone)
     end = year_start(year + 1, zone)
     entries = sorted(LedgerClient(cluster).money.all_entries(owner), key=lambda pair: pair[0].date)
+    mistakes = _undone([pair for pair in entries if begin <= pair[0].date < end])
 
     by_currency: dict[str, YearlyStatement] = {}
     for transaction, entry in entries:
+        if transaction.serial in mistakes:
+            continue
         currency = transaction.currency
         statement = by_currency.setdefault(currency, YearlyStatement(currency, transaction.decimals))
         change = Balance(owner, currency)
@@ -69,21 +78,57 @@ def read_year(cluster: Asker, owner: str, year: int, zone: tzinfo) -> list[Yearl
     return [statement for statement in by_currency.values() if statement.opening or statement.lines]
 
 
+def _undone(entries: Sequence[_Posted]) -> set[int]:
+    """Return the serial numbers of the mistakes that never reached the owner, and of their undoing."""
+    payouts: dict[str, list[_Posted]] = defaultdict(list)
+    for transaction, entry in entries:
+        if transaction.payout:
+            payouts[transaction.payout].append((transaction, entry))
+
+    serials: set[int] = set()
+    for posted in payouts.values():
+        if any(transaction.action == JournalAction.CANCEL for transaction, _ in posted) and _cancel_out(
+            posted
+        ):
+            serials.update(transaction.serial for transaction, _ in posted)
+
+    since_payout: dict[str, _Posted] = {}  # by the id that their undo would have
+    for transaction, entry in sorted(entries, key=lambda pair: pair[0].serial):
+        original = since_payout.get(transaction.key)
+        if original and _cancel_out([original, (transaction, entry)]):
+            serials.update((original[0].serial, transaction.serial))
+        elif transaction.action == JournalAction.BOOK and transaction.serial not in serials:
+            since_payout.clear()
+        elif not transaction.payout:
+            since_payout[journal.undo_key(transaction.serial)] = transaction, entry
+    return serials
+
+
+def _cancel_out(entries: Sequence[_Posted]) -> bool:
+    """Whether the entries are in one currency, pay nothing, and add up to nothing."""
+    change = Balance("", entries[0][0].currency)
+    for transaction, entry in entries:
+        change.apply(entry)
+        if change.paid or transaction.currency != change.currency:
+            return False
+    return not change.credited
+
+
 def _text(transaction: ListedTransaction, entry: JournalEntry) -> str:
     """Describe an entry that changes what the owner was credited or paid."""
-    payout = transaction.payout
+    payout = payout_title(transaction.payout)
     reason = transaction.reason
     is_credit = entry.credit == BookAccount.OWED
     carried = f"Balance taken over with payout {payout}" if payout else f"Corrected: {reason}"
     texts = {
-        JournalEntryKind.EARNED: f"Earned, payout {payout}",
-        JournalEntryKind.BACK_PAY: f"Back pay, payout {payout}",
+        JournalEntryKind.EARNED: f"Earned for {payout}",
+        JournalEntryKind.BACK_PAY: f"Back pay with {payout}",
         JournalEntryKind.CARRIED: carried,
-        JournalEntryKind.ADJUSTMENT: f"{'Bonus' if is_credit else 'Deduction'}: {reason}",
+        JournalEntryKind.ADJUSTMENT: adjustment_text(transaction, entry),
         JournalEntryKind.MOVED: f"Moved {'to' if is_credit else 'from'} you: {reason}",
-        JournalEntryKind.PAID: f"Paid to {entry.account}, payout {payout}",
+        JournalEntryKind.PAID: f"Paid to {short_account(entry.account)} for {payout}",
         JournalEntryKind.RETURNED: f"Returned from payout {payout}: {reason}",
-        JournalEntryKind.OVERPAID: f"Paid once more to {entry.account}, payout {payout}",
+        JournalEntryKind.OVERPAID: f"Paid once more to {short_account(entry.account)} for {payout}",
         JournalEntryKind.REFUNDED: f"Overpayment of payout {payout} returned: {reason}",
         JournalEntryKind.REOPENED: f"Marked as paid by mistake, payout {payout}: {reason}",
         JournalEntryKind.REDATED: f"Payment of payout {payout}, {reason}",

@@ -16,10 +16,11 @@ from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import decimals_of
 from super_node.ledger.money.payments import Line, Payment
 from super_node.ledger.money.plans import Budget
+from super_node.pay.allowance import is_funded
 from super_node.pay.compute import FACTOR_DECIMALS, PayoutResult, back_pay_by_budget, base_of, is_flagged
 from super_node.pay.currency_units import display, to_money, to_units, trimmed
 from super_node.pay.plan import Plan, thresholds
-from super_node.runtime.formatting import duration
+from super_node.runtime.formatting import counted, short_duration
 
 _DIGITS = 10  # of a figure that is not money: enough to recompute an amount to the cent
 
@@ -54,6 +55,7 @@ class Calculation:
         self._plan = plan
         self._length_ms = length_ms
         self._budgets = plan.by_group()
+        self.unfunded_groups = {group for group, budget in self._budgets.items() if not is_funded(budget)}
         self._thresholds = thresholds(plan)
         # A weight of 1 for the whole period is a base of 1, which a rate pays exactly once.
         self._base_unit = length_ms if plan.basis == "time" else 1
@@ -70,7 +72,7 @@ class Calculation:
         """Explain the terms for an owner's lines. With several budgets, each text names its group."""
         base = "the period's points, not below zero, less those that were already claimed."
         if self._plan.basis == "time":
-            base = f"weight × time enrolled ÷ the whole period's {seconds(self._length_ms)}."
+            base = f"weight × its time in the network ÷ the whole period's {seconds(self._length_ms)}."
 
         groups = sorted({line.group for line in lines}) or [""]
         factors = []
@@ -92,44 +94,58 @@ class Calculation:
         product = f"{base} × {factor} × {self._prices[line.group].figure}"
         return Explained(base, self._why_base(line), factor, self._why_factor(line), product)
 
-    def why_less(self, line: Line, left_ms: int = 0) -> str:
-        """Return in plain words why a service has earned less than it could; "" if it has not. The sentence
-        follows the service's name. left_ms: how much of a running period is still to be counted."""
-        if line.corrections and line.enrolled_ms and not line.weight_ms:
-            return "earned nothing, because the operator has corrected its weight to 0."
-        if line.flagged:
-            return "earned nothing, because too little of its time could be measured."
-        if self._budgets[line.group].pool == "0":
-            return "earned nothing, because the plan has no budget for its group."
+    def sentence(self, line: Line, left_ms: int | None = None) -> str:
+        """Say whether a service gets its full pay, and why. left_ms: how much of a running period is still to
+        be counted; None for a payout."""
+        pay = "pay" if left_ms is None else "pay expected"
+        if reason := self._why_nothing(line):
+            return f"No {pay}: {reason}."
+        if reasons := self._why_less(line, left_ms or 0):
+            return f"Reduced {pay}: {', and '.join(reasons)}."
+        if self._plan.basis == "points":
+            return f"{pay.capitalize()} for {counted(base_of(self._plan, line), 'point')}."
+        if line.down_ms:
+            return f"Full {pay}: its uptime of {self.uptime(line)} is high enough."
+        return f"Full {pay}: it had no downtime{' that counts' if line.maintenance_ms else ''}."
 
-        factor = to_units(line.factor, FACTOR_DECIMALS)
+    def _why_nothing(self, line: Line) -> str:
+        if line.corrections and line.enrolled_ms and not line.weight_ms:
+            return "the operator has corrected its weight to 0"
+        if line.flagged:
+            return "it could not be checked for enough of the time"
+        if line.group in self.unfunded_groups:
+            return "the plan has no budget for its group"
+        if line.factor == "0" and line.enrolled_ms:
+            return self._why_lower_factor(line)
+        if base_of(self._plan, line):
+            return ""
+        if self._plan.basis == "points":
+            is_claimed = line.payable_points < line.points
+            return "its points were already claimed" if is_claimed else "it has no points in this period"
+        return "its weight is 0" if line.enrolled_ms else "it has no time in this period"
+
+    def _why_less(self, line: Line, left_ms: int) -> list[str]:
         reasons = []
         if line.factor != "1" and line.enrolled_ms:
-            reason = self._why_lower_factor(line, factor)
-            if not factor:
-                return f"earned nothing, because {reason}."
-            reasons.append(reason)
+            reasons.append(self._why_lower_factor(line))
         if self._plan.basis == "time" and self._has_lost_time(line, left_ms):
-            reasons.append(f"it was yours and enrolled for only {_length(line.enrolled_ms)} of the period")
+            reasons.append(f"it counts for only {rough_duration(line.enrolled_ms + left_ms)} of the period")
         if self._plan.basis == "points" and line.payable_points < line.points:
             reasons.append(f"{line.points - line.payable_points:,} of its points were already claimed")
+        return reasons
 
-        if not reasons:
-            return ""
-        how_much = "less" if factor else "nothing"
-        return f"earned {how_much}, because {', and '.join(reasons)}."
-
-    def _why_lower_factor(self, line: Line, factor: int) -> str:
+    def _why_lower_factor(self, line: Line) -> str:
+        factor = to_units(line.factor, FACTOR_DECIMALS)
         steps = self._budgets[line.group].steps
         better_steps = [step for step in steps if to_units(step.factor, FACTOR_DECIMALS) > factor]
         has_best_step = bool(steps) and not better_steps
         if not line.down_ms or has_best_step:
             return f"the plan counts it {line.factor} times"
 
-        reason = f"it was down for {_length(line.down_ms)}, so its uptime was {self.uptime(line)}"
+        reason = f"it was down for {rough_duration(line.down_ms)}, so its uptime was {self.uptime(line)}"
         if better_steps:
-            goal = "more" if factor else "any pay"
-            reason += f", below the {better_steps[0].uptime_percent}% that the plan requires for {goal}"
+            goal = "more pay" if factor else "any pay"
+            reason += f", below the {better_steps[0].uptime_percent}% required for {goal}"
         return reason
 
     def _has_lost_time(self, line: Line, left_ms: int) -> bool:
@@ -146,6 +162,18 @@ class Calculation:
         decimals = self._plan.decimals
         of_lines = sum(to_units(line.amount, decimals) for line in lines)
         return to_money(max(0, of_lines - to_units(payment.earned, decimals)), decimals)
+
+    def cap_sentence(self, payment: Payment, lines: Iterable[Line]) -> str:
+        """Say what the plan's cap costs an owner; "" if it costs nothing."""
+        if not self._plan.cap:
+            return ""
+        above_cap = self.capped(payment, lines)
+        if not Fraction(above_cap):
+            return ""
+        return (
+            f"One owner gets at most {self._money(self._plan.cap)} in a period. "
+            f"The {self._money(above_cap)} above this cap is not paid."
+        )
 
     def uptime(self, line: Line) -> str:
         """Return a line's uptime with its unit."""
@@ -165,10 +193,10 @@ class Calculation:
             ("− Above the most that one owner earns in a period", self.capped(payment, lines)),
             ("+ Back pay", payment.back_pay),
             ("− Withheld for your negative balance", withheld),
-            ("+ Owed from earlier payouts", payment.carried_in),
+            ("+ Your balance, such as a bonus or earlier pay", payment.carried_in),
             (f"− Stays owed ({payment.held})", payment.carried),
         )
-        rows = [("Earned by your services", to_money(of_lines, decimals))]
+        rows = [("Sum of your services", to_money(of_lines, decimals))]
         rows += [(text, amount) for text, amount in steps if to_units(amount, decimals)]
         rows.append(("Amount", payment.amount))
         return rows
@@ -217,7 +245,7 @@ class Calculation:
             return text
 
         if not line.enrolled_ms:
-            return "not enrolled"
+            return "not in the network"
         weight = number(line.weight_ms, line.enrolled_ms)
         return f"{weight} × {seconds(line.enrolled_ms)} ÷ {seconds(self._length_ms)}"
 
@@ -283,8 +311,23 @@ def _longest_enrollments(lines: Iterable[Line]) -> Counter[str]:
     return longest_ms
 
 
-def _length(ms: int) -> str:
-    return duration(str(ms // 1000)) if ms >= 1000 else "less than a second"
+def rough_duration(ms: int) -> str:
+    """Return a time for a sentence, rounded down to minutes."""
+    minutes = ms // 60_000
+    return short_duration(60 * minutes) if minutes else "less than a minute"
+
+
+@lru_cache(maxsize=256)
+def exact_duration(ms: int) -> str:
+    """Return a time to the second, as in "4 days 5 min 3 s"."""
+    if ms < 1000:
+        return seconds(ms) if ms else "–"
+    days, rest_s = divmod((ms + 500) // 1000, 86_400)
+    parts = [counted(days, "day")] if days else []
+    for count, unit in ((rest_s // 3600, "h"), (rest_s // 60 % 60, "min"), (rest_s % 60, "s")):
+        if count:
+            parts.append(f"{count}\u00a0{unit}")
+    return " ".join(parts)
 
 
 @lru_cache(maxsize=256)  # the period's length, weights and factors recur

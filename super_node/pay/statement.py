@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
-from functools import lru_cache
-from pathlib import Path
+from functools import cache, lru_cache
 from typing import NamedTuple
 
 from super_node.ledger.enrollment.account_syntax import abbreviated
@@ -19,17 +18,17 @@ from super_node.ledger.money.journal import as_decimal, exact
 from super_node.ledger.money.payments import BackPay, Line, Payment
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
-from super_node.pay.explanation import Calculation, number, seconds
+from super_node.pay.explanation import Calculation, exact_duration, number
 from super_node.pay.plan import Plan
 from super_node.pay.record import Anonymous, PeriodInfo
+from super_node.pay.statement_style import TEMPLATE, statement_style
+from super_node.runtime.bidi import isolated_html
+from super_node.runtime.titles import payout_title, period_title
 from super_node.runtime.zones import zone_named
 
 RECORD_FILE = "payout.json"
 PREVIEW_FILE = "preview.json"
 ANONYMOUS_FILE = "anonymous.json"
-
-_TEMPLATES = Path(__file__).parents[1] / "templates"
-STYLE = (_TEMPLATES / "statement.css").read_text(encoding="utf-8")
 
 
 class Downtime(NamedTuple):
@@ -110,21 +109,24 @@ class Renderer:
         self._calculation = calculation
 
         jinja = Environment(
-            loader=FileSystemLoader(_TEMPLATES), autoescape=True, trim_blocks=True, auto_reload=False
+            loader=FileSystemLoader(TEMPLATE.parent), autoescape=True, trim_blocks=True, auto_reload=False
         )
         jinja.filters.update(
             abbreviated=abbreviated,
-            clock=_clock,
+            day=self._day,
+            duration=exact_duration,
             explained=calculation.of,
             grouped="{:,}".format,
-            money=self._money,
+            money=lru_cache(maxsize=256)(self._money),
             name=lambda follower: payout.names.get(follower, follower),
             time=lru_cache(maxsize=256)(self._time),  # every statement has the period's times
             uptime=calculation.uptime,
             weight=lambda line: number(line.weight_ms, line.enrolled_ms, 2) if line.enrolled_ms else "–",
-            why_less=calculation.why_less,
+            sentence=calculation.sentence,
+            period=cache(period_title),
+            payout=cache(payout_title),
         )
-        self._template = jinja.get_template("statement.html")
+        self._template = jinja.get_template(TEMPLATE.name)
 
     def render(self, statement: Statement, back: str = "") -> str:
         """Return the whole page. back: the URL of the owner's page, for a statement that a node serves."""
@@ -132,8 +134,8 @@ class Renderer:
         calculation = self._calculation
         payment = statement.payment
         lines = statement.lines
-        return self._template.render(
-            style=STYLE,
+        page = self._template.render(
+            style=statement_style(),
             back=back,
             kind="Preview of a statement" if payout.is_preview else "Statement",
             payout=payout,
@@ -141,36 +143,45 @@ class Renderer:
             statement=statement,
             payment=payment,
             lines=lines,
-            balance=self._balance(statement),
-            is_capped=self._plan.cap and exact(calculation.capped(payment, lines)),
+            additions=self._additions(statement),
+            cap=calculation.cap_sentence(payment, lines),
             terms=calculation.terms(lines),
-            sums=calculation.sums(payment, lines),
             outages=[*_outages(statement)],
             anonymous_file=ANONYMOUS_FILE,
             anonymous_id=payout.anonymous.owners.get(payment.owner, "not listed"),
         )
+        return page if back else isolated_html(page)  # a node isolates every page that it serves
 
-    def _balance(self, statement: Statement) -> list[tuple[str, int | None, str]]:
-        """Return the text, the moment and the amount of each row from the opening to the closing balance."""
+    def _additions(self, statement: Statement) -> list[tuple[str, int | None, str]]:
+        """Return the text, the moment and the amount of each row between the services and the payment."""
         payment = statement.payment
+        earned = exact(payment.earned)
+        back_pay = exact(payment.back_pay)
+        beyond_lines = earned - sum(exact(line.amount) for line in statement.lines)
         before_payout = exact(payment.carried_in) - exact(payment.debt)
         opening = before_payout - sum(movement.units for movement in statement.movements)
-        earned = exact(payment.earned) + exact(payment.back_pay)
-        paid = exact(payment.amount)
+        closing = before_payout + earned + back_pay - exact(payment.amount)
 
-        rows: list[tuple[str, int | None, int]] = [("Opening balance", None, opening)]
-        rows += [(movement.text, movement.at, movement.units) for movement in statement.movements]
-        rows.append(("Earned, with back pay" if statement.back_pay else "Earned", None, earned))
-        rows.append(("Payment in this payout", None, -paid))
-        rows.append(("Closing balance", None, before_payout + earned - paid))
-        return [(text, at, as_decimal(units, self._plan.decimals)) for text, at, units in rows]
+        rows: list[tuple[str, int | None, int]] = [
+            ("Rounding" if beyond_lines > 0 else "Above the cap", None, beyond_lines),
+            ("Back pay for excused outages in earlier periods", None, back_pay),
+            ("Owed from earlier payouts" if opening > 0 else "Earlier negative balance", None, opening),
+            *((movement.text, movement.at, movement.units) for movement in statement.movements),
+            ("Stays owed to you" if closing > 0 else "Left to deduct from a later payout", None, -closing),
+        ]
+        return [(text, at, as_decimal(units, self._plan.decimals)) for text, at, units in rows if units]
 
     def _money(self, amount: str) -> str:
         return f"{display(amount).replace('-', '−')}\u00a0{self._plan.currency}"
 
+    def _day(self, at_ms: int) -> str:
+        return f"{self._local(at_ms):%-d %b %Y}"
+
     def _time(self, at_ms: int) -> str:
-        moment = datetime.fromtimestamp(min(at_ms, LAST_MS) // 1000, self._zone)
-        return f"{moment:%Y-%m-%d %H:%M:%S %Z}"
+        return f"{self._local(at_ms):%-d %b %Y, %H:%M:%S %Z}"
+
+    def _local(self, at_ms: int) -> datetime:
+        return datetime.fromtimestamp(min(at_ms, LAST_MS) // 1000, self._zone)
 
 
 def _outages(statement: Statement) -> Iterator[tuple[str, Downtime | None, int]]:
@@ -181,10 +192,3 @@ def _outages(statement: Statement) -> Iterator[tuple[str, Downtime | None, int]]
             yield line.follower, parts[0]._replace(until=parts[-1].until), total_ms(parts)
         if unlisted_ms := statement.unlisted_ms(line):
             yield line.follower, None, unlisted_ms
-
-
-def _clock(ms: int) -> str:
-    if 0 < ms < 1000:
-        return seconds(ms)
-    whole = (ms + 500) // 1000
-    return f"{whole // 3600}:{whole // 60 % 60:02}:{whole % 60:02}"

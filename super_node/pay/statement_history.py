@@ -18,6 +18,7 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.corrections import CorrectedValues, Correction, Withdrawal
 from super_node.pay.compute import PayoutResult
+from super_node.pay.explanation import exact_duration
 from super_node.pay.record import PeriodInfo
 from super_node.pay.statement import Change, Downtime, total_ms
 
@@ -29,7 +30,7 @@ _SENTENCES = {
     AuditAction.CHECK: "Health check changed",
     AuditAction.REMOVE: "Removed by an admin",
     AuditAction.RETIRE: "Retired",
-    AuditAction.ENROLL: "Enrolled again",
+    AuditAction.ENROLL: "Added again",
     AuditAction.OWNER_ADD: "Registered as an owner",
     AuditAction.OWNER_HOLDER: "Account holder changed",
     AuditAction.OWNER_ADDRESS: "Postal address changed",
@@ -196,8 +197,8 @@ class StatementHistory:
             if (follower, owner) in self._back_pay:
                 spans = _within(self._owned(follower, owner), 0, self._period.until)
             for span in _within(spans, *whole):
-                seconds = f"{entry.old['down_s'] - entry.new['down_s']:,.3f}".rstrip("0").rstrip(".")
-                downtime = f"{seconds} s of downtime" if span == whole else "Downtime"
+                excused_ms = round(1000 * (entry.old["down_s"] - entry.new["down_s"]))
+                downtime = f"{exact_duration(excused_ms)} of downtime" if span == whole else "Downtime"
                 text = f"{downtime} excused and counted as maintenance: {entry.new['reason']}"
                 yield owner, Change(entry.at, follower, text, span)
 

@@ -20,6 +20,7 @@ from super_node.clients.request import BUSY
 from super_node.commands import RefusedError
 from super_node.operations.effects import MAX_EFFECTS
 from super_node.pay.currency_units import display
+from super_node.pay.explanation import rough_duration
 from super_node.runtime.asking import ClusterError, OldRulesError
 from super_node.runtime.bidi import isolated_html
 from super_node.runtime.formatting import capitalized, counted, figure, short_duration
@@ -114,6 +115,7 @@ def flask_app() -> Flask:
     jinja.filters.update(day_runs=day_bars.day_runs, days_in_words=day_bars.days_in_words)
     jinja.globals["DAY_KINDS"] = day_bars.KINDS
     jinja.globals.update(may=may, navigation=navigation)
+    jinja.filters["roughly"] = rough_duration
     jinja.globals["MAX_EFFECTS"] = MAX_EFFECTS
     jinja.globals.update(program=PROGRAM, visit=visit, page_url=_page_url, csrf_token=sessions.csrf_token)
     return app

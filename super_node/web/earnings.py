@@ -38,7 +38,7 @@ from super_node.pay.plan import Plan, file_of, thresholds
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.program import PROGRAM
 from super_node.settings import ConfigError, PayoutSettings
-from super_node.web.outlook import Outlook, Outlooks
+from super_node.web.outlook import Outlook, Outlooks, OwnerForecast
 
 PAGE = 100  # services
 MAX_STATEMENTS = 24
@@ -79,14 +79,13 @@ def has_statements(payout: PayoutDescription) -> bool:
 
 
 class Earnings:
-    """All owners' figures at one moment. Once they are read, only the shared lane uses them."""
+    """All owners' figures at one moment. They do not change once they are read."""
 
     def __init__(self, cluster: Asker, board: Board, past: list[_Past], steps: Sequence[Fraction]) -> None:
         self._at = round(1000 * time.time())
         self._past = past
         self._steps = steps
         self._board = board
-        self.counted_at = board.at
         self._rows = {row.id: row for row in board.rows}
 
         owners = LedgerClient(cluster).owner.list_all()
@@ -105,14 +104,15 @@ class Earnings:
         self._payments: dict[str, Payment] = {}
         self._pay: Outlooks | None = None
         self._sums: dict[str, dict[str, Any]] = {}  # of the owners that have asked
-        self._ranked: dict[str, tuple[list[Share], int]] = {}  # likewise
+        self._ranked: dict[str, tuple[dict[str, Share], int]] = {}  # likewise
+        self._forecasts: dict[str, OwnerForecast] = {}  # likewise
 
     def read_pay(self, cluster: Asker, period: ListedPeriod, plan: Plan) -> None:
         """Compute what a dry run of the period's payout does. Raises PlanError."""
         result = Settlement(cluster, period).compute(plan)
         self._shares = {**by_owner(result.lines)}
         self._payments = {each.owner: each for each in result.payments}
-        self._pay = Outlooks(plan, Calculation(plan, period.length_ms, result), period.until, self._board)
+        self._pay = Outlooks(plan, Calculation(plan, period.length_ms, result), period, self._board)
 
     def read_points(self, cluster: Asker, period: ListedPeriod) -> None:
         """Read the period's times and points, without money."""
@@ -176,30 +176,41 @@ class Earnings:
         services = [self.service(each) for each in shares[(page - 1) * PAGE : page * PAGE]]
         return {"page": page, "pages": pages, "services": services}
 
-    def worst_first(self, owner: str) -> tuple[list[Share], int]:
-        """Return an owner's shares, and how many earn nothing. These come first, then the most downtime."""
+    def worst_first(self, owner: str) -> tuple[dict[str, Share], int]:
+        """Return an owner's shares by id, and how many are unpaid. These come first, then by downtime."""
         if owner not in self._ranked:
             unpaid: list[Share] = []
             others: list[Share] = []
             for each in sorted(self._shares.get(owner, ()), key=lambda each: -each.down_ms):
                 is_unpaid = self._pay and isinstance(each, Line) and self._pay.earns_nothing(each)
                 (unpaid if is_unpaid else others).append(each)
-            self._ranked[owner] = unpaid + others, len(unpaid)
+            self._ranked[owner] = {share.follower: share for share in unpaid + others}, len(unpaid)
         return self._ranked[owner]
 
-    def row_of(self, share: Share) -> BoardRow | None:
+    def _row_of(self, share: Share) -> BoardRow | None:
         """Return a share's service, unless that has another owner now."""
         row = self._rows.get(share.follower)
         return row if row and row.owner == share.owner else None
 
     def outlook(self, share: Share) -> Outlook | None:
         """Describe a share's pay; None without a plan."""
-        return self._pay.of(share, self.row_of(share)) if self._pay and isinstance(share, Line) else None
+        return self._pay.of(share, self._row_of(share)) if self._pay and isinstance(share, Line) else None
 
     def outlook_of(self, owner: str, follower: str) -> Outlook | None:
         """Describe a service's pay; None without a plan or a share."""
         shares = self._shares.get(owner, ())
-        return next((self.outlook(each) for each in shares if each.follower == follower), None)
+        outlook = next((self.outlook(share) for share in shares if share.follower == follower), None)
+        if outlook and (forecast := self.forecast(owner)):
+            return outlook._replace(cap=forecast.cap)
+        return None
+
+    def forecast(self, owner: str) -> OwnerForecast | None:
+        """Describe an owner's pay; None without a plan."""
+        if self._pay and owner not in self._forecasts:
+            payment = self._payments.get(owner) or _zero_payment(owner, self._pay.plan)
+            lines = [share for share in self._shares.get(owner, ()) if isinstance(share, Line)]
+            self._forecasts[owner] = self._pay.of_owner(payment, lines)
+        return self._forecasts.get(owner)
 
     def service(self, share: Share) -> dict[str, Any]:
         """Return a share's figures and its calculation."""
@@ -210,7 +221,7 @@ class Earnings:
                 "flagged": share.flagged,
                 **self._pay.calculation.of(share)._asdict(),
             }
-        name = row.name if (row := self.row_of(share)) else share.follower  # a former owner gets the id
+        name = row.name if (row := self._row_of(share)) else share.follower  # a former owner gets the id
         return {"id": share.follower, "name": name, **_figures([share], self._steps), "pay": pay}
 
 

@@ -3,64 +3,150 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
+
+from flask import request
 
 from super_node.commands import RefusedError
+from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.measurement.interruptions import interruptions_of, joined
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
-from super_node.ledger.views.board import RETIRED
-from super_node.web.day_bars import days_of
+from super_node.ledger.money.payments import Share
+from super_node.ledger.views.board import RETIRED, Board, BoardRow, Summary
+from super_node.web.day_bars import DayBar, days_of
+from super_node.web.earnings import Earnings
+from super_node.web.fleet_view import MAX_SEARCH, searchable
 from super_node.web.forms import Paged
+from super_node.web.outage_rows import OutageRow, open_disputes
+from super_node.web.outlook import Outlook
 from super_node.web.overview import is_measuring
+from super_node.web.owner_periods import ended_periods
 from super_node.web.pages import PageError
-from super_node.web.service import Headline
 from super_node.web.visit import visit
 
 SERVICES_A_PAGE = 20
 SHOWN_DAYS = 31
+SHOWN_OUTAGES = 2  # on a card
 PATIENCE_S = 1.0  # for the amounts; live.js then asks again
-_UNKNOWN = Headline("unknown", "The current status is unknown")
+_NO_BOARD = Board(0, None, (), Summary())
 
 
-def owner_page(owner: str, *, has_leader: bool) -> dict[str, Any]:
-    """Return the context of own/page.html."""
-    headline = _UNKNOWN
+class ServiceCard(NamedTuple):
+    """health: None if the service has another owner now. figures: as in /api/v1/owners/OWNER."""
+
+    id: str
+    name: str
+    figures: dict[str, Any] | None
+    outlook: Outlook | None
+    health: str | None = None
+    days: Sequence[DayBar] = ()
+    outages: Sequence[OutageRow] = ()
+    more_outages: int = 0
+
+
+def owner_page(owner: str, name: str | None) -> dict[str, Any]:
+    """Return the context of own/page.html. name: None if the cluster has no leader to provide it."""
+    board = _NO_BOARD
     with suppress(RefusedError):
-        if is_measuring(visit.site.status()):
-            rows = visit.site.boards.recent().rows
-            headline = _health(Counter(row.health for row in rows if row.owner == owner))
+        board = visit.site.boards.recent()
+    rows = {row.id: row for row in board.rows if row.owner == owner}
+    is_current = board is not _NO_BOARD and is_measuring(visit.site.status())
+
+    earnings = None
     money: dict[str, Any] = {"is_unavailable": True}
-    if has_leader:
+    if name is not None and board is not _NO_BOARD:
         with suppress(RefusedError, PageError):
-            money = _money(owner)
-    level = headline.level
-    if level == "ok" and "figures" not in money:
-        level = "unknown"
-    elif level == "ok" and money["unpaid_services"]:
-        level = "warning"
-    return {"level": level, "headline": headline, **money}
+            books = visit.site.owners.books(owner)
+            earnings = visit.site.owners.recent_earnings(PATIENCE_S)
+            money = {"is_pending": True}
+            if earnings:
+                figures = earnings.summary(owner, *books)
+                money = {
+                    "figures": figures,
+                    "ended": ended_periods(figures),
+                    "forecast": earnings.forecast(owner),
+                }
+
+    shares, unpaid_services = earnings.worst_first(owner) if earnings else ({}, 0)
+    paged = Paged(_listed(rows, shares), SERVICES_A_PAGE, "part")
+    cards = [
+        _card(follower, rows.get(follower), shares.get(follower), earnings, board.at)
+        for follower in paged.rows
+    ]
+    return {
+        "owner": owner,
+        "name": name or board.owner_names.get(owner, owner),
+        "is_current": is_current,
+        "health": _health(rows.values()) if is_current else "The current status is unknown",
+        "unpaid_services": unpaid_services,
+        "has_services": bool(rows or shares),
+        "paged": paged,
+        "cards": cards,
+        "disputes": open_disputes(owner) if earnings and any(card.outages for card in cards) else [],
+        **money,
+    }
 
 
-def _money(owner: str) -> dict[str, Any]:
-    books = visit.site.owners.books(owner)
-    earnings = visit.site.owners.recent_earnings(PATIENCE_S)
-    if earnings is None:
-        return {"is_pending": True}
-    shares, unpaid_services = earnings.worst_first(owner)
-    paged, figures = Paged(shares, SERVICES_A_PAGE, "part"), earnings.summary(owner, *books)
-    services = []
-    for share in paged.rows:
-        row = earnings.row_of(share)
-        days = days_of(row, earnings.counted_at, SHOWN_DAYS, visit.zone) if row else []
-        outlook = earnings.outlook(share)
-        services.append(earnings.service(share) | {"is_own": bool(row), "outlook": outlook, "days": days})
-    return {"figures": figures, "paged": paged, "services": services, "unpaid_services": unpaid_services}
+def _listed(rows: Mapping[str, BoardRow], shares: Mapping[str, Share]) -> list[str]:
+    """Return the ids that the query asks for: services that are down, and then in the order of the shares."""
+    down = ServiceHealth.DOWN
+    ordered: dict[str, object] = {row.id: row for row in rows.values() if row.health == down}
+    ordered.update(shares)
+
+    words = set(searchable(request.args.get("q", "")[:MAX_SEARCH]).split())
+    health = request.args.get("health")
+    group = request.args.get("group")
+    if not (words or health or group):
+        return [
+            *ordered,
+            *(row.id for row in rows.values() if row.id not in ordered and row.health != RETIRED),
+        ]
+
+    matching = []
+    for follower in {**ordered, **rows}:
+        row = rows.get(follower)
+        if row is None or (health and row.health != health) or (group and row.group != group):
+            continue
+        text = searchable(f"{row.id} {row.name} {row.group} {row.health} {row.why or ''}")
+        if all(map(text.__contains__, words)):
+            matching.append(follower)
+    return matching
 
 
-def _health(counts: Mapping[str, int]) -> Headline:
-    """Return the headline for the number of services with each health."""
-    total = sum(counts.values()) - counts[RETIRED]
+def _card(
+    follower: str, row: BoardRow | None, share: Share | None, earnings: Earnings | None, at_ms: int
+) -> ServiceCard:
+    figures = earnings.service(share) if earnings and share else None
+    outlook = earnings.outlook(share) if earnings and share else None
+    if row is None:  # a former owner does not learn the new name
+        return ServiceCard(follower, follower, figures, outlook)
+
+    days = days_of(row, at_ms, SHOWN_DAYS, visit.zone)
+    return ServiceCard(follower, row.name, figures, outlook, row.health, days, *_latest_outages(row, at_ms))
+
+
+def _latest_outages(row: BoardRow, at_ms: int) -> tuple[list[OutageRow], int]:
+    """Return the newest outages of the owner's time in the shown days, and the number of the others."""
+    timesheet = row.timesheet
+    since = max(row.owned_since, at_ms - SHOWN_DAYS * DAY_MS)
+    recent = [outage for outage in timesheet.past_outages() if (outage.until or at_ms) > since]
+    if timesheet.outage:
+        recent.append(timesheet.outage)
+    outages = joined(recent, interruptions_of(row.follower))
+
+    shown = []
+    for parts in reversed(outages[-SHOWN_OUTAGES:]):
+        spans = [part.as_reply() for part in parts]
+        shown.append(OutageRow.of(row.id, spans, at_ms, row.owned_since))
+    return shown, len(outages) - len(shown)
+
+
+def _health(rows: Iterable[BoardRow]) -> str:
+    """Return how many of the services are up, or else down."""
+    counts = Counter([row.health for row in rows])
+    total = counts.total() - counts[RETIRED]
 
     def some(health: str) -> str:
         if counts[health] < total:
@@ -71,13 +157,11 @@ def _health(counts: Mapping[str, int]) -> Headline:
         return f", {counts[health]:,} {text}" if counts[health] else ""
 
     if not total:
-        return Headline("unknown", "No service is enrolled")
+        return "No service is being checked"
     if counts[ServiceHealth.DOWN]:
-        return Headline(
-            "critical", f"{some(ServiceHealth.DOWN)} down{also(ServiceHealth.UNKNOWN, 'unmeasured')}"
-        )
+        return f"{some(ServiceHealth.DOWN)} down{also(ServiceHealth.UNKNOWN, 'not checked')}"
     if counts[ServiceHealth.UNKNOWN]:
-        return Headline("warning", f"{some(ServiceHealth.UNKNOWN)} unmeasured")
+        return f"{some(ServiceHealth.UNKNOWN)} not checked"
     if not counts[ServiceHealth.UP]:
-        return Headline("ok", f"{some(ServiceHealth.MAINTENANCE)} in maintenance")
-    return Headline("ok", f"{some(ServiceHealth.UP)} up{also(ServiceHealth.MAINTENANCE, 'in maintenance')}")
+        return f"{some(ServiceHealth.MAINTENANCE)} in maintenance"
+    return f"{some(ServiceHealth.UP)} up{also(ServiceHealth.MAINTENANCE, 'in maintenance')}"

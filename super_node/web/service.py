@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple, assert_never
 
+from msgspec.structs import replace
+
 from super_node.ledger.enrollment.followers import (
     ACTIVE,
     BANNED,
@@ -16,7 +18,8 @@ from super_node.ledger.enrollment.followers import (
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.measurement.interruptions import joined
 from super_node.ledger.measurement.uptime_replies import OutageSpan, ServiceHealth
-from super_node.ledger.views.follower_replies import ExplainedTurn, FollowerDetails
+from super_node.ledger.views.board import RETIRED
+from super_node.ledger.views.follower_replies import ExplainedTurn, FollowerDetails, ResponseTiming
 from super_node.runtime.formatting import figure, short_duration
 
 LONG_REASON = 60  # characters; a longer reason, which names a check's URL, does not fit a headline
@@ -82,15 +85,31 @@ class ServiceView(FollowerDetails):
         """Return what a reward or a penalty comes to at its weight."""
         return points if self.weight is None else Terms(self.id, weight=self.weight).points(points)
 
+    def timings_with_failures(self) -> list[ResponseTiming]:
+        """Return the response times, with every check during an outage counted as missed.
+
+        The ledger counts only the misses that cost points, and so none during a ban or a mass outage."""
+        turn_ms = self.turn_ms
+        outages = [(outage.begins_at, outage.until or self.counted_until) for outage in self.outages]
+
+        timings = []
+        for timing in self.response_times:
+            begin = timing.at + self.policy.interval_ms - turn_ms  # the end of the turn before
+            end = begin + timing.turns * turn_ms
+            down_ms = sum(
+                min(end, last) - max(begin, first) for first, last in outages if begin < last and first < end
+            )
+            timings.append(replace(timing, missed=max(timing.missed, round(down_ms / turn_ms))))
+        return timings
+
     def whole_outages(self) -> list[list[OutageSpan]]:
         """Return the parts of each outage, the newest outage first."""
         return joined(reversed(self.outages), set(self.interruptions or ()))[::-1]
 
 
 class Headline(NamedTuple):
-    """level: ok, warning, critical or unknown, which gives the header's color."""
+    """What the page says below the service's name."""
 
-    level: str
     sentence: str
     detail: str = ""
 
@@ -110,24 +129,28 @@ class ServiceStanding:
         announced = *service.away, *service.windows
         self._away = next((each for each in announced if each.begins_at <= now_ms < (each.until or 0)), None)
 
+    def health(self) -> str | None:
+        """Return the health for its badge. Maintenance shows as soon as it begins, before the next check."""
+        if self._service.retired:
+            return RETIRED
+        return ServiceHealth.MAINTENANCE if self._away else self._service.health
+
     def headline(self) -> Headline:
         """Return its health. The detail is about points, unless these do not affect its pay."""
         service = self._service
-        ignores_points = service.paid_for_time and (
-            service.is_measured_in_ban or (service.state == ACTIVE and service.is_tested)
-        )
+        ignores_points = service.paid_for_time and (service.is_measured_in_ban or service.state == ACTIVE)
         if self._away and (service.state == ACTIVE or ignores_points):
             until = self._moment(self._away.until or 0)
-            return Headline("ok", f"In maintenance until {until}", f"Reason: “{self._away.reason}”.")
+            return Headline(f"In maintenance until {until}", f"Reason: “{self._away.reason}”.")
 
         state = self._state()
         if not service.health or service.retired:
             return state
         if ignores_points:
-            return self._health("ok", "")
+            return self._health("")
         if service.state != ACTIVE:
-            return self._health("warning", f"{state.sentence}. {state.detail}")
-        return self._health("ok", state.detail if service.misses_in_row else "")
+            return self._health(f"{state.sentence}. {state.detail}")
+        return self._health(state.detail if service.misses_in_row else "")
 
     def _state(self) -> Headline:
         state = self._service.state
@@ -140,7 +163,7 @@ class ServiceStanding:
                 return self._left()
         assert_never(state)
 
-    def _health(self, level_if_up: str, detail: str) -> Headline:
+    def _health(self, detail: str) -> Headline:
         service = self._service
         since = self._moment(service.health_since)
         if service.health == ServiceHealth.DOWN:
@@ -148,26 +171,25 @@ class ServiceStanding:
             down = f"Down since {self._moment(parts[0].begins_at)}"
             reason = parts[-1].reason
             if len(reason) > LONG_REASON:
-                return Headline("critical", down, f"Reason: {reason}. {detail}")
-            return Headline("critical", f"{down}: {reason}", detail)
+                return Headline(down, f"Reason: {reason}. {detail}")
+            return Headline(f"{down}: {reason}", detail)
         if service.health == ServiceHealth.UP:
-            return Headline(level_if_up, f"Up since {since}", detail)
+            return Headline(f"Up since {since}", detail)
         if service.health == ServiceHealth.MAINTENANCE:
-            return Headline("warning", "Maintenance has ended. Waiting for its next turn", detail)
+            return Headline("Maintenance has ended. Waiting for its next check", detail)
         if not service.history:
-            return Headline("warning", "Waiting for its first turn", detail)
+            return Headline("Waiting for its first check", detail)
         if why := service.history[0].why or service.history[0].excuse:
-            detail = f"Last turn: {why}. {detail}"
-        return Headline("warning", f"Unmeasured since {since}", detail)
+            detail = f"Last check: {why}. {detail}"
+        return Headline(f"Not checked since {since}", detail)
 
     def _active(self) -> Headline:
         misses, left = self._service.misses_in_row, self._service.misses_to_ban
         ban = f"{'miss' if left == 1 else 'misses'} in a row would result in a ban."
         if not misses:
-            return Headline("ok", "Active", f"{left:,} {ban}")
+            return Headline("Active", f"{left:,} {ban}")
         turns = "turn" if misses == 1 else f"{misses:,} turns"
-        level = "warning" if misses >= left else "ok"
-        return Headline(level, f"Active, but missed its last {turns}", f"{left:,} more {ban}")
+        return Headline(f"Active, but missed its last {turns}", f"{left:,} more {ban}")
 
     def _banned(self) -> Headline:
         service = self._service
@@ -177,7 +199,7 @@ class ServiceStanding:
                 "Its pushes still count for its uptime" if service.is_pushing else "The nodes still probe it"
             )
             detail = f"{still}. It neither earns nor loses points until {self._comeback()}."
-            return Headline("critical", f"Banned, because {cause}", detail)
+            return Headline(f"Banned, because {cause}", detail)
         when = f"in {short_duration((until - self._now_ms + 999) // 1000)}" if until > self._now_ms else ""
         if not service.is_tested:
             detail = f"The follower may join again {when or 'now'}."
@@ -185,22 +207,22 @@ class ServiceStanding:
             detail = f"The follower has left, and gets no turns until {self._comeback()}."
         else:
             detail = f"The ban expires {when or 'with the next interval'}."
-        return Headline("critical", f"Banned until {self._moment(until)}, because {cause}", detail)
+        return Headline(f"Banned until {self._moment(until)}, because {cause}", detail)
 
     def _left(self) -> Headline:
         service = self._service
-        detail = f"This follower gets no turns until {self._comeback()}."
+        detail = f"This service is not checked until {self._comeback()}."
         if service.health:
             detail += " This time is not counted." if service.retired else " This time counts as downtime."
         if service.is_retired:
-            return Headline("unknown", "Retired", detail)
-        return Headline("unknown", "Removed by an admin" if service.removed else "Left the cluster", detail)
+            return Headline("Retired", detail)
+        return Headline("Removed by an admin" if service.removed else "Left the cluster", detail)
 
     def _comeback(self) -> str:
         """Return what makes the follower active again."""
         service = self._service
         if service.is_retired or service.removed:
-            return "an admin enrolls it again"
+            return "the operator adds it again"
         if service.is_measured_in_ban:
             event = "its pushes arrive" if service.is_pushing else "a probe passes"
             until = service.banned_until or 0

@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Any
 
 import msgspec
@@ -14,13 +13,16 @@ from flask import current_app, request
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.enrollment.followers import TurnOutcome
+from super_node.ledger.enrollment.tenure_spans import ALWAYS, Tenure
 from super_node.ledger.measurement.daily import DAYS, first_day
-from super_node.ledger.views.follower_replies import ExplainedTurn
+from super_node.ledger.measurement.uptime_replies import OutageSpan
+from super_node.ledger.views.follower_replies import ExplainedTurn, FollowerDetails
 from super_node.runtime.wording import PageWords, on_page
 from super_node.web.audit_text import AuditDescription, describe_entry
 from super_node.web.charts import TimeChart
 from super_node.web.day_bars import DayBar, Measurements
 from super_node.web.history import HistoryQuery, StoredHistory
+from super_node.web.outage_rows import OutageRow, open_disputes
 from super_node.web.outlook import Outlook
 from super_node.web.owners import OWNERS
 from super_node.web.pages import MAX_NUMBER, PageError
@@ -36,6 +38,7 @@ from super_node.web.service_data import CHANGES, read_follower_audit, read_servi
 from super_node.web.visit import visit
 
 MAX_CHANGES = 20
+MAX_OUTAGES = 10
 PAY_PATIENCE_S = 0.1
 RANGES = {1: "Day", 30: "Month", DAYS: "90 days"}  # of the response times
 
@@ -50,29 +53,34 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
     is 0. Raises RefusedError."""
     service = msgspec.convert(read_service(follower), ServiceView, strict=False)
     now = now_ms()
-    standing = ServiceStanding(service, now, partial(current_app.jinja_env.filters["moment"], seconds=True))
+    standing = ServiceStanding(service, now, current_app.jinja_env.filters["moment"])
     is_brief = "x-brief" in visit.http.headers  # see live.js; finding the changes scans the whole audit trail
     changes = [] if is_brief else _changes(service)
 
-    stored = _stored(service, before, now)
+    tenure = ALWAYS
+    stored = StoredHistory("the cluster cannot provide the history now")
+    with suppress(RefusedError):  # as for an owner's login during an upgrade from 0.9.0
+        tenure = read_tenure(service.id)
+        stored = _stored(service, tenure, before, now)
     turns = msgspec.convert(stored.turns, list[ExplainedTurn])
     if not before:  # the ledger keeps the findings of fewer turns than MongoDB
         explained = {turn.interval: turn for turn in turns if turn.why}
         turns = [turn if turn.why else explained.get(turn.interval, turn) for turn in service.history]
 
-    headline = standing.headline()
-    outlook = _outlook(service)
-    is_unpaid = outlook is not None and outlook.earns_nothing
+    outages = service.whole_outages()
     days = request.args.get("days", 1, int)
     if days not in RANGES:
         days = 1
     return {
         "service": service,
         "now": now,
-        "level": "warning" if is_unpaid and headline.level == "ok" else headline.level,
-        "headline": headline,
+        "health": standing.health(),
+        "headline": standing.headline(),
         "next_turn": standing.next_turn(),
-        "outlook": outlook,
+        "outlook": outlook_of(service),
+        "outages": [_outage_row(service, parts, tenure, now) for parts in outages[:MAX_OUTAGES]],
+        "has_more_outages": len(outages) > MAX_OUTAGES,
+        "disputes": open_disputes(service.owner) if outages else [],
         "stored": stored,
         "days": _days(service, stored, now),
         "before": before,
@@ -90,14 +98,16 @@ def service_page(follower: str, before: int) -> dict[str, Any]:
     }
 
 
-def _stored(service: ServiceView, before: int, now: int) -> StoredHistory:
+def _outage_row(service: ServiceView, parts: Sequence[OutageSpan], tenure: Tenure, now: int) -> OutageRow:
+    owned_since = next((begin for begin, end in tenure.spans if parts[0].begins_at < end), 0)
+    return OutageRow.of(service.id, parts, now, owned_since)
+
+
+def _stored(service: ServiceView, tenure: Tenure, before: int, now: int) -> StoredHistory:
     if not before and service.response_times and not all(each.why for each in service.history):
         before = MAX_NUMBER
     days_from = 0 if service.has_all_days else first_day(now)
-    try:
-        wanted = HistoryQuery(service.id, read_tenure(service.id), before, days_from)
-    except RefusedError:  # as for an owner's login during an upgrade from 0.9.0
-        return StoredHistory("the cluster cannot provide the history now")
+    wanted = HistoryQuery(service.id, tenure, before, days_from)
     return visit.site.history.stored(wanted, visit.site.status().sites)
 
 
@@ -116,13 +126,14 @@ def _days(service: ServiceView, stored: StoredHistory, now: int) -> list[DayBar]
 
 def _chart(service: ServiceView, days: int, now: int) -> TimeChart | None:
     if days == 1 and service.response_times:
-        return TimeChart.of_turns(service.response_times, now, service.turn_ms, service.limit_ms)
+        return TimeChart.of_turns(service.timings_with_failures(), now, service.turn_ms, service.limit_ms)
     if days > 1 and service.days:
         return TimeChart.of_days(service.days[-days:], service.limit_ms)
     return None
 
 
-def _outlook(service: ServiceView) -> Outlook | None:
+def outlook_of(service: FollowerDetails) -> Outlook | None:
+    """Return a service's expected pay, if it is at hand and the user may see it."""
     if service.owner and OWNERS.denial(visit.user, {}) is None:
         with suppress(PageError):
             if earnings := visit.site.owners.recent_earnings(PAY_PATIENCE_S):

@@ -15,7 +15,8 @@ from super_node.operations.payouts.settlement import Settlement
 from super_node.operations.payouts.statement_facts import Facts
 from super_node.pay import record
 from super_node.pay.record import PeriodInfo
-from super_node.pay.statement import STYLE, Statement
+from super_node.pay.statement import Statement
+from super_node.pay.statement_style import statement_style
 from super_node.runtime.asking import Asker
 from super_node.settings import WebSettings
 from super_node.web.pages import HTML, Page, refusal
@@ -23,8 +24,9 @@ from super_node.web.pages import HTML, Page, refusal
 NO_STATEMENT = refusal("ERR this owner has no statement for this payout", 404)
 _LONG = 100  # rows. A longer statement is rendered beforehand, so that it does not hold up other requests
 # A statement is one file, so its style is inline. The policy allows that style by its hash, and nothing else.
+_STYLE_HASH = b64encode(hashlib.sha256(statement_style().encode()).digest()).decode()
 _POLICY = (
-    f"default-src 'none'; style-src 'sha256-{b64encode(hashlib.sha256(STYLE.encode()).digest()).decode()}'; "
+    f"default-src 'none'; style-src 'sha256-{_STYLE_HASH}'; "
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 )
 _HEADERS = (("Content-Security-Policy", _POLICY), ("Referrer-Policy", "no-referrer"))

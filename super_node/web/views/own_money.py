@@ -17,6 +17,7 @@ from super_node.ledger.enrollment.requests import RequestKind
 from super_node.ledger_client import LedgerClient
 from super_node.operations import requests
 from super_node.operations.yearly_statement import read_year
+from super_node.web.earnings import has_statements
 from super_node.web.forms import Form, Paged, done, one_line, refusals, show
 from super_node.web.owners import is_id
 from super_node.web.pages import NOT_FOUND, PageError, number
@@ -48,13 +49,17 @@ class AccountForm(Form):
 
 @pages.get("/owners/<owner>/payments", BOOKS)
 def payments(owner: str) -> Response:
-    money = LedgerClient(visit.site.reader).money
+    client = LedgerClient(visit.site.reader)
+    money = client.money
     return show(
         "own/payments.html",
         owner=_find(owner),
         balances=money.all_balances(owner=owner),
         payments=Paged(money.all_payments(owner=owner)[::-1]),
         waiting=requests.open_requests(visit.cluster, owner, RequestKind.ACCOUNT),
+        periods={
+            payout.name: payout.period for payout in client.reward.all_payouts() if has_statements(payout)
+        },
         state_labels=OWNER_LABELS,
     )
 

@@ -1,7 +1,8 @@
-"""What an owner does for one service: announce maintenance, dispute an outage, and propose a URL."""
+"""What an owner does for one service: plan maintenance, dispute an outage, and propose a URL."""
 
 from __future__ import annotations
 
+import math
 import time
 
 import msgspec
@@ -23,9 +24,11 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations import own_maintenance, requests
 from super_node.web.evidence import evidence
 from super_node.web.forms import Form, done, one_line, refusals, refuse, sentence, show
+from super_node.web.outage_rows import OutageRow, open_disputes
 from super_node.web.pages import number
 from super_node.web.reader import client_for
 from super_node.web.routes import Needs, Routes
+from super_node.web.service_page import outlook_of
 from super_node.web.visit import visit
 
 _AWAY = "FOLLOWER INFO", "FOLLOWER AWAY", "FOLLOWER BACK"
@@ -36,12 +39,15 @@ pages = Routes("own_service")
 
 
 class MaintenanceForm(Form):
-    """Announces a window."""
+    """Plans a window. A program may send `minutes` instead of `end`."""
 
-    begin = wtforms.DateTimeLocalField("Start", [Optional()])
-    minutes = wtforms.IntegerField(
-        "Duration in minutes", [InputRequired(), NumberRange(1, YEAR_S // 60)], default=60
+    exceeds_allowance = False
+
+    begin = wtforms.DateTimeLocalField(
+        "Start", [Optional()], description="Leave it empty to start as soon as possible."
     )
+    end = wtforms.DateTimeLocalField("End", [Optional()])
+    minutes = wtforms.IntegerField("Duration in minutes", [Optional(), NumberRange(1, YEAR_S // 60)])
     reason = wtforms.StringField("Reason", **one_line(MAX_REASON_BYTES, required=True))
 
 
@@ -50,7 +56,9 @@ class DisputeForm(Form):
 
     begins_at = wtforms.IntegerField(validators=[InputRequired()], widget=HiddenInput())
     until = wtforms.IntegerField(validators=[InputRequired()], widget=HiddenInput())
-    note = wtforms.TextAreaField("Why should this not count?", **one_line(MAX_NOTE_BYTES, required=True))
+    note = wtforms.TextAreaField(
+        "Why should this outage be excused?", **one_line(MAX_NOTE_BYTES, required=True)
+    )
 
 
 class UrlForm(Form):
@@ -67,28 +75,48 @@ def maintenance(follower: str) -> Response:
     service = _service(follower)
     form = MaintenanceForm()
     now = round(1000 * time.time())
-    form.begin.description = (
-        f"In the time zone {visit.zone.key}. Leave it empty to start as soon as possible."
-    )
-    if form.validate_on_submit() and (rules := service.away_rules):
-        with refusals(form, form.minutes):
-            try:
-                begins_at = own_maintenance.local_ms(form.begin.data, visit.zone) if form.begin.data else None
-                own_maintenance.announce(
-                    visit.cluster,
-                    follower,
-                    begins_at,
-                    seconds=60 * form.data["minutes"],
-                    reason=form.data["reason"],
-                    now=now,
-                    notice_s=rules.away_notice_s,
-                )
-                return done(
-                    "The maintenance is announced.", url_for("own_service.maintenance", follower=follower)
-                )
-            except own_maintenance.BeginError as error:
-                refuse(form, form.begin, sentence(error))
-    return show("own/maintenance.html", service=service, form=form, now=now)
+    if form.validate_on_submit() and service.away_rules:
+        _plan(form, follower, now, service.away_rules.away_notice_s)
+        if not form.errors:
+            return done("The maintenance is planned.", url_for("own_service.maintenance", follower=follower))
+    outlook = outlook_of(service) if form.exceeds_allowance else None
+    return show("own/maintenance.html", service=service, form=form, now=now, outlook=outlook)
+
+
+def _plan(form: MaintenanceForm, follower: str, now: int, notice_s: int) -> None:
+    """Announce the form's window, or show at a field why it is refused."""
+    begins_at = _moment(form, form.begin)
+    until = _moment(form, form.end)
+    if form.errors:
+        return
+
+    start = max(begins_at or 0, now + 1000 * notice_s)
+    if form.minutes.data:
+        seconds = 60 * form.minutes.data
+    elif until and until > start:
+        seconds = math.ceil((until - start) / 1000)
+    else:
+        refuse(form, form.end, "Enter an end that is in the future, and after the start.")
+        return
+
+    length = form.minutes if form.minutes.data else form.end
+    with refusals(form, length):
+        try:
+            own_maintenance.announce(
+                visit.cluster, follower, begins_at, seconds, form.data["reason"], now=now, notice_s=notice_s
+            )
+        except own_maintenance.BeginError as error:
+            refuse(form, form.begin, sentence(error))
+        except own_maintenance.AllowanceError as error:
+            form.exceeds_allowance = True
+            refuse(form, length, sentence(error))
+
+
+def _moment(form: MaintenanceForm, field: wtforms.DateTimeLocalField) -> int | None:
+    with refusals(form, field):
+        if field.data:
+            return own_maintenance.local_ms(field.data, visit.zone)
+    return None
 
 
 @pages.post("/f/<follower>/maintenance/end", Needs(*_AWAY, owner=_AWAY))
@@ -103,16 +131,21 @@ def end_maintenance(follower: str) -> Response:
 @pages.get("/f/<follower>/outages", Needs(*_DISPUTE, owner=_DISPUTE))
 def outages(follower: str) -> Response:
     service = _service(follower)
-    waiting = requests.open_requests(visit.cluster, service.owner or "", RequestKind.DISPUTE, follower)
-    return show("own/outages.html", service=service, outages=_outages(service), waiting=waiting)
+    rows = []
+    for outage in _outages(service):
+        until = None if outage.ongoing else outage.until
+        rows.append(
+            OutageRow(follower, outage.begins_at, until, outage.until - outage.begins_at, outage.reason)
+        )
+    return show("own/outages.html", service=service, outages=rows, disputes=open_disputes(service.owner))
 
 
 @pages.form("/f/<follower>/dispute", Needs(*_DISPUTE, owner=_DISPUTE))
 def dispute(follower: str) -> Response:
-    """The parameter `from` is the outage's beginning. The form keeps the end that the owner has seen."""
+    """The parameter `from` is a moment of the outage. The form keeps the end that the owner has seen."""
     service = _service(follower)
-    begins_at = number(request.args.to_dict(), "from", 0)
-    outage = next((outage for outage in _outages(service) if outage.begins_at == begins_at), None)
+    at_ms = number(request.args.to_dict(), "from", 0)
+    outage = next((outage for outage in _outages(service) if outage.begins_at <= at_ms < outage.until), None)
     form = DisputeForm(obj=outage)
     if form.validate_on_submit():
         with refusals(form):

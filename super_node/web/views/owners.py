@@ -23,10 +23,10 @@ def page(typed: str) -> Page | Response:
     except RefusedError:  # the page shows the services' health even if the cluster has no leader
         if not is_id(typed) or visit.user.owner not in ("", typed):
             raise
-        return show("own/page.html", owner=typed, name=typed, **owner_page(typed, has_leader=False))
+        return show("own/page.html", **owner_page(typed, None))
     if typed != owner.id:
         return redirect(url_for("owners.page", typed=owner.id))
-    return show("own/page.html", owner=typed, name=owner.name, **owner_page(typed, has_leader=True))
+    return show("own/page.html", **owner_page(typed, owner.name))
 
 
 @pages.get("/o/<typed>/<path:payout>", OWNERS)

@@ -80,43 +80,45 @@ def withdraw(request_id: str) -> Response:
         LedgerClient(visit.cluster).request.withdraw(request_id)
     if form.errors:
         return _page(request_id, form)
-    return done("The request is withdrawn.", url_for("requests.index"))
+    return done("The request is cancelled.", url_for("requests.index"))
 
 
 def _page(request_id: str, form: Decision) -> Response:
-    it = requests.find_request(visit.cluster, request_id)
-    if it is None:
+    request = requests.find_request(visit.cluster, request_id)
+    if request is None:
         raise PageError(refusal("ERR there is no such request, or it is no longer kept", 404))
     probes = (
-        evidence(it.follower, it.begins_at, it.until, it.probes) if it.kind == RequestKind.DISPUTE else []
+        evidence(request.follower, request.begins_at, request.until, request.probes)
+        if request.kind == RequestKind.DISPUTE
+        else []
     )
     warnings = []
-    if it.kind == RequestKind.URL and it.state == RequestState.OPEN and not visit.user.owner:
-        warnings = address_warnings({it.name: Check(it.value)}, visit.settings.checks.networks)
+    if request.kind == RequestKind.URL and request.state == RequestState.OPEN and not visit.user.owner:
+        warnings = address_warnings({request.name: Check(request.value)}, visit.settings.checks.networks)
     return show(
         "requests/one.html",
-        it=it,
+        asked=request,
         form=form,
         probes=probes,
         warnings=warnings,
-        effects=_effects([it]),
-        excuse_id=excuse_id(it),
+        effects=_effects([request]),
+        excuse_id=excuse_id(request),
     )
 
 
 def _effects(shown: Sequence[ListedRequest]) -> dict[str, Any]:
     """Return what each open request means in money. An owner must not cause work on the whole fleet."""
     waiting = [
-        each
-        for each in shown
-        if each.state == RequestState.OPEN and not each.obstacle and not visit.user.owner
+        request
+        for request in shown
+        if request.state == RequestState.OPEN and not request.obstacle and not visit.user.owner
     ]
     effects: dict[str, Any] = {
-        each.id: account_effect(visit.cluster, each.owner)
-        for each in waiting
-        if each.kind == RequestKind.ACCOUNT
+        request.id: account_effect(visit.cluster, request.owner)
+        for request in waiting
+        if request.kind == RequestKind.ACCOUNT
     }
-    if disputes := [each for each in waiting if each.kind == RequestKind.DISPUTE]:
+    if disputes := [request for request in waiting if request.kind == RequestKind.DISPUTE]:
         with visit.site.lanes.slow():
             effects |= dispute_costs(visit.cluster, disputes, visit.progress)
     return effects

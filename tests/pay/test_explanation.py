@@ -31,4 +31,4 @@ def test_time_that_all_services_lack_costs_nothing_of_a_pool(
     ]
     result = compute(plan, LENGTH_MS, shares, {"ann": Payee("ann", "Ann", "", 0)}, [])
     calculation = Calculation(plan, LENGTH_MS, result)
-    assert [bool(calculation.why_less(each)) for each in result.lines] == earns_less
+    assert [calculation.sentence(line).startswith("Reduced") for line in result.lines] == earns_less

@@ -18,6 +18,7 @@ from super_node.pay.plan import Plan, Step
 from super_node.pay.record import PeriodInfo, anonymous
 from super_node.pay.statement import Change, Downtime, PayoutFacts, Renderer, Statement
 from super_node.pay.statement_history import completed
+from super_node.pay.statement_style import statement_style, used_rules
 from tests.pay.payments import IBAN
 from tests.support.examples import examples
 
@@ -101,9 +102,9 @@ def test_a_calculator_gives_the_same_amounts(rules: dict[str, Any]) -> None:
     assert len(products) == 4
     for amount, base, factor, price in products:
         assert abs(number(base) * number(factor) * number(price) - number(amount)) < Fraction("0.01")
-    sums = text[text.index("Earned by your") : text.index("Outages")]
+    sums = text[text.index("To the account") : text.index("Outages")]
     *parts, amount = map(number, re.findall(r"(\S+) EUR", sums))
-    assert parts[0] == sum(number(each[0]) for each in products)
+    assert parts[:4] == [number(product[0]) for product in products]
     assert sum(parts) == amount
 
 
@@ -117,12 +118,12 @@ def test_each_factor_has_its_reason() -> None:
     text = text_of(page(pool="5000.00", steps=STEPS))
     for reason in ("99.46%, reaches the step at 99%", "below the step at 90%", "flagged: only 13.44%"):
         assert reason in text
-    assert "2026-12-01 00:00:00 CET 2026-12-01 01:00:00 CET Ann 1:00:00" in text
-    assert re.search("roof – – Not itemized[^0-9]* 3:00:00", text)
+    assert "roof: Ann 1 Dec 2026, 00:00:00 CET to 1 Dec 2026, 01:00:00 CET 1 h" in text
+    assert re.search("roof Not itemized[^0-9]* 3 h", text)
 
 
 def test_what_is_held_back_says_why() -> None:
-    assert re.search("Amount 0.00 EUR .* no account", text_of(page(rate="1", account="")))
+    assert re.search("Your payment 0.00 EUR .* no account", text_of(page(rate="1", account="")))
     assert "below the minimum of 50.00 EUR" in text_of(page(rate="1", minimum="50.00"))
 
 
@@ -132,6 +133,18 @@ def test_a_page_has_no_foreign_markup_and_no_full_account() -> None:
     assert text_of(markup).count('<script src="//x">{0}') == 10
     assert "DE89...3000" in markup
     assert not re.search(f"{IBAN}|bob|tower", markup)
+
+
+def test_a_file_isolates_its_users_text() -> None:
+    markup = page("\u202eשרה", rate="1")
+    assert "\u202e" not in markup and "<bdi>שרה</bdi>" in markup
+
+
+def test_a_statement_includes_only_the_style_that_it_needs() -> None:
+    stylesheet = "/* a */ p:not(.x) { a: b; } :is(.x, .y) p, #z { c: d; } @media print { form { e: f; } }"
+    assert used_rules(stylesheet, "<p>") == "p:not(.x){a:b}"
+    assert used_rules(stylesheet, '<p class="y">') == "p:not(.x){a:b}:is(.x,.y) p,#z{c:d}"
+    assert len(statement_style()) < 6000
 
 
 def test_only_a_dry_run_is_a_preview() -> None:

@@ -218,7 +218,7 @@ def test_follows_a_failover_and_finds_a_follower(page: Page, tmp_path: Path) -> 
         page.locator("#services").get_by_role("link", name="worker-17").click()
         expect(page).to_have_url(re.compile("/f/worker-17$"))
         expect(page.get_by_role("heading", name="worker-17")).to_be_visible()
-        expect(page.get_by_role("status")).to_contain_text(re.compile("since|first turn"))
+        expect(page.locator("#health")).to_contain_text(re.compile("since|first check"))
         page.close()  # it would go on asking the nodes while they stop
 
 

@@ -174,7 +174,7 @@ def test_a_month_needs_no_terminal(club: Club) -> None:
         club.mailed(DILEK, "Roof is down")
         roof.answer = services.WELL
         club.mailed(DILEK, "Roof is up again")
-        follow(dilek, "Roof", "Dispute an outage", "See the evidence")
+        follow(dilek, "Roof", "Dispute")
         expect(dilek.locator("main")).to_contain_text("503")
         send(dilek, "Send the dispute", "Your dispute was sent", note="The club replaced its switch")
         assert "The club replaced its switch" in club.mailed(OLGA, "dispute").replace("&nbsp;", " ")

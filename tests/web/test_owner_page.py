@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from playwright.sync_api import Page, expect
 
@@ -35,18 +37,21 @@ def test_an_owner_lands_on_its_page_and_opens_a_statement(office: Office, serve:
     page.set_viewport_size({"width": 360, "height": 640})
     visit(page, port)
     expect(page.locator("#place")).to_have_text(EVIL)
-    expect(page.locator("#amount")).to_have_text("3,750.00 USDm earned so far")
-    expect(page.locator("#services tbody th")).to_have_text([LONG])
-    page.get_by_text("How the amount is calculated").press("Enter")
+    expect(page.locator("#amount .lead")).to_have_text(re.compile("^Expected for .*3,750.00 USDm"))
+    expect(page.locator(".service h2 a")).to_have_text([LONG])
+    page.get_by_text("The exact calculation").press("Enter")
     expect(page.locator("#lines tbody th")).to_have_text([LONG, "sold"], use_inner_text=True)
     expect(page.locator("#links a")).to_have_count(1)
-    assert page.locator("img").count() == 0 and page.evaluate("document.documentElement.scrollWidth") <= 360
+    assert (
+        page.locator("main img").count() == 0 and page.evaluate("document.documentElement.scrollWidth") <= 360
+    )
     links = page.evaluate("[...document.links].map((link) => link.pathname + link.search)")
-    assert {port.get(each).code for each in links} == {200}
+    assert {port.get(each).code for each in links if each != "/"} == {200}
 
     page.locator("#statements a").press("Enter")
-    expect(page.locator("p.amount")).to_contain_text("5,000.00")
-    expect(page.locator(".amount")).to_have_css("border-top-style", "solid")  # the policy allows its style
+    expect(page.locator(".lead")).to_contain_text("5,000.00")
+    expect(page.locator("section")).to_have_css("border-top-style", "solid")  # the policy allows its style
+    assert len(re.findall(rb"/Type /Page\b", page.pdf(format="A4"))) == 1
 
 
 def test_without_a_plan_the_page_has_points_page_by_page(
@@ -57,10 +62,10 @@ def test_without_a_plan_the_page_has_points_page_by_page(
     office.cluster.ok("FOLLOWER", "SET", "c", "ENROLL", "OWNER", "ann")
     turns(office, 3)
     visit(page, Port(office, serve))
-    expect(page.locator("#amount")).to_have_text("60 points so far")
-    expect(page.locator("#statements-section")).to_be_hidden()
+    expect(page.locator("#amount dd")).to_have_text("60")
+    expect(page.locator("#statements")).to_be_hidden()
     page.get_by_role("link", name="Next").press("Enter")
-    expect(page.locator("#earned li")).to_have_text(["30 points c had an uptime of 100.00%."])
+    expect(page.locator(".service")).to_have_text([re.compile(r"^\s*c\s.*100.00% up.*30 points", re.DOTALL)])
 
 
 def test_a_phone_shows_at_once_why_services_that_are_up_earn_nothing(
@@ -75,29 +80,26 @@ def test_a_phone_shows_at_once_why_services_that_are_up_earn_nothing(
         turns(office, 1, *silent)
     page.set_viewport_size({"width": 375, "height": 667})
     visit(page, Port(office, serve))
-    expect(page.locator("#amount")).to_have_text("100.00 EUR earned so far")
+    expect(page.locator("#amount .lead")).to_contain_text("100.00 EUR")
     expect(page.locator("#health")).to_have_text("All 3 services are up")
-    expect(page.locator("#top")).to_have_class("warning")
-    expect(page.locator("#earned li")).to_contain_text(
+    expect(page.locator("#unpaid")).to_have_text("No pay is expected for 2 services.")
+    expect(page.locator(".service h2")).to_have_text(["d", "c", "a"])
+    expect(page.locator(".outlook")).to_contain_text(
         [
-            "d earned nothing, because it was down for 4 h 48 min, so its uptime was 33.33%, below the 85% "
-            "that the plan requires for any pay. It can no longer qualify",
-            "It can still reach 85%, with at most 1 h 12 min more downtime.",
-            "a earned its full pay. It can be down for 3 h 36 min more before it earns nothing.",
+            "No pay expected: it was down for 4 h 48 min, so its uptime was 33.33%, below the 85% "
+            "required for any pay. It can no longer qualify",
+            "It can still reach 85%, which allows 1 h 12 min more downtime.",
+            "Full pay expected: it had no downtime. It can be down for 3 h 36 min more before it loses all",
         ]
     )
-    expect(page.locator("#earned li").last).to_be_in_viewport(ratio=1)
+    expect(page.locator(".outlook").first).to_be_in_viewport(ratio=1)
     assert "×" not in page.locator("main").inner_text()
-    assert [float(each.get_attribute("width") or 0) for each in page.locator(".periods rect").all()] == [
-        33.3,
-        100,
-        60,
-    ]
+    expect(page.locator("#statements .badge")).to_have_text(["Expected", "Earned"])
+    expect(page.locator("#statements li > span")).to_have_text(["300.00 EUR", "180.00 EUR"])
     assert_accessible(page)
 
-    page.locator("#earned a").first.click()
-    expect(page.locator("p#earned")).to_contain_text("It earned nothing")
-    expect(page.locator("#top")).to_have_class("warning")
+    page.locator(".service h2 a").first.click()
+    expect(page.locator("#pay")).to_contain_text("No pay expected")
 
 
 def test_a_statement_lists_an_interrupted_outage_once(office: Office, serve: Serve, page: Page) -> None:
@@ -106,4 +108,4 @@ def test_a_statement_lists_an_interrupted_outage_once(office: Office, serve: Ser
     office.pay("first", "--period", office.day(a=1))
     visit(page, Port(office, serve))
     page.locator("#statements a").click()
-    expect(page.locator("[data-name=Length]")).to_have_text(["4:48:00"])
+    expect(page.locator("details .rows .amount")).to_have_text(["4 h 48 min"])

@@ -61,7 +61,7 @@ def test_a_statement_is_the_file_that_payout_writes(
 ) -> None:
     monkeypatch.setattr(statements, "_LONG", long)
     office.cluster.ok("OWNER", "SET", "ann", "NAME", ODD_NAME)
-    office.cluster.ok("FOLLOWER", "SET", "a", "NAME", "<i>Roof")
+    office.cluster.ok("FOLLOWER", "SET", "a", "NAME", "<i>Roof גג")
     office.pay(ODD_PAYOUT, "--period", office.day(a=1), "--statements", tmp_path / "files")
     office.day()
     office.cluster.ok("FOLLOWER", "SET", "a", "NAME", "Barn", "OWNER", "bob")
@@ -218,6 +218,7 @@ def test_without_a_leader_the_page_opens_for_those_who_may_see_it(office: Office
     port = Port(office, serve)
     port.error = Error("CLUSTERDOWN no leader")
     assert [port.get("/o/ann", user).code for user in ("ann", "viewer", "bob")] == [200, 200, 503]
+    assert 'href="/f/a"' in port.get("/o/ann").text
     assert [port.get(path).code for path in ("/api/v1/owners/ann", "/o/ann/first")] == [503, 503]
 
 

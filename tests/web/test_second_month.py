@@ -129,7 +129,7 @@ def make_mistakes(town: Town, olga: Page, dee: Page) -> None:
     town.down = {town.id_of("Mill")}
 
     dee.goto(f"{town.url}/f/{town.id_of('Shed')}/outages")
-    follow(dee, "See the evidence")
+    follow(dee, "Dispute")
     send(dee, "Send the dispute", "Your dispute was sent", note="Not my fault")
     follow(olga, "Services", "Requests", "Decide")
     expect(olga.locator("#effects")).to_contain_text("+80.00")

@@ -105,13 +105,13 @@ def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
     )
     expect(page.locator("#findings tbody tr").nth(1).locator("td")).to_have_text(
         [
-            re.compile(r"^200 in 84 msprobed \d\d:.* JST$"),
+            re.compile(r"^200 in 84 mschecked \d\d:.* JST$"),
             re.compile(r"^after 84 ms: no answer to the connection attempt \(not counted"),
             "no word",
         ]
     )
-    expect(page.locator("#away li")).to_contain_text(["Completed", "Scheduled"])
-    expect(page.locator("#budget")).to_contain_text("remaining this month (UTC): 30 min of 1 h.")
+    expect(page.locator("#away li")).to_contain_text(["Completed", "Planned"])
+    expect(page.locator("#budget")).to_contain_text("left this month: 30 min of 1 h.")
     expect(page.locator("#rules")).to_contain_text(
         "weight 3. An answered turn earns 30 points, and a missed turn costs 15."
     )
@@ -119,7 +119,7 @@ def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
     assert [picture.locator(part).count() for part in (".missed", ".away", ".limit")] == [1, 1, 1]
     expect(page.locator(".scale span")).to_have_text(["200 ms", "100 ms", "0 ms"])
     assert float(picture.locator(".limit").get_attribute("y1") or 0) == 25
-    assert page.locator("img, b").count() == 0
+    assert page.locator("main img, b").count() == 0
     assert_accessible(page)
 
 
@@ -134,11 +134,11 @@ def test_the_options_of_a_check_are_shown_as_text(page: Page, tmp_path: Path) ->
         f"The response must satisfy $.a == {EVIL}. "
         "The number at $.b may be at most 0 behind the median of comparable services. "
         f"The request is POST with the body {EVIL} and the header Key and a user and password. "
-        "A probe follows up to 1 redirect."
+        "The check follows up to 1 redirect."
     )
     test_fleet_page.visit(page, ServedLedger(book, tmp_path), "/f/cache", "admin")
     expect(page.locator("#check")).to_have_text(
-        'tcp://a:1 must accept a connection and send the text “PONG”. A probe first sends "PING\\r\\n".'
+        'tcp://a:1 must accept a connection and send the text “PONG”. The check first sends "PING\\r\\n".'
     )
 
 
@@ -156,7 +156,7 @@ def test_nobody_is_told_to_join_who_has_no_program(page: Page) -> None:
     book = checked()
     book.ok("FOLLOWER AWAY", "web", "now", 2, "new disks")
     visit(page, book, "web")
-    expect(page.get_by_role("status")).to_contain_text("In maintenance until")
+    expect(page.locator("#health")).to_contain_text("In maintenance until")
     for _ in range(4):
         judge(book, web="rrr")
     for name in ("web", "node-2"):
@@ -177,10 +177,11 @@ def test_a_banned_service_waits_for_a_probe_after_its_cooldown(page: Page) -> No
     book.at_ms += 600_000
     judge(book, web="rrr")
     visit(page, book, "web")
-    expect(page.get_by_role("status")).to_contain_text("Down since")
+    expect(page.locator("#health")).to_contain_text("Down since")
     expect(page.locator("#seen")).to_contain_text("Banned, because it missed too many turns in a row")
     expect(page.locator("#next")).to_have_text("No points until a probe passes")
     expect(page.locator("#reasons li").first).to_contain_text("1 turn excused: banned")
+    expect(page.locator("#times-caption")).to_contain_text("4 checks, 4 failed")
 
 
 def test_a_reason_that_names_one_of_several_checks_is_readable_on_a_phone(page: Page) -> None:
@@ -192,7 +193,8 @@ def test_a_reason_that_names_one_of_several_checks_is_readable_on_a_phone(page: 
     expect(page.locator("#check li code")).to_have_text(["icmp://a", url])
     expect(page.locator("#seen")).to_contain_text(url)
     expect(page.locator("#health")).not_to_contain_text(url)
-    expect(page.locator("#findings td").first).to_have_css("width", re.compile(r"^3\d\d"))
+    page.locator("#findings summary").click()
+    expect(page.locator("#findings td").first).to_have_css("width", re.compile(r"^29\d"))
 
 
 def test_an_owner_reads_uptime_and_outages(page: Page) -> None:
@@ -202,29 +204,29 @@ def test_an_owner_reads_uptime_and_outages(page: Page) -> None:
     visit(page, book, "web")
     expect(page.locator("#health")).to_contain_text("Down since")
     expect(page.locator("#outages span")).to_contain_text(
-        ["2 s so far: wrong status 500", "4 s: connection refused"]
+        ["less than a minute so far: wrong status 500", "less than a minute: connection refused"]
     )
-    expect(page.locator("#percentages dd")).to_have_text(["40.00%16.67% unmeasured"] * 4)
+    expect(page.locator("#percentages dd")).to_have_text(["40.00%16.67% not checked"] * 4)
     expect(page.get_by_role("img", name="Down under 1 h: 1 day. Not measured: 89 days")).to_be_visible()
     book.ledger.known("web").daily = b""  # as before the upgrade
     week = line(uptime_percent=99.99, unmeasured_percent=0.01, uptime_basis="mixed")
     visit(page, book, "web", Database([line(), week, line(uptime_percent=None, unmeasured_percent=100.0)]))
     expect(page.locator("#percentages dd")).to_have_text(
-        ["60.00%", "99.99%0.01% unmeasuredpartly based on turns", "–100.00% unmeasured"]
+        ["60.00%", "99.99%0.01% not checkedpartly by number of checks", "–100.00% not checked"]
     )
     visit(page, book, "web")  # without MongoDB: the ledger's total
-    expect(page.locator("#percentages dd")).to_have_text(["40.00%16.67% unmeasured"])
+    expect(page.locator("#percentages dd")).to_have_text(["40.00%16.67% not checked"])
 
 
 def test_leaving_is_downtime_and_retirement_is_not(page: Page) -> None:
     book = checked()
     for command, status, outlook in (
         ("FOLLOWER LEAVE", "it left, or an admin removed it", "This time counts as downtime."),
-        ("FOLLOWER RETIRE", "Retired", "until an admin enrolls it again. This time is not counted."),
+        ("FOLLOWER RETIRE", "Retired", "until the operator adds it again. This time is not counted."),
     ):
         book.ok(command, "web")
         visit(page, book, "web")
-        expect(page.get_by_role("status")).to_contain_text(status)
+        expect(page.locator("#health")).to_contain_text(status)
         expect(page.locator("#seen")).to_contain_text(outlook)
 
 
@@ -267,7 +269,7 @@ def test_an_owner_reads_why_a_follower_that_reports_has_lost_points(page: Page) 
     expect(page.locator("#points")).to_contain_text("7 days+20")
     expect(page.locator("#rules")).to_contain_text(f"more than 30% of at least {FEWEST_TURNS} turns")
     expect(page.get_by_role("img", name="Down 1 h or more: 90 days")).to_be_visible()
-    assert page.locator("img").count() == 0
+    assert page.locator("main img").count() == 0
     assert re.findall(r"\d:\d\d:\d\d(?! JST)", page.content()) == []
     visit(page, book, "w-1")
     expect(page.locator("#days")).to_have_text("The daily uptime is missing: this node has no database.")
@@ -358,7 +360,7 @@ def test_a_refresh_keeps_the_focus_and_a_failed_refresh_keeps_the_figures(page: 
     judge(book, web="rrr")
     book.ok("FOLLOWER WEIGHT", "web", 7)
     page.clock.fast_forward(POLL_MS)
-    expect(page.locator("#top")).to_have_class("critical")
+    expect(page.locator("#headline .badge")).to_have_text("Down")
     expect(page.locator("#scoring summary")).to_be_focused()
     expect(page.locator("#rules")).to_be_hidden()
     expect(page.locator("#changes")).not_to_contain_text("1 → 7")
@@ -366,7 +368,7 @@ def test_a_refresh_keeps_the_focus_and_a_failed_refresh_keeps_the_figures(page: 
     expect(page.locator("#changes")).to_contain_text("1 → 7")
     page.route("**/f/web", lambda route: route.abort())
     page.clock.fast_forward(POLL_MS)
-    expect(page.locator("#health")).to_have_text("This node is unreachable")
+    expect(page.locator("#stale")).to_contain_text("This node is unreachable")
     expect(page.locator("#outages")).to_contain_text("connection refused")
 
 

@@ -102,10 +102,8 @@ def test_a_returned_payment_goes_once_to_the_new_account(office: Office) -> None
     office.pay("second", "--period", office.day(), "--statements", "out")
     assert payments(office, "second", "amount") == {"ann": "100.00", "bob": "200.00"}
     statement = text_of(Path("out/bob.html").read_text())
-    assert "Opening balance 0.00 EUR Returned from payout first: closed" in statement
-    assert (
-        "−200.00 EUR Earned 200.00 EUR Payment in this payout −200.00 EUR Closing balance 0.00" in statement
-    )
+    assert "200.00 EUR Returned from payout first: closed" in statement and "Owed from" not in statement
+    assert "−200.00 EUR Total 200.00 EUR" in statement
 
 
 def test_a_mistaken_return_is_corrected_only_with_a_reason(office: Office) -> None:
@@ -205,7 +203,9 @@ def test_a_bonus_is_paid_once_and_a_large_deduction_is_withheld(office: Office) 
     first = office.pay("first", "--period", office.day(), "--statements", "out")
     assert amounts(first) == {"ann": "112.50", "bob": "0.00"}
     assert verify(Path("out/payout.json").read_bytes()).sha256 == first["sha256"]
-    assert "Closing balance −50.00" in text_of(Path("out/bob.html").read_text())
+    assert "Left to deduct from a later payout 50.00 EUR Total 0.00" in text_of(
+        Path("out/bob.html").read_text()
+    )
     assert "Bonus: &lt;why&gt;" in Path("out/ann.html").read_text()
     assert office.amounts("second", "--period", office.day()) == {"ann": "100.00", "bob": "150.00"}
     entry = shown(office, "money", "entries", "bob")["entries"][0]
@@ -319,7 +319,7 @@ def test_groups_have_their_own_budgets_and_an_owner_has_a_cap(office: Office) ->
     assert (amounts(paid), paid["remainder"]) == ({"ann": "300.00", "bob": "450.00"}, "190.00")
     assert all(not verify(each.read_bytes()).differences for each in Path("out").glob("*.json"))
     statement = text_of(Path("out/bob.html").read_text())
-    assert "c earned less, because it was down for 4 h 48 min" in statement and "at most 450.00" in statement
+    assert "c Reduced pay: it was down for 4 h 48 min" in statement and "at most 450.00" in statement
 
 
 def test_a_weight_may_be_a_stake(office: Office) -> None:

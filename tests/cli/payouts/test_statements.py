@@ -164,7 +164,7 @@ def test_mongodb_has_the_outages_that_the_ledger_has_dropped(with_mongodb: Month
     month.pay()
     (warning,) = month.write().warnings
     assert "roof" in warning
-    assert re.search("Not itemized[^0-9]* 0:00:04", month.text("bob"))
+    assert re.search("Not itemized[^0-9]* 4 s", month.text("bob"))
     month.story.write()
     assert not month.write().warnings
     assert [month.text(each).count("did not report") for each in ("ann", "bob")] == [4, 102]

@@ -36,7 +36,7 @@ def test_an_owner_opens_its_page_with_what_it_was_given(tmp_path: Path) -> None:
             )
             page = chromium.new_context(ignore_https_errors=True, client_certificates=[owner]).new_page()
             page.goto(f"{node}/f/w-2")
-            expect(page.get_by_role("status")).to_contain_text(re.compile("since|first turn"))
+            expect(page.locator("#health")).to_contain_text(re.compile("since|first check"))
             expect(page.locator("#record")).to_contain_text("MongoDB does not respond")
             other = page.goto(f"{node}/f/w-1")
             assert other is not None and other.status == 403

@@ -255,7 +255,7 @@ def test_an_owner_needs_nothing_but_the_text(cluster: Cluster, capsys: pytest.Ca
                 owner: Any = {"username": told["user"], "password": told["secret"]}
                 page = chromium.new_context(ignore_https_errors=True, http_credentials=owner).new_page()
                 page.goto(told["page"])
-                expect(page.get_by_role("status")).to_contain_text(re.compile("since|first turn"))
+                expect(page.locator("#health")).to_contain_text(re.compile("since|first check"))
                 chromium.close()
             assert follower.poll() is None
             assert super_node.main([*command, "--new-secret"]) == 0

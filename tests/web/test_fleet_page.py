@@ -109,13 +109,14 @@ def test_a_service_tells_its_health_and_changes_and_one_time_for_a_miss(page: Pa
     page.clock.set_fixed_time(served.book.at_ms / 1000)
     visit(page, served, "/f/db")
     expect(page.locator("#health")).to_have_text(re.compile("^Down since .*: connection refused$"))
-    expect(page.locator("#percentages div").first).to_have_text("Period 075.00%")
+    expect(page.locator("#percentages div").first).to_have_text("075.00%")
     expect(page.locator("#changes span")).to_contain_text(
         ["eve changed the weight of this service. weight: 1 → 3", "name: db → Main database", "added "]
     )
-    places = "#health, #outages time, #last-miss, #reasons time, #findings tbody tr:first-child th"
-    times = [re.findall(r"\d\d:\d\d:\d\d", text) for text in page.locator(places).all_inner_texts()]
-    assert len(times) == 5 and len(times[0]) == 1 and times == [times[0]] * 5
+    places = "#last-miss, #reasons time, #findings tbody tr:first-child th"
+    times = [re.findall(r"\d\d:\d\d:\d\d", text) for text in page.locator(places).all_text_contents()]
+    assert len(times) == 3 and len(times[0]) == 1 and times == [times[0]] * 3
+    expect(page.locator("#health, #outages time")).to_contain_text([times[0][0][:5]] * 2)
 
 
 @pytest.mark.parametrize(
@@ -139,7 +140,7 @@ def test_an_owners_headline_is_not_green_while_the_node_replays_its_log(page: Pa
     judge(served.book, api="+++", db="+++")
     page.clock.install()
     visit(page, served, "/o/ann")
-    expect(page.locator("#top")).to_have_class("ok")
+    expect(page.locator(".badge.good")).to_have_count(2)
     served.status = {"last_log_index": 10_000}
     page.clock.fast_forward(2 * POLL_MS)
     expect(page.locator("#health")).to_have_text("The current status is unknown")

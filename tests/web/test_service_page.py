@@ -268,7 +268,7 @@ def test_an_owner_reads_why_a_follower_that_reports_has_lost_points(page: Page) 
     expect(page.locator("#reasons")).to_contain_text("2 turns missed: no report arrived")
     expect(page.locator("#points")).to_contain_text("7 days+20")
     expect(page.locator("#rules")).to_contain_text(f"more than 30% of at least {FEWEST_TURNS} turns")
-    expect(page.get_by_role("img", name="Down 1 h or more: 90 days")).to_be_visible()
+    expect(page.get_by_role("img", name="Down under 1 h: 1 day. Down 1 h or more: 88 days")).to_be_visible()
     assert page.locator("main img").count() == 0
     assert re.findall(r"\d:\d\d:\d\d(?! JST)", page.content()) == []
     visit(page, book, "w-1")

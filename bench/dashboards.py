@@ -22,7 +22,7 @@ from bench.run import Run
 from bench.servers import HOST, cluster, running
 from super_node.remote.link import Link
 
-EVERY_S = 3.0  # as web/static/services.js asks
+EVERY_S = 5.0  # as web/static/live.js asks
 QUERIES = (
     *("", "", "", "", "health=down", "q=web-1", "q=refused", "sort=uptime", "sort=name&page=2"),
     "owner=owner-1",
@@ -88,7 +88,7 @@ def _dashboards(port: int, codes: list[int]) -> Iterator[None]:
             for sent, query in enumerate(cycle(QUERIES)):
                 if stop.wait(began + sent * EVERY_S / len(QUERIES) - time.monotonic()):
                     return
-                connection.request("GET", f"/api/v1/fleet?{query}")
+                connection.request("GET", f"/services?{query}")
                 with connection.getresponse() as response:
                     response.read()
                     codes.append(response.status)

@@ -377,7 +377,8 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
         port=port,
         round=number,
         payout=" / ".join(recorded_payout(node)),
-        export=f"MONEY PREPARE p run 0 {recipients} / MONEY EXPORT p run 1 0 {file}",
+        export=f"MONEY PREPARE p run 0 {recipients} / MONEY EXPORT p run 1 0 {file}"
+        " / MONEY REPEAT p run paypal",
         payment=payment_id(node, "p", "a"),
         lines=as_json([BankLine("debit", "p", [payment_id(node, "p", "a")], booking, "a")]),
         plan=as_json(PLAN),

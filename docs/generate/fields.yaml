@@ -332,6 +332,7 @@ outputs:
 # The routes outside web/openapi.json.
 routes:
   /: The dashboard of the fleet. An owner's login is redirected to that owner's page.
+  /services: The [list of services](../guides/dashboard.md#the-list-of-services).
   /cluster: The cluster's problems, members, load and recent events.
   /f/{id}: The page of one service.
   /o/{owner}: >-
@@ -1277,6 +1278,13 @@ commands:
       recorded: (integer) 1 if this run's export is recorded; 0 if `earlier` is out of date
     errors:
       ERR: An argument is invalid, a page is missing, a recipient has changed, or the payout lacks a required approval.
+  MONEY REPEAT:
+    notes: The books do not change. A prompt retry of the same run adds no second entry.
+    arguments:
+      format: The format of a recorded file, such as `sepa`.
+    reply: OK
+    errors:
+      ERR: An argument is invalid, or the payout has no file in this format.
   MONEY BOOK:
     notes: The leader also does this work by itself.
     reply: left
@@ -2686,4 +2694,4 @@ since:
     LOGIN DECIDE, LOGIN PROPOSALS, MONEY TOKEN, MONEY DOUBTS, MONEY BANK, NODE HELP, NODE SITE, NODE SITES,
     NODE INVITE]
   0.12.0: [NOTICE DETAILS, NOTICE HEALTH,
-    NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, FLEET RECORDS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]
+    NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, MONEY REPEAT, FLEET RECORDS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]

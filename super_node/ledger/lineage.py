@@ -23,7 +23,7 @@ REFUSAL = (
 # The commands that also return an existing payout or claim refuse only where they would change something.
 REFUSED_COMMANDS = frozenset((
     b"MONEY ADJUST", b"MONEY MOVE", b"MONEY APPROVE", b"MONEY TOKEN", b"MONEY PREPARE", b"MONEY EXPORT",
-    b"MONEY CONFIRM", b"MONEY RETURN", b"MONEY REOPEN", b"MONEY BANK", b"MONEY RECONCILE",
+    b"MONEY CONFIRM", b"MONEY RETURN", b"MONEY REOPEN", b"MONEY BANK", b"MONEY RECONCILE", b"MONEY REPEAT",
     b"REWARD PAID", b"REWARD SETTLE", b"NODE INVITE", b"NOTICE LIST",
 ))  # fmt: skip
 

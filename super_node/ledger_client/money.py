@@ -214,6 +214,10 @@ class MoneyCommands(ClientSection):
             bool, "MONEY", "EXPORT", name, run, pages, earlier, msgspec.json.encode(file).decode()
         )
 
+    def repeat(self, name: str, run: str, format_name: str) -> None:
+        """Record that a payment file was downloaded again."""
+        self._ask(str, "MONEY", "REPEAT", name, run, format_name)
+
     # --- The journal
 
     def journal(self, cursor: int = 0, last: int = MOST) -> JournalPage:

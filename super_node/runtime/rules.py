@@ -134,6 +134,7 @@ class Rules(IntEnum):
 
     OWN_IDS = 12  # the ids of payments and files can differ from those of every other cluster
     KEPT_STATES = 12  # repeating a payment's state settles the bank's reports; MONEY REJECTIONS
+    REPEATED_FILES = 12  # MONEY REPEAT
 
     FORMER_DOMAINS = 12  # pushes keep working at a former web.url
 

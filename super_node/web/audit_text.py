@@ -4,20 +4,27 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from string import Formatter
 from typing import Any, NamedTuple
 
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
+from super_node.ledger.enrollment.logins import OWNER_PREFIX, LoginRole
 from super_node.ledger.enrollment.owner_fields import OwnerField
 from super_node.ledger.enrollment.requests import RequestState
+from super_node.ledger.money.journal import UNDO_OF
 from super_node.ledger.money.plans import read_plan
 from super_node.ledger.points.claims import AuditedPayoutState
 from super_node.operations.fleet.owner_columns import owner_column
+from super_node.operations.people import STAFF_RULES, owner_rules
+from super_node.pay.currency_units import display
 from super_node.pay.plan import in_words
-from super_node.runtime.formatting import duration
-from super_node.runtime.wording import moment_label, owner_label, service_label
+from super_node.runtime.formatting import short_duration
+from super_node.runtime.wording import moment_label, owner_label, payout_label, period_label, service_label
+from super_node.security.rights import rights_of
 
 OTHER = "Other"
+_CUSTOM = "custom"
 
 
 def _detail_sentence(field: OwnerField) -> str:
@@ -30,24 +37,23 @@ def _detail_sentence(field: OwnerField) -> str:
 # What the user did, by topic and action. A sentence can use the keys of the entry's values.
 SENTENCES = {
     "Money": {
-        AuditAction.PAYOUT: "{did} payout {name}",
-        AuditAction.PAYOUT_APPROVE: "approved payout {name}",
-        AuditAction.PAYOUT_TOKEN: "approved the token of payout {name}",
-        AuditAction.PAYOUT_EXPORT: "downloaded a payment file of payout {name}",
-        AuditAction.PAYOUT_POOL: "set another pool for payout {name}",
-        AuditAction.PAYOUT_PLAN: "set another plan for payout {name}",
+        AuditAction.PAYOUT: "{did} {payout}",
+        AuditAction.PAYOUT_APPROVE: "approved {payout}",
+        AuditAction.PAYOUT_TOKEN: "approved the token of {payout}",
+        AuditAction.PAYOUT_EXPORT: "downloaded a payment file of {payout}",
+        AuditAction.PAYOUT_REPEAT: "downloaded a payment file of {payout} again",
+        AuditAction.PAYOUT_POOL: "set another pool for {payout}",
+        AuditAction.PAYOUT_PLAN: "set another plan for {payout}",
         AuditAction.PLAN: "set the pay plan from {period} on",
-        AuditAction.MONEY_ADJUST: "adjusted the balance of {owner} by {amount} {currency}",
-        AuditAction.MONEY_MOVE: "moved money, which changed the balance of {owner} by {amount} {currency}",
-        AuditAction.MONEY_REOPEN: (
-            "put {amount} {currency} for {owner} in payout {name} back from paid to pending"
-        ),
-        AuditAction.PERIOD_EXPIRE: "dropped the figures of period {period}, which had no payout",
-        AuditAction.EXCUSE_BEGIN: "excused a past time",
+        AuditAction.MONEY_ADJUST: "entered a bonus for {owner}: {money}",
+        AuditAction.MONEY_MOVE: "moved money, which changed the balance of {owner} by {money}",
+        AuditAction.MONEY_REOPEN: "undid the confirmation of {money} for {owner} in {payout}",
+        AuditAction.PERIOD_EXPIRE: "dropped the figures of {period}, which had no payout",
+        AuditAction.EXCUSE_BEGIN: "excused an outage",
         AuditAction.EXCUSE: "excused downtime of {service}",
         AuditAction.EXCUSE_AGAIN: "excused downtime of {service} that another excuse covers too",
         AuditAction.CORRECT: "corrected a past time of {service}",
-        AuditAction.WITHDRAW: "withdrew the {kind} of {service}",
+        AuditAction.WITHDRAW: "undid the {kind} of {service}",
         AuditAction.POINTS_ADJUST: "adjusted the points of {service}",
         AuditAction.CLAIM: "marked a claim of {service} as paid",
     },
@@ -74,13 +80,13 @@ SENTENCES = {
         AuditAction.OWNER_ERASE: "erased the personal details of {owner}",
     },
     "Logins": {
-        AuditAction.USER: "{did} the user {name}",
-        AuditAction.USER_EMAIL: "changed the email address of {name}",
-        AuditAction.USER_LINK: "created a login link for {name}",
-        AuditAction.USER_LOGOUT: "logged {name} out",
-        AuditAction.USER_PROPOSE: "asked a second user to confirm the invitation of {name}",
-        AuditAction.USER_CONFIRM: "confirmed the invitation of {name}",
-        AuditAction.USER_REJECT: "rejected the invitation of {name}",
+        AuditAction.USER: "{did} the user {login}{role}",
+        AuditAction.USER_EMAIL: "changed the email address of {login}",
+        AuditAction.USER_LINK: "created a login link for {login}",
+        AuditAction.USER_LOGOUT: "logged {login} out",
+        AuditAction.USER_PROPOSE: "asked a second user to confirm the invitation of {login}",
+        AuditAction.USER_CONFIRM: "confirmed the invitation of {login}",
+        AuditAction.USER_REJECT: "rejected the invitation of {login}",
     },
     OTHER: {
         AuditAction.SETTINGS: "changed the settings",
@@ -96,18 +102,21 @@ _VERBS: dict[str, str] = {  # by the new state of a payout or a request
     AuditedPayoutState.BEGUN: "began",
     AuditedPayoutState.COMPLETE: "made",
     AuditedPayoutState.PAID: "confirmed the payments of",
-    AuditedPayoutState.BEING_UNDONE: "began to cancel",
-    AuditedPayoutState.UNDONE: "cancelled",
+    AuditedPayoutState.BEING_UNDONE: "began to undo",
+    AuditedPayoutState.UNDONE: "undid",
     RequestState.OPEN: "sent",
-    RequestState.WITHDRAWN: "withdrew",
+    RequestState.WITHDRAWN: "undid",
 }
 _HIDDEN = {"id", "serial", "state", "at", "user", "secrets_index", "usual_weight", "outages"}
 _HIDDEN_IN = {
     AuditAction.CORRECT: {"past_weights", "replaced", "names_first_owner"},
     AuditAction.WITHDRAW: {"kept"},
-    AuditAction.PAYOUT: {"followers", "points", "rules", "plan"},
+    AuditAction.ANNOUNCEMENT: {"posted_at", "updated_at"},
+    AuditAction.PAYOUT: {"followers", "points", "rules", "plan", "hash"},
     AuditAction.OWNER_REQUEST: {"closed_at", "closed_by"},
 }
+_SHOWN_AS = {"name": ("payout", "login"), "amount": ("money",), "currency": ("money",)}
+_ROLE_BY_RULES = {rights_of(rules).line(): role for role, rules in STAFF_RULES.items()}
 _LABELS = {
     "down_s": "downtime",
     "seconds": "duration",
@@ -133,34 +142,85 @@ def topic_of(entry: ListedAuditEntry) -> str:
 
 def describe_entry(entry: ListedAuditEntry) -> AuditDescription:
     """Describe an entry, with names and times as the current page shows them."""
-    template = SENTENCES[topic_of(entry)].get(entry.action)
-    if template is None:
-        template = "recorded “{action}”"
-        if entry.follower or entry.owner:
-            template += " for {service}" if entry.follower else " for {owner}"
-
+    template = _template(entry)
     old = _by_key(entry.action, entry.old)
     new = _by_key(entry.action, entry.new)
     values = defaultdict(str, old | new, action=entry.action, did=_verb(old, new))
     values["owner"] = owner_label(entry.owner) if entry.owner else "no owner"
     values["service"] = service_label(entry.follower) if entry.follower else ""
+    values["payout"] = payout_label(str(values["name"]))
+    values["period"] = period_label(str(values["period"]))
+    if "{login}" in template:
+        values["login"] = _login_label(values["name"])
+    if "{money}" in template:
+        values["money"] = display(values["amount"], values["currency"])
+    if entry.action == AuditAction.USER:
+        values["role"] = ""
+        if not old:
+            role = new.pop("permissions")
+            values["role"] = {_CUSTOM: " with custom permissions", LoginRole.OWNER: ""}.get(
+                role, f" as {role}"
+            )
+        elif old["permissions"] == new.get("permissions") and entry.old["rules"] != entry.new["rules"]:
+            new["permissions"] = "other custom permissions"
 
-    hidden = {key for key in old | new if "{" + key + "}" in template}
+    placeholders = {name for _, name, _, _ in Formatter().parse(template)}
+    hidden = {key for key in old | new if placeholders.intersection(_SHOWN_AS.get(key, (key,)))}
     if entry.action in _TOPICS:
         hidden |= _HIDDEN | _HIDDEN_IN.get(entry.action, set())
     keys = [key for key in old | new if key not in hidden]
-    return AuditDescription(entry.at, entry.user, template.format_map(values), list(_details(keys, old, new)))
+    return AuditDescription(
+        entry.at, _login_label(entry.user), template.format_map(values), list(_details(keys, old, new))
+    )
+
+
+def _template(entry: ListedAuditEntry) -> str:
+    if entry.action == AuditAction.MONEY_ADJUST:
+        is_negative = entry.new["amount"].startswith("-")
+        if entry.new["id"].startswith(UNDO_OF):
+            return (
+                "undid a bonus for {owner}: {money}"
+                if is_negative
+                else "undid a deduction for {owner}: {money}"
+            )
+        if is_negative:
+            return "entered a deduction for {owner}: {money}"
+
+    if template := SENTENCES[topic_of(entry)].get(entry.action):
+        return template
+    if entry.follower:
+        return "recorded “{action}” for {service}"
+    return "recorded “{action}” for {owner}" if entry.owner else "recorded “{action}”"
+
+
+def _login_label(user: str) -> str:
+    """Return a user's name, or for an owner's login the owner's name."""
+    return (
+        f"{owner_label(user.removeprefix(OWNER_PREFIX))} (owner)" if user.startswith(OWNER_PREFIX) else user
+    )
+
+
+def _role(user: str, rules: str) -> str:
+    """Return the role that has exactly these ACL rules."""
+    if user.startswith(OWNER_PREFIX):
+        of_owner = rights_of(" ".join(owner_rules(user.removeprefix(OWNER_PREFIX))))
+        if rules == of_owner.line():
+            return LoginRole.OWNER
+    return _ROLE_BY_RULES.get(rules, _CUSTOM)
 
 
 def _by_key(action: AuditAction, value: Any) -> dict[str, Any]:
     if value is None or action in (AuditAction.RETIRE, AuditAction.REMOVE, AuditAction.ENROLL):
         return {}
+    if action == AuditAction.USER:
+        shown = {key: item for key, item in value.items() if item and key != "rules"}
+        return shown | {"permissions": _role(value["name"], value["rules"])}
     return value if isinstance(value, dict) else {action.rpartition(".")[2]: value}
 
 
 def _verb(old: dict[str, Any], new: dict[str, Any]) -> str:
     if old.get("state") == AuditedPayoutState.PAID and new.get("state") == AuditedPayoutState.COMPLETE:
-        return "put back the payments of"
+        return "undid the confirmation of"
     if state := str(new.get("state", "")):
         return _VERBS.get(state, state)
     if bool(old) == bool(new):
@@ -194,9 +254,11 @@ def _text(key: str, value: Any) -> str:
         case int() if key in ("at", "from", "until") or key.endswith("_at"):
             return moment_label(value)
         case int() | float() if key == "seconds" or key.endswith("_s"):
-            return duration(str(value))
+            return short_duration(int(value))
         case str() if key == "owner":
             return owner_label(value)
+        case str() if key == "period":
+            return period_label(value)
         case str() if key == "follower":
             return service_label(value)
         case str() if key == "plan" and (plan := read_plan(value)):

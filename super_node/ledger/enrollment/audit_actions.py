@@ -11,6 +11,7 @@ class AuditAction(OpenEnum):
     PAYOUT_APPROVE = "payout.approve"
     PAYOUT_TOKEN = "payout.token"
     PAYOUT_EXPORT = "payout.export"
+    PAYOUT_REPEAT = "payout.repeat"
     PAYOUT_POOL = "payout.pool"
     PAYOUT_PLAN = "payout.plan"
     PLAN = "plan"

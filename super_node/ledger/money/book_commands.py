@@ -48,6 +48,7 @@ from super_node.runtime.rules import Rules
 
 _AMOUNT = re.compile(rb"[+-]?[0-9]{1,50}(\.[0-9]{1,36})?")
 _CURRENCY = re.compile(rb"[A-Za-z0-9][A-Za-z0-9._-]{0,15}")
+_RETRY_ENTRIES = 100  # of the audit trail, in which MONEY REPEAT looks for its first attempt
 
 _admin = partial(handler, kind=WRITE, group="rewards", admin=True, rules=Rules.BOOKS)
 _cashier = partial(_admin, granted_with="period|commit")
@@ -500,6 +501,25 @@ def export(
     if file.format == "sepa" and context.rules >= Rules.SHARED_SETTINGS:
         _remember_payer(ledger, context, file)
     return True
+
+
+@_cashier(
+    "MONEY REPEAT name run format",
+    rules=Rules.REPEATED_FILES,
+    help="Records in the audit trail that a payment file was downloaded again",
+)
+def repeat(ledger: Ledger, context: Context, book: LiveBook, run: RunId, raw_format: bytes) -> Reply:
+    """The books do not change."""
+    format_name = arguments.lookup_key(raw_format)
+    if not any(recorded.file and recorded.file.format == format_name for recorded, _ in book.exports):
+        raise RefusedError("ERR the payout has no payment file in this format")
+
+    details = {"name": book.name, "format": format_name, "id": run}
+    for entry in ledger.audit_trail.entries[-_RETRY_ENTRIES:]:
+        if entry.action == AuditAction.PAYOUT_REPEAT and msgspec.json.decode(entry.new) == details:
+            return OK
+    ledger.audit(context, AuditAction.PAYOUT_REPEAT, None, details)
+    return OK
 
 
 def _prepared_transfers(book: PayoutBook, run: str, pages: int) -> list[tuple[BookedPayment, str]]:

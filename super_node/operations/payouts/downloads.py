@@ -6,6 +6,7 @@ import io
 import re
 import zipfile
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from datetime import date
 from decimal import Decimal
 from itertools import chain
@@ -18,7 +19,7 @@ from super_node.ledger.money.book_replies import BookedPayout, ListedPayment, Li
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import OwnerTotals, amount_columns
-from super_node.operations.payouts import approvals, money_list
+from super_node.operations.payouts import approvals, money_list, runs
 from super_node.operations.payouts.exports import (
     MAIN_KEYS,
     Draft,
@@ -41,7 +42,7 @@ from super_node.operations.payouts.statements import PayoutStatements
 from super_node.pay.period_text import period_span
 from super_node.pay.statement import ANONYMOUS_FILE
 from super_node.pay.transfers import PayerError, Transfer
-from super_node.runtime.asking import Asker
+from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.progress import Progress
 from super_node.settings import ConfigError, PayoutSettings, settings_from
 
@@ -186,6 +187,10 @@ def payment_file(cluster: Asker, settings: PayoutSettings, draft: Draft, progres
         raise PaymentFileError("no payment is left for this file")
     if record_files(cluster, settings, draft, progress) is not draft.files:
         raise ChangedError("another file of this payout has just been downloaded: check the payout first")
+    if draft.payout.books and not draft.unrecorded:
+        with suppress(OldRulesError, NoPermissionError):  # 0.11.0 repeats a file without this command
+            LedgerClient(cluster).money.repeat(draft.payout.name, runs.new_run_id(), form)
+
     if len(contents) > 1:
         return _archive(file_name(draft.payout, f"{form}.zip"), contents.items())
 

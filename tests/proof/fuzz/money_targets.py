@@ -117,6 +117,7 @@ _SCRIPTS = (
     f"""{_PAYOUT}
 MONEY PREPARE p run 0 {_json([Recipient("ann", IBAN, "Ann", None)])}
 MONEY EXPORT p run 1 0 {_json(journal.PaymentFile("sepa", "p.xml", "2026-02-01", "{}"))}
+MONEY REPEAT p run sepa
 MONEY TOKEN p native
 MONEY CONFIRM {_PAYMENT}
 MONEY REOPEN {_PAYMENT} early

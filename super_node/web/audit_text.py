@@ -112,11 +112,12 @@ _HIDDEN_IN = {
     AuditAction.CORRECT: {"past_weights", "replaced", "names_first_owner"},
     AuditAction.WITHDRAW: {"kept"},
     AuditAction.ANNOUNCEMENT: {"posted_at", "updated_at"},
-    AuditAction.PAYOUT: {"followers", "points", "rules", "plan", "hash"},
+    AuditAction.PAYOUT: {"followers", "points", "rules", "plan", "sha256"},
     AuditAction.OWNER_REQUEST: {"closed_at", "closed_by"},
 }
 _SHOWN_AS = {"name": ("payout", "login"), "amount": ("money",), "currency": ("money",)}
 _ROLE_BY_RULES = {rights_of(rules).line(): role for role, rules in STAFF_RULES.items()}
+_DEFAULT_RULES = {"resetchannels", "-@all"}
 _LABELS = {
     "down_s": "downtime",
     "seconds": "duration",
@@ -202,10 +203,8 @@ def _login_label(user: str) -> str:
 
 def _role(user: str, rules: str) -> str:
     """Return the role that has exactly these ACL rules."""
-    if user.startswith(OWNER_PREFIX):
-        of_owner = rights_of(" ".join(owner_rules(user.removeprefix(OWNER_PREFIX))))
-        if rules == of_owner.line():
-            return LoginRole.OWNER
+    if set(owner_rules(user.removeprefix(OWNER_PREFIX))) == set(rules.split()) - _DEFAULT_RULES:
+        return LoginRole.OWNER
     return _ROLE_BY_RULES.get(rules, _CUSTOM)
 
 

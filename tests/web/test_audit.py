@@ -112,6 +112,7 @@ def test_roles_and_months_are_in_words(local: LocalNetwork) -> None:
     ):
         assert words in text
     assert not re.search(r"\+@|2023-12|owner\.ann", text)
+    assert text.count("with custom permissions") == 1
     assert "made the payout" in auditor.get("/audit?q=2023-12").text
     assert b"+@read" in auditor.get("/audit?format=csv").body
 

@@ -151,7 +151,8 @@ def test_a_poll_moves_neither_the_page_nor_the_focus(page: Page) -> None:
     before = page.locator("h2").evaluate_all(places)
     balance = 20_000
     page.clock.run_for(POLL_MS)
-    expect(page.locator("#balances")).to_have_text("w-120,000")
+    expect(page.locator("#balances")).to_contain_text("20,000")
+    assert page.locator("#balances .amount").inner_text() == "20,000"  # already after the first refresh
     assert page.locator("h2").evaluate_all(places) == before
     expect(page.locator("#balances a")).to_be_focused()
 

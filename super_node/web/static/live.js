@@ -89,7 +89,9 @@ function updateChildren(shown, wanted) {
     const position = unused.findIndex((node) => keyOf(node) === keyOf(child));
     return position < 0 ? child : updated(unused.splice(position, 1)[0], child);
   });
-  for (const node of unused) node.remove();
+  for (const node of [...shown.childNodes]) {
+    if (!children.includes(node)) node.remove();
+  }
   children.forEach((child, position) => {
     if (shown.childNodes[position] !== child) shown.insertBefore(child, shown.childNodes[position] ?? null);
   });

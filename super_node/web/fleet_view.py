@@ -239,7 +239,7 @@ class Selection:
         self.matches = len(matching)
         self.pages = min(max(1, -(-self.matches // PAGE)), MOST_PAGES)
         self.page = min(query.page, self.pages)
-        self.rows = _first(matching, query.sort, self.page * PAGE)[(self.page - 1) * PAGE :]
+        self.rows = first_rows(matching, query.sort, self.page * PAGE)[(self.page - 1) * PAGE :]
 
     @cached_property
     def as_json(self) -> dict[str, Any]:
@@ -261,7 +261,7 @@ class Selection:
         }
 
 
-def _first(rows: Sequence[BoardRow], sort: str, count: int) -> list[BoardRow]:
+def first_rows(rows: Sequence[BoardRow], sort: str, count: int) -> list[BoardRow]:
     """Return the first rows in this order. Equal ones stay in join order."""
     key, choose = SORTS[sort.removeprefix("-")], nlargest if sort.startswith("-") else nsmallest
     keys = [key(row) for row in rows]

@@ -17,7 +17,7 @@ from super_node.ledger.money.payments import Share
 from super_node.ledger.views.board import RETIRED, Board, BoardRow, Summary
 from super_node.web.day_bars import DayBar, days_of
 from super_node.web.earnings import Earnings
-from super_node.web.fleet_view import MAX_SEARCH, searchable
+from super_node.web.fleet_view import MAX_SEARCH, SORTS, first_rows, searchable
 from super_node.web.forms import Paged
 from super_node.web.outage_rows import OutageRow, open_disputes
 from super_node.web.outlook import Outlook
@@ -90,9 +90,14 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
 
 
 def _listed(rows: Mapping[str, BoardRow], shares: Mapping[str, Share]) -> list[str]:
-    """Return the ids that the query asks for: services that are down, and then in the order of the shares."""
-    down = ServiceHealth.DOWN
-    ordered: dict[str, object] = {row.id: row for row in rows.values() if row.health == down}
+    """Return the ids that the query asks for. By default, services that are down precede the other shares."""
+    sort = request.args.get("sort", "")
+    if sort.removeprefix("-") in SORTS:
+        leading = first_rows(list(rows.values()), sort, len(rows))
+    else:
+        down = ServiceHealth.DOWN
+        leading = [row for row in rows.values() if row.health == down]
+    ordered: dict[str, object] = {row.id: row for row in leading}
     ordered.update(shares)
 
     words = set(searchable(request.args.get("q", "")[:MAX_SEARCH]).split())
@@ -110,7 +115,7 @@ def _listed(rows: Mapping[str, BoardRow], shares: Mapping[str, Share]) -> list[s
         if row is None or (health and row.health != health) or (group and row.group != group):
             continue
         text = searchable(f"{row.id} {row.name} {row.group} {row.health} {row.why or ''}")
-        if all(map(text.__contains__, words)):
+        if all(word in text for word in words):
             matching.append(follower)
     return matching
 

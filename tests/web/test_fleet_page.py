@@ -144,3 +144,4 @@ def test_an_owners_headline_is_not_green_while_the_node_replays_its_log(page: Pa
     served.status = {"last_log_index": 10_000}
     page.clock.fast_forward(2 * POLL_MS)
     expect(page.locator("#health")).to_have_text("The current status is unknown")
+    expect(page.locator(".service .badge")).to_have_text(["Last known: up"] * 2)

@@ -46,6 +46,7 @@ def test_an_owner_lands_on_its_page_and_opens_a_statement(office: Office, serve:
         page.locator("main img").count() == 0 and page.evaluate("document.documentElement.scrollWidth") <= 360
     )
     links = page.evaluate("[...document.links].map((link) => link.pathname + link.search)")
+    assert port.get("/").headers["Location"] == "/o/ann"
     assert {port.get(each).code for each in links if each != "/"} == {200}
 
     page.locator("#statements a").press("Enter")

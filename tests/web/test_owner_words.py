@@ -106,6 +106,7 @@ def test_an_owner_of_many_services_sees_an_outage_first_and_can_search(local: Lo
         return re.findall(r'<h2><a href="/f/(\w+)"', ann.get(f"/o/ann?{query}").body.decode())
 
     assert (listed("")[0], len(listed("")), len(listed("part=2"))) == ("s9", 20, 6)
+    assert listed("sort=-name")[:2] == ["roof", "s24"]
     assert (listed("q=muhle+24"), listed("health=down"), listed("q=mill")) == (["s24"], ["s9"], [])
 
 

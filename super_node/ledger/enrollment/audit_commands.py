@@ -71,11 +71,9 @@ def audit_follower(
     owner = restricted_owner(context)
 
     def shown(entry: AuditEntry) -> AuditEntry | None:
-        if entry.follower != follower.id:
-            return None
         return _for_owner(ledger, owner, entry) if owner else entry
 
-    return _page(ledger, before, shown)
+    return _page(ledger, before, shown, follower.id)
 
 
 def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | None:
@@ -102,11 +100,16 @@ def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | No
     return entry
 
 
-def _page(ledger: Ledger, before: int, shown: Callable[[AuditEntry], AuditEntry | None]) -> AuditTrailPage:
-    """Return the entries that `shown` selects. A `before` of 0 begins with the newest entry."""
+def _page(
+    ledger: Ledger, before: int, shown: Callable[[AuditEntry], AuditEntry | None], follower: str = ""
+) -> AuditTrailPage:
+    """Return the entries that `shown` selects. A `before` of 0 begins with the newest entry.
+
+    follower: skip the entries of others, which is faster than calling `shown` for them."""
     trail = ledger.audit_trail
     examined = trail.before(before or MOST, _MAX_EXAMINED)
-    selected = list(islice(filter(None, map(shown, examined)), ENTRIES_A_PAGE))
+    candidates = [entry for entry in examined if entry.follower == follower] if follower else examined
+    selected = list(islice(filter(None, map(shown, candidates)), ENTRIES_A_PAGE))
 
     next_before = None
     if examined:

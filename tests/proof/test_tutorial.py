@@ -30,7 +30,7 @@ STEP = re.compile(
 # What the browser shows at the end of each section before the cleanup.
 RESULTS = (
     "saved",
-    "2 services are up.*turns: [3-9] up",
+    "2 services are up.*checks: [3-9] up",
     "The plan is set",
     "200 without the text",
     r"Node 3\s*unreachable",
@@ -90,6 +90,7 @@ class Reader:
             with page.expect_download() as download:
                 page.get_by_role("button", name=name).click()
             assert 'Ccy="EUR">25.00<' in download.value.path().read_text()
+            page.get_by_text("Downloaded. Next: confirm").wait_for()
         else:
             button = page.get_by_role("button", name=name)
             control = button if button.count() else button.or_(page.get_by_role("link", name=name))

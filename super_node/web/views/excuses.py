@@ -78,7 +78,7 @@ class _Window(NamedTuple):
         return max(0, self.end_s - max(self.begin_s, self.now_s))
 
 
-@pages.get("/maintenance", Needs("FLEET WINDOWS"))
+@pages.get("/maintenance", Needs("FLEET WINDOWS", "FLEET LIST"))
 def maintenance() -> Response:
     windows = [window for window in LedgerClient(visit.cluster).fleet.windows() if window.next is not None]
     return show("maintenance.html", windows=windows, name_of=service_label)

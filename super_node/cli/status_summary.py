@@ -7,9 +7,10 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
-from super_node.ledger_client import LedgerClient
+from super_node.ledger.notification.overview_replies import FleetHealth, WaitingMoney
+from super_node.ledger_client.overview import OverviewCommands
+from super_node.operations.wide_outages import WideOutage, priced, wide_outages
 from super_node.pay.currency_units import display
 from super_node.remote.cluster import ClusterClient
 from super_node.remote.link import client_address
@@ -17,13 +18,8 @@ from super_node.remote.reports import ClusterReport
 from super_node.runtime.asking import ClusterError
 from super_node.runtime.formatting import capitalized, counted, short_duration
 from super_node.runtime.titles import period_title
-from super_node.settings import Settings
+from super_node.settings import Member, Settings
 from super_node.status.problems import Code
-
-if TYPE_CHECKING:  # `status --json` must start quickly
-    from super_node.ledger.notification.notice_replies import FleetHealth
-    from super_node.ledger.notification.work_replies import WorkFacts
-    from super_node.operations.wide_outages import WideOutage
 
 
 @dataclass
@@ -31,7 +27,7 @@ class FleetOverview:
     """What the leader's ledger adds to the nodes' reports. site: the URL of the pages."""
 
     health: FleetHealth | None = None
-    work: WorkFacts | None = None
+    work: WaitingMoney | None = None
     outages: list[WideOutage] = field(default_factory=list)
     site: str = ""
 
@@ -44,18 +40,23 @@ def read_overview(cluster: ClusterReport, settings: Settings) -> FleetOverview:
         return overview
 
     with ClusterClient([client_address(leader.member)], settings.security) as client, suppress(ClusterError):
-        overview.work = LedgerClient(client).notice.work()
-        overview.health = LedgerClient(client).notice.fleet_health()
-        if overview.health and len(overview.health.down) > 1:
-            from super_node.operations.notifications import NotifierSetup
-            from super_node.operations.settings import read_if_possible
-            from super_node.operations.wide_outages import priced, wide_outages
-            from super_node.settings.shared import with_values
-
-            overview.outages = priced(client, wide_outages(overview.health))
-            shared = with_values(settings, read_if_possible(client).taken_by(settings, ()))
-            overview.site = NotifierSetup.of(shared, leader.member).site
+        commands = OverviewCommands(client)
+        overview.work = commands.waiting_money()
+        overview.health = commands.fleet_health()
+        if overview.health and (outages := wide_outages(overview.health)):
+            overview.outages = priced(client, outages)
+            overview.site = _site(client, settings, leader.member)
     return overview
+
+
+def _site(client: ClusterClient, settings: Settings, leader: Member) -> str:
+    """Return the URL of the pages, as mails have it. Only an outage needs these slow imports."""
+    from super_node.operations.notifications import NotifierSetup
+    from super_node.operations.settings import read_if_possible
+    from super_node.settings.shared import with_values
+
+    shared = with_values(settings, read_if_possible(client).taken_by(settings, ()))
+    return NotifierSetup.of(shared, leader).site
 
 
 def summary_line(cluster: ClusterReport, overview: FleetOverview, now_s: float) -> tuple[str, str]:
@@ -82,7 +83,7 @@ def summary_line(cluster: ClusterReport, overview: FleetOverview, now_s: float) 
     return " ".join(filter(None, sentences)), "bold yellow" if needs_attention else "bold green"
 
 
-def _money(work: WorkFacts | None) -> str:
+def _money(work: WaitingMoney | None) -> str:
     if work is None:
         return ""
 

@@ -12,7 +12,6 @@ from super_node.ledger.notification.notice_kinds import NoticeDetails
 from super_node.ledger.notification.notice_replies import (
     FailingFollower,
     FailingPage,
-    FleetHealth,
     MarkPage,
     NoticeContext,
     NoticePage,
@@ -22,14 +21,14 @@ from super_node.ledger.notification.notice_replies import (
 )
 from super_node.ledger.notification.pay_warning_replies import DowntimePage, PayWarning
 from super_node.ledger.notification.work_replies import WorkFacts
-from super_node.ledger_client.section import ClientSection
+from super_node.ledger_client.overview import OverviewCommands
 from super_node.runtime.asking import ClusterError
 
 _Reply = TypeVar("_Reply")
 _Page = TypeVar("_Page", NotifiedFollowerPage, FailingPage, NotifiedPaymentPage, MarkPage, DowntimePage)
 
 
-class NoticeCommands(ClientSection):
+class NoticeCommands(OverviewCommands):
     """The commands about notices."""
 
     def list(self, after: int) -> NoticePage:
@@ -78,22 +77,6 @@ class NoticeCommands(ClientSection):
         """Return what the row of a notice lacks. payee: for the notice of a payout."""
         options = [] if payee is None else [payee]
         return self._json(NoticeDetails, "NOTICE", "DETAILS", serial, *options)
-
-    def health(self, cursor: int) -> FleetHealth | None:
-        """Return the health of a page of services; None in an upgrade, or when superseded."""
-        reply = self._cluster.ask("NOTICE", "HEALTH", str(cursor))
-        page: FleetHealth | None = msgspec.json.decode(reply, type=FleetHealth | None)
-        return page
-
-    def fleet_health(self) -> FleetHealth | None:
-        """Return the sum of all pages of `health`."""
-        total = self.health(0)
-        while total and total.cursor:
-            page = self.health(total.cursor)
-            if page is None:
-                return None
-            total.add(page)
-        return total
 
     # --- The lease and the marks
 

@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.notification.notice_replies import FleetHealth
+from super_node.ledger.notification.overview_replies import FleetHealth
 from super_node.ledger.notification.watch import STILL_DOWN_DAYS
 from super_node.notify.alerts import MANY_FAIL
 from super_node.notify.letters import Letter, PageLink, paragraph

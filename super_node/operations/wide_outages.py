@@ -17,19 +17,16 @@ from urllib.parse import urlencode
 from msgspec import Struct
 from msgspec.structs import replace
 
-from super_node.ledger.money.payments import Share
-from super_node.ledger.money.periods import PeriodState
-from super_node.ledger.notification.notice_replies import DownService, FleetHealth
+from super_node.ledger.notification.overview_replies import DownService, FleetHealth
 from super_node.ledger_client import LedgerClient
-from super_node.operations.effects import earned
-from super_node.pay.compute import PlanError
 from super_node.pay.currency_units import display, to_money
 from super_node.runtime.asking import Asker, NoPermissionError
 from super_node.runtime.formatting import listed
 from super_node.runtime.titles import period_title
 from super_node.runtime.wording import moment_label
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:  # `status` must start quickly, so only pricing imports the modules about money
+    from super_node.ledger.money.payments import Share
     from super_node.ledger.views.board import Board
 
 EXCUSE_LINK = "Excuse this outage"
@@ -179,6 +176,8 @@ def _outage_of(services: Sequence[DownService]) -> WideOutage:
 
 def priced(cluster: Asker, outages: Sequence[WideOutage]) -> list[WideOutage]:
     """Return the outages with their costs, if there is a plan that the user may read. Raises ClusterError."""
+    from super_node.pay.compute import PlanError
+
     if any(outage.services for outage in outages):
         with suppress(NoPermissionError, PlanError):
             return _with_costs(LedgerClient(cluster), outages)
@@ -186,6 +185,9 @@ def priced(cluster: Asker, outages: Sequence[WideOutage]) -> list[WideOutage]:
 
 
 def _with_costs(client: LedgerClient, outages: Sequence[WideOutage]) -> list[WideOutage]:
+    from super_node.ledger.money.periods import PeriodState
+    from super_node.operations.effects import earned
+
     periods = client.period.all_periods()
     running = next((period for period in periods if period.state == PeriodState.RUNNING), None)
     planned = client.plan.show(running.name) if running else None

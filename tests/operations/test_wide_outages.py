@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.notification.notice_replies import DownService, FleetHealth
+from super_node.ledger.notification.overview_replies import DownService, FleetHealth
 from super_node.operations.wide_outages import wide_outages
 
 NOW = 100 * DAY_MS

@@ -15,7 +15,7 @@ from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW
 from super_node.ledger.measurement.uptime import DOWN, MAINTENANCE, UP
 from super_node.ledger.money.approval import account_of
 from super_node.ledger.notification.notice_kinds import OF_PAYOUT, NoticeDetails
-from super_node.ledger.notification.notice_replies import DownService, FleetHealth
+from super_node.ledger.notification.overview_replies import DownService, FleetHealth
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 

@@ -1,6 +1,6 @@
 """The replies to the NOTICE commands. A page's cursor is 0 on the last page.
 
-work_replies.py and pay_warning_replies.py have the replies in JSON.
+overview_replies.py, work_replies.py and pay_warning_replies.py have the replies in JSON.
 """
 
 from __future__ import annotations
@@ -88,39 +88,6 @@ class FailingPage(Struct, frozen=True, array_like=True):
 
     cursor: int
     followers: list[FailingFollower]
-
-
-class DownService(Struct, frozen=True, array_like=True, gc=False):
-    """A service that is down. until: up to when its downtime is counted."""
-
-    id: str
-    name: str
-    owner: str
-    group: str
-    since: int
-    until: int
-
-
-class FleetHealth(Struct, kw_only=True):
-    """The reply to NOTICE HEALTH. Retired services are left out."""
-
-    cursor: int = 0
-    at: int = 0
-    turn_ms: int = 0
-    many_fail: bool = False  # penalties have been waived for several intervals in a row
-    services: int = 0
-    up: int = 0
-    groups: dict[str, int] = {}  # the number of services that are not in maintenance
-    down: list[DownService] = []
-
-    def add(self, page: FleetHealth) -> None:
-        """Add the next page."""
-        self.cursor = page.cursor
-        self.services += page.services
-        self.up += page.up
-        self.down += page.down
-        for group, size in page.groups.items():
-            self.groups[group] = self.groups.get(group, 0) + size
 
 
 class NotifiedPayment(Struct, frozen=True, array_like=True, gc=False):

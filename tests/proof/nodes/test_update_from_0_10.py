@@ -80,7 +80,12 @@ class Upgrade(Office):
 
     def wait_for_mail(self) -> None:
         def mailed() -> int:
-            return len(re.findall(r"(?m)^20\d\d-.*account", self.mails.text("dee@example.org")))
+            return len(
+                re.findall(
+                    r"(?m)^20\d\d-.*account|Your payment account was changed",
+                    self.mails.text("dee@example.org"),
+                )
+            )
 
         eventually(lambda: mailed() >= self.changes, "a mail for each change", 60)
         assert mailed() == self.changes

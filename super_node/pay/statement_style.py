@@ -11,9 +11,9 @@ from functools import cache
 from pathlib import Path
 
 TEMPLATE = Path(__file__).parents[1] / "templates" / "statement.html"
-_STYLESHEETS = Path(__file__).parents[1] / "web" / "static"
+_STYLESHEET = Path(__file__).parents[1] / "web" / "static" / "style.css"
 
-_COMMENT_OR_IMPORT = re.compile(r"/\*.*?\*/|@import[^;]*;", re.DOTALL)
+_COMMENT = re.compile(r"/\*.*?\*/", re.DOTALL)
 _RULE = re.compile(r"(?P<selectors>[^{}]+)\{[^{}]*\}")
 _EMPTY_BLOCK = re.compile(r"@[^{}]+\{\}")
 _INNERMOST_FUNCTION = re.compile(r":(?P<name>[\w-]+)\((?P<selectors>[^()]*)\)")
@@ -23,8 +23,7 @@ _REQUIRED_NAME = re.compile(r'[.#][\w-]+|(?<![\w:"-])[a-z][\w-]*')
 @cache
 def statement_style() -> str:
     """Return the content of a statement's <style> element."""
-    stylesheets = [path.read_text("utf-8") for path in sorted(_STYLESHEETS.glob("*.css"))]
-    return used_rules("".join(stylesheets), TEMPLATE.read_text("utf-8"))
+    return used_rules(_STYLESHEET.read_text("utf-8"), TEMPLATE.read_text("utf-8"))
 
 
 def used_rules(stylesheet: str, template: str) -> str:
@@ -39,7 +38,7 @@ def used_rules(stylesheet: str, template: str) -> str:
         selectors = rule["selectors"]
         return rule[0] if selectors.startswith("@") or _can_match(selectors, names) else ""
 
-    compact = re.sub(r"\s*([{};,])\s*", r"\1", _COMMENT_OR_IMPORT.sub("", stylesheet)).strip()
+    compact = re.sub(r"\s*([{};,])\s*", r"\1", _COMMENT.sub("", stylesheet)).strip()
     return _EMPTY_BLOCK.sub("", _RULE.sub(if_used, compact)).replace(": ", ":").replace(";}", "}")
 
 

@@ -7,12 +7,12 @@ from typing import NamedTuple
 
 import msgspec
 
-from super_node.fleet.summary import INTERVALS
 from super_node.runtime.formatting import counted, short_duration
 from super_node.status import History
 
 _FAR_BEHIND = 1000  # log entries
 _EVENTS = 8
+_COLUMNS = 60  # the overview has at most so many intervals
 _SPANS = (60, 180, History.KEPT)  # samples; a node that has just started shows 5 or 15 minutes
 _TONES = {"ok": "good", "warning": "warning", "critical": "bad"}
 _ROLES = {"leader": ("Leader", "good"), "follower": ("Raft follower", "good"), "learner": ("Learner", "info")}
@@ -234,7 +234,7 @@ class ClusterView(msgspec.Struct):
         """Return a column for each interval, in a picture of 600 by 100 with the newest at the right."""
         most = max((closed.hit + closed.excused + closed.missed for closed in self.intervals), default=0)
         columns = []
-        for position, closed in enumerate(self.intervals, INTERVALS - len(self.intervals)):
+        for position, closed in enumerate(self.intervals, _COLUMNS - len(self.intervals)):
             y = 100.0
             parts = []
             for outcome, turns in (

@@ -92,27 +92,27 @@ def to_both(title: str) -> dict[str, str]:
 
 def test_each_step_is_requested_once_from_those_who_can_take_it() -> None:
     club = Club(STAFF | {"aude": "auditor", "viewer": "other"})
-    assert club.mails() == to_both(f"Review and pay {club.period}")
+    assert club.mails() == to_both("Review and pay 15 November 2023: 10.00 EUR")
     assert f"http://n/payouts/periods/{club.period}" in club.bodies["tina@example.org"]
     club.pay()
-    assert club.mails() == {"otto": "Approve payout p"}
+    assert club.mails() == {"otto": "Approve payout p: 10.00 EUR"}
     club.cluster.restart()
     club.restart()
     assert club.mails() == {}
     club.approve("otto")
-    assert club.mails() == to_both("Send the payments of p") | {
+    assert club.mails() == to_both("Send payout p: 10.00 EUR") | {
         "ann": "Your pay for 15 November, 10.00 EUR, will be sent to an… at example.org"
     }
     club.export()
-    assert club.mails() == to_both("Confirm the payments of p")
+    assert club.mails() == to_both("Confirm payout p: 10.00 EUR")
     club.ask("MONEY", "RETURN", LedgerClient(club.cluster).money.all_payments()[0].id, "closed")
-    assert club.mails()["otto"] == "Check the account of ann"
+    assert club.mails()["otto"] == "Check the account of ann: 10.00 EUR"
     club.ask("OWNER", "SET", "ann", "ACCOUNT", "")
-    assert club.mails()["otto"] == "Enter an account for ann"
+    assert club.mails()["otto"] == "Enter an account for ann: 10.00 EUR"
     club.ask("OWNER", "SET", "ann", "ACCOUNT", "new@example.org")
-    assert club.mails()["tina"] == "Pay ann again"
+    assert club.mails()["tina"] == "Pay ann again: 10.00 EUR"
     club.pay("q", club.close())
-    assert club.mails() == {"otto": "Approve payout q"}
+    assert club.mails() == {"otto": "Approve payout q: 20.00 EUR"}
 
 
 def test_a_second_approval_is_requested_but_not_announced_again() -> None:
@@ -122,9 +122,9 @@ def test_a_second_approval_is_requested_but_not_announced_again() -> None:
     club.ask("~BY", "otto", "admin", "OWNER", "SET", "ann", "ACCOUNT", "new@example.org")
     club.mails()
     club.approve("otto")
-    assert club.mails() == {"tina": "Approve payout p"}
+    assert club.mails() == {"tina": "Approve payout p: 10.00 EUR"}
     club.approve("tina")
-    assert club.mails() == to_both("Send the payments of p")
+    assert club.mails() == to_both("Send payout p: 10.00 EUR")
 
 
 @pytest.mark.parametrize("is_approved", [False, True])
@@ -137,16 +137,16 @@ def test_owners_hear_of_an_undo_only_after_an_approval(is_approved: bool) -> Non
     runs.undo(club.cluster, "p")
     mails = club.mails()
     assert ("ann" in mails) == is_approved
-    assert mails["tina"] == f"Review and pay {club.period}"
+    assert mails["tina"] == "Review and pay 15 November 2023: 10.00 EUR"
 
 
 def test_a_lone_admin_learns_why_a_payout_waits() -> None:
     club = Club({"admin": "operator"})
     assert [*club.mails()] == ["admin"]
     club.pay(user="admin")
-    assert club.mails() == {"admin": "Invite a second person for payout p"}
+    assert club.mails() == {"admin": "Invite a second person to approve payout p: 10.00 EUR"}
     club.ask("SETTINGS", "SET", "payouts.approval", "false")
-    assert "Send the payments" in club.mails()["admin"]
+    assert "Send payout p" in club.mails()["admin"]
     club.export()
     assert "will be sent" in club.mails()["ann"]
 
@@ -181,7 +181,7 @@ def test_a_network_that_never_confirms_is_no_longer_asked_to() -> None:
         club.mails()
         club.pay(name, period)
         club.export(name)
-        asked.append(f"Confirm the payments of {name}" in club.mails().get("tina", ""))
+        asked.append(f"Confirm payout {name}" in club.mails().get("tina", ""))
         club.mails(days=30)
     assert asked == [True, True, False]
 
@@ -202,7 +202,7 @@ def test_a_failed_mail_is_retried_and_the_setting_stops_all() -> None:
     assert club.mails() == {}
     club.failing = set()
     club.wait(60)
-    assert club.mails() == {"otto": "Approve payout p"}
+    assert club.mails() == {"otto": "Approve payout p: 10.00 EUR"}
     club.settings = NotifySettings(pending_work=False)
     club.restart()
     assert club.mails(days=7) == {}

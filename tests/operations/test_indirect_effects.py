@@ -34,7 +34,7 @@ def test_a_corrected_sheet_takes_back_the_services_that_the_wrong_sheet_has_adde
     paid = fleet.pay(1)
     calculation = Calculation(paid.plan, paid.period.length_ms, paid.result)
     (line,) = [each for each in paid.result.lines if each.follower == "x"]
-    assert "corrected its weight to 0" in calculation.why_less(line)
+    assert "corrected its weight to 0" in calculation.sentence(line)
 
 
 @pytest.mark.parametrize(

@@ -19,10 +19,14 @@ from tests.support.inboxes import Got
 from tests.support.visitors import Document, Visitor
 
 OPERATOR, TREASURER = "operator@example.org", "treasurer@example.org"
-_TASK = re.compile(r"^(?:This (?:still )?waits for you:|-) (.+?)\. ", re.MULTILINE)
+_TASK = re.compile(r"^(?:This (?:still )?waits for you:|-) (.+?)(?:: [\d,.]+ EUR)?\. ", re.MULTILINE)
 _LINK = re.compile(r"http://\S+")
 _NEWS = re.compile("created a login link|services .*(down|up again)")  # by figures.py, and by the storm
 _PAID = re.compile(r"([\d,.]+) EUR,? was sent")
+
+
+def _payout_on(page: Document) -> str:
+    return parse_qs(urlsplit(page.url).query)["name"][0]
 
 
 class Staff(Office):
@@ -40,9 +44,9 @@ class Staff(Office):
         self._receipts: Counter[str] = Counter()  # the mails about each owner and amount
         self._duties: dict[str, tuple[str, Callable[[str, Document], None]]] = {
             "Review and pay (.+)": (TREASURER, self._make_payout),
-            "Approve payout (.+)": (OPERATOR, self._approve),
-            "Send the payments of (.+)": (TREASURER, self._send_payments),
-            "Confirm the payments of (.+)": (TREASURER, self._confirm),
+            "Approve the payout for (.+)": (OPERATOR, self._approve),
+            "Send the payout for (.+)": (TREASURER, self._send_payments),
+            "Confirm the payout for (.+)": (TREASURER, self._confirm),
             "Check the account of (.+)": (OPERATOR, self._enter_account),
             "Enter an account for (.+)": (OPERATOR, self._enter_account),
             "Pay (.+) again": (TREASURER, self._pay_again),
@@ -132,9 +136,10 @@ class Staff(Office):
 
     def _make(self, page: Document, transfers: dict[str, int]) -> None:
         made = self._press(TREASURER, page, "Make the payout", understood="y")
-        self._transfers[parse_qs(urlsplit(made.url).query)["name"][0]] = transfers
+        self._transfers[_payout_on(made)] = transfers
 
-    def _make_payout(self, month: str, page: Document) -> None:
+    def _make_payout(self, _title: str, page: Document) -> None:
+        month = page.url.rpartition("/")[2]
         self._make(page, self._close_month(month))
 
     def _pay_again(self, owner: str, page: Document) -> None:
@@ -144,13 +149,14 @@ class Staff(Office):
         self._press(OPERATOR, page, "Approve the payout")
         self.done["approvals"] += 1
 
-    def _send_payments(self, payout: str, page: Document) -> None:
-        link = next(url for text, url in page.links.items() if text.startswith("Get the"))
-        file = self._press(TREASURER, link, "Download the file", understood="y")
+    def _send_payments(self, _title: str, page: Document) -> None:
+        payout = _payout_on(page)
+        file = self._press(TREASURER, page, "Download the file", understood="y")
         self._at_bank[payout] = self._execute(payout, file.body, self._transfers[payout])
 
-    def _confirm(self, payout: str, page: Document) -> None:
+    def _confirm(self, _title: str, page: Document) -> None:
         """One transfer of each month comes back."""
+        payout = _payout_on(page)
         payments = self._at_bank.pop(payout)
         self._upload(page, bank_reply("debited", dict(payments.values())))
         self._fetch()

@@ -204,14 +204,14 @@ def the_mail_password_changes(scene: Scene) -> None:
     assert not json.loads(scene.ask("LOGIN", "LIST", 0))["mailing"]
     scene.assert_no_heartbeat()
     # Only the chat webhook received the alert, so only it receives the "Resolved" notification.
-    with scene.notifies({OWNER, CHAT}, "account|Resolved: Email cannot", SOON_S):
+    with scene.notifies({OWNER, CHAT}, "account|is resolved: Email cannot", SOON_S):
         scene.run("settings", "set", "notify.mail_server", scene.mails.url("second-password"))
 
 
 def the_site_goes_down(scene: Scene) -> None:
     with scene.notifies(OPERATORS, "web.url does not answer.*reverse proxy", SOON_S + 6):
         cluster_id, Proxy.cluster_id = Proxy.cluster_id, ""
-    with scene.notifies(OPERATORS, "Resolved: web.url", SOON_S):
+    with scene.notifies(OPERATORS, "is resolved: web.url", SOON_S):
         Proxy.cluster_id = cluster_id
     assert len(scene.messages()) == len(OPERATORS)
 
@@ -225,7 +225,7 @@ def a_certificate_expires(scene: Scene) -> None:
         issued = datetime.now(UTC) - timedelta(days=DAYS - 10)
         make_certificate(certs, f"node-{node}", node_name(NAME, node), ["127.0.0.1"], issued)
         cluster.kill(node, sig=signal.SIGHUP)
-    with scene.notifies(OPERATORS, "Resolved: The certificate", SOON_S):
+    with scene.notifies(OPERATORS, "is resolved: The certificate", SOON_S):
         cluster.certify(node)
         cluster.kill(node, sig=signal.SIGHUP)
 
@@ -240,7 +240,7 @@ def all_disks_fill_up(scene: Scene, resize: Callable[[str], None]) -> None:
             for _ in range(1000):
                 scene.cluster.execute(1, "SET", "filler", "x" * 10_000, timeout_s=2)
     scene.assert_no_heartbeat()
-    with scene.notifies(OPERATORS, r"Resolved: The disk of node \d is full", TAKEOVER_S):
+    with scene.notifies(OPERATORS, r"is resolved: The disk of node \d is full", TAKEOVER_S):
         resize("2g")
 
 
@@ -255,7 +255,7 @@ def the_quorum_is_lost_with_the_sender(scene: Scene) -> None:
         cluster.kill(survivor)
         scene.start(survivor)
         assert cluster.info(survivor)["snapshot_index"] == "0", "the addresses must not come from a snapshot"
-    with scene.notifies(OPERATORS, "Resolved: No leader with a quorum", TAKEOVER_S):
+    with scene.notifies(OPERATORS, "is resolved: No leader with a quorum", TAKEOVER_S):
         scene.start(*lost)
 
 

@@ -77,10 +77,10 @@ def test_nobody_is_asked_to_pay_by_hand_or_can_write_into_the_old_books(
 ) -> None:
     assert local.run("payout", "p", "--period", period).code == 0
     treasurer = local.visitor("treasurer")
-    assert "Send the payout" in treasurer.get("/").text
+    assert "Send payout" in treasurer.get("/").text
     local.cluster.ok("~SUPERSEDED", FOUND)
 
-    assert "Send the payout" not in treasurer.get("/").text
+    assert "Send payout" not in treasurer.get("/").text
     for path in ("/", "/payouts", "/payouts/payout?name=p"):
         page = treasurer.get(path)
         assert (page.code, "restored elsewhere" in page.text) == (200, True)

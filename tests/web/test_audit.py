@@ -201,4 +201,5 @@ def test_the_pages_are_accessible_on_a_phone(busy: Club, net: Network, page: Pag
     for path in ("/audit", "/owners/o-2/leave"):
         page.goto(net.url + path)
         assert_accessible(page)
+    page.get_by_text("Each owner's amount").click()
     assert BOB in page.inner_text("#effects")

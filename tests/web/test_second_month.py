@@ -197,4 +197,4 @@ def test_a_corrected_month_pays_what_a_month_without_mistakes_pays(town: Town, b
     olga.get_by_role("row", name="Cy").locator("a[href*='/payment?']").first.click()
     olga.get_by_label("Undo: it was marked as paid by mistake").check()
     send(olga, "Save the state", reason="The wrong row")
-    expect(olga.get_by_role("row", name="Cy").first).to_contain_text("Pending")
+    expect(olga.locator("#payments").get_by_role("row", name="Cy")).to_contain_text("Pending")

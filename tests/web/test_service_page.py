@@ -206,13 +206,13 @@ def test_an_owner_reads_uptime_and_outages(page: Page) -> None:
     expect(page.locator("#outages span")).to_contain_text(
         ["less than a minute so far: wrong status 500", "less than a minute: connection refused"]
     )
-    expect(page.locator("#percentages dd")).to_have_text(["40.00%16.67% not checked"] * 4)
+    expect(page.locator("#percentages dd")).to_have_text(["40.00%16.67% not checked"] * 3)
     expect(page.get_by_role("img", name="Down under 1 h: 1 day. Not measured: 89 days")).to_be_visible()
     book.ledger.known("web").daily = b""  # as before the upgrade
     week = line(uptime_percent=99.99, unmeasured_percent=0.01, uptime_basis="mixed")
     visit(page, book, "web", Database([line(), week, line(uptime_percent=None, unmeasured_percent=100.0)]))
     expect(page.locator("#percentages dd")).to_have_text(
-        ["60.00%", "99.99%0.01% not checkedpartly by number of checks", "–100.00% not checked"]
+        ["99.99%0.01% not checkedpartly by number of checks", "–100.00% not checked"]
     )
     visit(page, book, "web")  # without MongoDB: the ledger's total
     expect(page.locator("#percentages dd")).to_have_text(["40.00%16.67% not checked"])

@@ -1,7 +1,7 @@
 """A ledger with copies of a few followers, on which a preview runs the real commands.
 
-The sandbox copies what the commands of `ALLOWED` change, and shares what they only read. Its notices, audit
-trail and outbox begin empty, and are thrown away. A read creates it, so it must never change what it shares.
+The sandbox copies what the commands of `ALLOWED` change, and shares what they only read. It keeps no audit
+trail, and its notices and outbox are thrown away. A read creates it, so it must never change what it shares.
 """
 
 from __future__ import annotations
@@ -32,12 +32,23 @@ def _payees(ledger: Ledger, names: Sequence[str]) -> set[str]:
     return payees
 
 
+class _UnrecordedLedger(Ledger):
+    """Skips the history, on which no amount depends."""
+
+    def audit(self, *_change: object, **_subject: object) -> None:
+        """Record nothing."""
+
+    def for_mongodb(self, row: object) -> None:
+        """Queue nothing."""
+
+
 class Sandbox:
     """`ledger` has those of the named followers that exist in the real ledger."""
 
     def __init__(self, real: Ledger, names: Sequence[str]) -> None:
         self._real = real
-        self.ledger = ledger = Ledger()
+        ledger = _UnrecordedLedger()
+        self.ledger: Ledger = ledger
 
         # Shared
         ledger.policy = real.policy

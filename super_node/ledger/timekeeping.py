@@ -131,10 +131,11 @@ def count_before_new_terms(ledger: Ledger, context: Context, follower: Follower)
 
 def cut_running(ledger: Ledger, context: Context, follower: Follower) -> None:
     """Cut at the follower's latest counted moment, so that its terms so far apply up to there."""
-    if ledger.periods.ending(counted_until(follower, ledger.timesheet_of(follower)), context.at_ms):
+    timesheet = ledger.timesheet_of(follower)
+    if ledger.periods.ending(counted_until(follower, timesheet), context.at_ms):
         note_change(ledger, context, follower)
+        timesheet = ledger.timesheet_of(follower)
 
     period = ledger.periods.running(context.at_ms)
     if period is not None:
-        timesheet = ledger.timesheet_of(follower)
         cuts.cut(ledger, context, follower, timesheet, period, counted_until(follower, timesheet))

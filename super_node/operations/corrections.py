@@ -191,11 +191,14 @@ def _first_owners(roster: Roster, values: Mapping[str, CorrectedValues]) -> list
 
 def _erased_gainers(roster: Roster, previews: Sequence[Preview]) -> list[str]:
     """Return a warning if a change gives money to erased owners."""
+    erased = [owner for owner in roster.owners.values() if owner.erased]
+    if not erased:
+        return []
+
     gainers: set[str] = set()
     for preview in previews:
         gainers.update(effect.owner for effect in preview.owners if exact(effect.change) > 0)
 
-    erased = [owner for owner in roster.owners.values() if owner.erased]
     names = [owner.name for owner in erased if owner.id in gainers]
     if not names:
         return []

@@ -144,4 +144,4 @@ def earned(
     plan: Plan, length_ms: int, shares: Sequence[Share], back_pay: Sequence[BackPay] = ()
 ) -> dict[str, int]:
     """Return what each owner earns, in the currency's smallest unit. Raises PlanError."""
-    return earnings_of(plan, length_ms, shares, back_pay_by_budget(plan, back_pay)).by_payee
+    return earnings_of(plan, length_ms, shares, back_pay_by_budget(plan, back_pay), with_lines=False).by_payee

@@ -19,6 +19,7 @@ from super_node.runtime.wording import owner_label, service_label
 _SAME_SHEET_MS = 2000  # between two changes; nobody sends forms as quickly
 _MAX_BATCHES = 10
 _CORRECTABLE = (AuditAction.WEIGHT, AuditAction.GROUP, AuditAction.OWNER, AuditAction.RETIRE)
+_OF_CORRECTIONS = (AuditAction.CORRECT, AuditAction.WITHDRAW)
 _OF_SHEETS = (*_CORRECTABLE, AuditAction.ADD, AuditAction.ENROLL)
 
 
@@ -67,10 +68,13 @@ def recent_batches(cluster: Asker, unpaid: Sequence[ListedPeriod]) -> list[Chang
     """Return the latest changes in the unpaid periods, except those that a correction has covered."""
     since_ms = min((period.begins_at for period in unpaid), default=0)
     entries = [entry for entry in LedgerClient(cluster).fleet.audit().entries if entry.at >= since_ms]
+    if not any(map(can_be_corrected, entries)):
+        return []
+
     undone = {entry.new["id"] for entry in entries if entry.action == AuditAction.WITHDRAW}
     by_service: dict[str | None, list[ListedAuditEntry]] = {}
     for entry in entries:
-        if entry.action in (AuditAction.CORRECT, AuditAction.WITHDRAW):
+        if entry.action in _OF_CORRECTIONS:
             by_service.setdefault(entry.follower, []).append(entry)
 
     def is_covered(change: ListedAuditEntry) -> bool:

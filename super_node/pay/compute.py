@@ -21,7 +21,7 @@ A group with its own budget has its own price. An `int` amount here is in the cu
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from fractions import Fraction
 from math import ceil, lcm
@@ -191,9 +191,13 @@ def earnings_of(
     shares: Iterable[Share],
     back_pay_by_group: Mapping[str, int],
     counts_maintenance: bool = True,
+    *,
+    with_lines: bool = True,
 ) -> PeriodEarnings:
-    """Return what each share and each payee has earned. The back pay comes out of the pools first."""
-    shares = sorted(shares, key=attrgetter("payee", "follower"))
+    """Return what each share and each payee has earned. The back pay comes out of the pools first.
+
+    with_lines: false if only the payees' amounts are needed, in any order, which is much faster."""
+    shares = sorted(shares, key=attrgetter("payee", "follower")) if with_lines else list(shares)
     if len({(share.payee, share.follower) for share in shares}) < len(shares):
         raise PlanError("a follower has two shares with the same owner")
 
@@ -218,11 +222,12 @@ def earnings_of(
     price_numerators = {group: int(price * denominator) for group, price in prices.items()}
 
     lines = []
-    numerator_by_payee: Counter[str] = Counter()
+    numerator_by_payee: dict[str, int] = defaultdict(int)
     for share, group, factor, score in scored_shares:
         numerator = score * price_numerators[group]
         numerator_by_payee[share.payee] += numerator
-        lines.append(_line(share, group, factor, to_money(numerator // denominator, plan.decimals)))
+        if with_lines:
+            lines.append(_line(share, group, factor, to_money(numerator // denominator, plan.decimals)))
 
     by_payee = {payee: numerator // denominator for payee, numerator in numerator_by_payee.items()}
     if plan.cap:

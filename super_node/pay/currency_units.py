@@ -36,6 +36,7 @@ def signed_money(units: int, decimals: int) -> str:
     return f"-{amount}" if units < 0 else amount
 
 
+@lru_cache(maxsize=256)  # most factors are 1
 def trimmed(amount: str, keep: int = 0) -> str:
     """Return the decimal string without trailing zeros, except within the first `keep` decimals."""
     whole, _, fraction = amount.partition(".")

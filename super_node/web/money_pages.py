@@ -22,7 +22,7 @@ from super_node.operations.payouts.changes.change import Change
 from super_node.operations.payouts.concern import Concern, by_code
 from super_node.operations.payouts.payment_files import PaymentFileError
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.operations.payouts.review import read_payout
+from super_node.operations.payouts.review import read_payout, require_in_force
 from super_node.operations.service_changes import ChangeBatch, recent_batches
 from super_node.pay.compute import PlanError
 from super_node.runtime.asking import NoPermissionError, OldRulesError
@@ -158,9 +158,19 @@ def named_payout() -> PayoutDescription:
 def booked(description: PayoutDescription) -> tuple[PeriodPayout, BookedPayout]:
     """Return a payout that is in force, and its books. Raises ClusterError."""
     payout = read_payout(visit.cluster, visit.settings.payouts, description, visit.progress)
-    if payout.books is None:
+    return payout, _required(payout.books)
+
+
+def books_of(description: PayoutDescription) -> BookedPayout:
+    """As `booked`, but without reading the payout's result."""
+    require_in_force(description)
+    return _required(LedgerClient(visit.cluster).money.payout(description.name))
+
+
+def _required(books: BookedPayout | None) -> BookedPayout:
+    if books is None:
         raise OldRulesError("the books require release 0.10.0 on every node")
-    return payout, payout.books
+    return books
 
 
 def unpaid_period_choices() -> list[SelectChoice]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Any, NamedTuple
 
 from flask import request, url_for
@@ -84,12 +85,13 @@ def navigation() -> Navigation:
         if not tabs:
             continue
 
-        links = [Link(tab.text, _url_of(tab), counts[tab.endpoint], tab == current) for tab in tabs]
-        waiting = sum(link.waiting for link in links)
+        waiting = sum(counts[tab.endpoint] for tab in tabs)
         label = _CLUSTER.text if tabs == [_CLUSTER] else text
-        shown.sections.append(Link(label, links[0].url, waiting, current in all_tabs))
-        if current in all_tabs and len(links) > 1:
-            shown.tabs.extend(links)
+        shown.sections.append(Link(label, _url_of(tabs[0]), waiting, current in all_tabs))
+        if current in all_tabs and len(tabs) > 1:
+            shown.tabs.extend(
+                Link(tab.text, _url_of(tab), counts[tab.endpoint], tab == current) for tab in tabs
+            )
     return shown
 
 
@@ -116,4 +118,10 @@ def _url_of(tab: _Tab) -> str:
         return url_for(tab.endpoint, typed=visit.user.owner)
     if tab.endpoint == "own_money.payments":
         return url_for(tab.endpoint, owner=visit.user.owner)
-    return url_for(tab.endpoint)
+    return _url_below(request.script_root, tab.endpoint)
+
+
+@lru_cache(maxsize=256)
+def _url_below(_root: str, endpoint: str) -> str:
+    """A URL without variables depends only on the site's root path."""
+    return url_for(endpoint)

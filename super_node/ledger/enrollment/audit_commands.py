@@ -52,11 +52,11 @@ def audit_fleet(
         owner = arguments.owner_id(raw_owner)
 
     def shown(entry: AuditEntry) -> AuditEntry | None:
-        if not owner or owner in (entry.owner, ledger.terms.of(entry.follower or "").owner):
+        if owner in (entry.owner, ledger.terms.of(entry.follower or "").owner):
             return entry
         return None
 
-    return _page(ledger, _parse_before(raw_before), shown)
+    return _page(ledger, _parse_before(raw_before), shown if owner else None)
 
 
 @_read(
@@ -101,15 +101,15 @@ def _for_owner(ledger: Ledger, owner: str, entry: AuditEntry) -> AuditEntry | No
 
 
 def _page(
-    ledger: Ledger, before: int, shown: Callable[[AuditEntry], AuditEntry | None], follower: str = ""
+    ledger: Ledger, before: int, shown: Callable[[AuditEntry], AuditEntry | None] | None, follower: str = ""
 ) -> AuditTrailPage:
-    """Return the entries that `shown` selects. A `before` of 0 begins with the newest entry.
+    """Return the entries that `shown` selects, or all. A `before` of 0 begins with the newest entry.
 
     follower: skip the entries of others, which is faster than calling `shown` for them."""
     trail = ledger.audit_trail
-    examined = trail.before(before or MOST, _MAX_EXAMINED)
+    examined = trail.before(before or MOST, _MAX_EXAMINED if shown else ENTRIES_A_PAGE)
     candidates = [entry for entry in examined if entry.follower == follower] if follower else examined
-    selected = list(islice(filter(None, map(shown, candidates)), ENTRIES_A_PAGE))
+    selected = list(islice(filter(None, map(shown, candidates)), ENTRIES_A_PAGE)) if shown else candidates
 
     next_before = None
     if examined:

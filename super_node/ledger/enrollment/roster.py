@@ -124,7 +124,8 @@ def change_follower(ledger: Ledger, context: Context, follower_id: ServiceId, *r
         push_commands.end_token(ledger, context, follower)
 
     # The owner comes first: the former owner may read the audit entries up to the transfer.
-    set_terms(ledger, context, follower, owner=changes.pop("owner", before.owner))
+    if "owner" in changes:
+        set_terms(ledger, context, follower, owner=changes.pop("owner"))
     set_terms(ledger, context, follower, **changes)
 
     if is_transfer:

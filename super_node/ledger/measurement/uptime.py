@@ -106,7 +106,11 @@ def _nearest_percent(part: float, rest: float) -> float | None:
 
 def overlap_ms(spans: Iterable[tuple[int, int]], until: int) -> int:
     """Return how much of these spans lies before a moment."""
-    return sum(max(0, min(end, until) - begin) for begin, end in spans)
+    total_ms = 0
+    for begin, end in spans:
+        if begin < end and begin < until:
+            total_ms += min(end, until) - begin
+    return total_ms
 
 
 def outside_maintenance_ms(begin: int, end: int, away: Iterable[Away]) -> int:

@@ -314,9 +314,10 @@ def notify_owners(
 
     tally = Tally.of(follower, ledger.periods)
     terms = ledger.terms.of(follower.id)
+    records = ledger.corrections.of(follower.id)
     for period in periods:
         measured = tally.figures(period, terms)
-        figures = corrected(measured, period, ledger.corrections.of(follower.id))
+        figures = corrected(measured, period, records) if records else measured
         for part in measured.parts + figures.parts:
             if part.until > correction.begins_at:
                 owners.add(part.owner)

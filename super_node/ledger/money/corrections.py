@@ -150,6 +150,8 @@ class Correction(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Whether it is a correction that is in force for some of a period."""
         if self.values is None:
             return False
+        if self.withdrawal is None:  # nearly always
+            return self.begins_at < period.until and period.begins_at < self.until
         return any(begin < period.until and period.begins_at < end for begin, end in self.in_force)
 
 
@@ -191,6 +193,9 @@ class Corrections:
 
     def excused(self, name: str, begin: int, end: int) -> list[Downtime]:
         """Return the outages in a window that a follower's excuses cover. Excuses may overlap."""
+        if not self.of(name):  # nearly always
+            return []
+
         outages = []
         for record in self.of(name):
             if record.begins_at < end and begin < record.until:

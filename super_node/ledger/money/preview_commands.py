@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import partial
 from typing import Annotated
 
@@ -21,7 +21,6 @@ from super_node.ledger.money.correction_replies import (
     PreviewedChange,
     PreviewedShares,
 )
-from super_node.ledger.money.payments import Share
 from super_node.ledger.money.period_commands import ReadablePeriod, readable_period
 from super_node.ledger.money.periods import Period
 from super_node.ledger.money.shares import PeriodReader
@@ -44,7 +43,6 @@ class _Comparison:
     def __init__(
         self, ledger: Ledger, context: Context, names: Sequence[str], commands: Sequence[Words]
     ) -> None:
-        self._names = names
         self._rules = context.rules
         self.before = Sandbox(ledger, names)
         self.after = Sandbox(ledger, names)
@@ -58,15 +56,25 @@ class _Comparison:
                 timekeeping.pass_boundaries(self.before.ledger, context, follower)
                 counting.note_gap(self.before.ledger, context)
                 timekeeping.count_until(self.before.ledger, context, follower, until)
+        self._followers = [(self.before.follower(name), self.after.follower(name)) for name in names]
 
-    def shares(self, period: Period) -> list[tuple[list[Share], list[Share]]]:
-        """Return each follower's shares before and after."""
-        return list(zip(self._shares(self.before, period), self._shares(self.after, period), strict=True))
+    def shares(self, period: Period, *, only_changed: bool) -> PreviewedShares:
+        """Return the followers' shares before and after."""
+        before = PeriodReader(self.before.ledger, period, self._rules)
+        after = PeriodReader(self.after.ledger, period, self._rules)
+        shares = PreviewedShares([], [])
+        for old, new in self._followers:
+            old_inputs = before.inputs(old) if old else None
+            new_inputs = after.inputs(new) if new else None
+            if only_changed and old_inputs == new_inputs:
+                continue
 
-    def _shares(self, sandbox: Sandbox, period: Period) -> Iterator[list[Share]]:
-        reader = PeriodReader(sandbox.ledger, period, self._rules)
-        for follower in map(sandbox.follower, self._names):
-            yield reader.shares(follower, reader.measured(follower), full=True) if follower else []
+            old_shares = before.shares(old, old_inputs.measured, full=True) if old and old_inputs else []
+            new_shares = after.shares(new, new_inputs.measured, full=True) if new and new_inputs else []
+            if old_shares != new_shares or not only_changed:
+                shares.before.extend(old_shares)
+                shares.after.extend(new_shares)
+        return shares
 
 
 @_read(
@@ -99,11 +107,9 @@ def preview_change(
     )
 
     for period in periods:
-        for old_shares, new_shares in comparison.shares(period):
-            if old_shares != new_shares:
-                shares = change.periods.setdefault(period.name, PreviewedShares([], []))
-                shares.before.extend(old_shares)
-                shares.after.extend(new_shares)
+        shares = comparison.shares(period, only_changed=True)
+        if shares.before or shares.after:
+            change.periods[period.name] = shares
 
     for follower in after.followers.in_order:
         old = ledger.followers.by_id.get(follower.id)
@@ -143,9 +149,9 @@ def preview_corrections(
         name = _follower_in(command)
         if command[1].upper() == b"EXCUSE":  # its id is ignored, and may be taken
             command[2] = b"preview of entry %d" % context.index
-        for before, after in _Comparison(ledger, context, [name], [command]).shares(period):
-            shares.before.extend(before)
-            shares.after.extend(after)
+        previewed = _Comparison(ledger, context, [name], [command]).shares(period, only_changed=False)
+        shares.before.extend(previewed.before)
+        shares.after.extend(previewed.after)
     return shares
 
 

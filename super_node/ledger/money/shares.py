@@ -6,6 +6,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from operator import attrgetter
 
+from msgspec import Struct
 from msgspec.structs import replace
 
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
@@ -48,6 +49,14 @@ def bonuses_in(ledger: Ledger, follower_id: str, period: Period, rules: int) -> 
     return [(adjustment.at, adjustment.amount) for adjustment in adjustments_in(ledger, follower_id, period)]
 
 
+class ShareInputs(Struct, frozen=True, gc=False):
+    """All that a follower's shares depend on, apart from its claims and adjustments."""
+
+    measured: PeriodFigures
+    corrections: tuple[Correction, ...]
+    group: str
+
+
 class PeriodReader:
     """Reads one period, for as long as the ledger does not change. A paid period keeps its payout's rules."""
 
@@ -72,13 +81,19 @@ class PeriodReader:
         period = self.period
         tally = Tally.of(follower, ledger.periods)
         terms = ledger.terms.of(follower.id)
+        figures = tally.figures(period, terms)
 
         if period.closed_at is None and follower.kind == OUTSIDE:
             timesheet = ledger.timesheet_of(follower)
             until = counted_until(follower, timesheet)
             if ledger.periods.number_at(until) == period.number:
-                return tally.cut_at(until, period, follower, timesheet, terms, NEWEST)
-        return tally.figures(period, terms)
+                tally.add_uncut(figures, until, follower, timesheet, terms, NEWEST)
+        return figures
+
+    def inputs(self, follower: Follower) -> ShareInputs:
+        """Return what a follower's shares are computed from."""
+        corrections = self._ledger.corrections.of(follower.id)
+        return ShareInputs(self.measured(follower), corrections, self._ledger.terms.of(follower.id).group)
 
     def payable_points(self, follower: Follower, figures: PeriodFigures) -> int:
         """Return the points that the period's payout has claimed, or would claim.
@@ -90,7 +105,9 @@ class PeriodReader:
             if claimed or follower.ordinal < self._ledger.payouts[payout.name].done:
                 return claimed
 
-        claimed_for_later = sum(self._claimed(follower, name) for name in self._later_payouts)
+        claimed_for_later = 0
+        for name in self._later_payouts:
+            claimed_for_later += self._claimed(follower, name)
         already_taken = max(follower.claimed - claimed_for_later, figures.gained_before)
         return max(0, figures.gained() - already_taken)
 
@@ -135,18 +152,24 @@ class PeriodReader:
         if not corrections:  # nearly always
             return self.shares_of(follower, measured, full=full)
 
+        if not any(record.values or record.points for record in corrections):  # the tally has the excuses
+            return self.shares_of(follower, _without_empty_parts(measured), full=full)
+
         figures = corrected(measured, self.period, corrections)
         bonuses = bonuses_in(self._ledger, follower.id, self.period, self._rules)
         added = added_points(measured, figures, corrections, bonuses)
-        figures.parts = [part for part in figures.parts if part.enrolled_ms or part.points]
         note = _note([correction for correction in corrections if correction.corrects(self.period)])
         return [
             replace(share, corrections=note, corrected_points=added[share.owner])
-            for share in self.shares_of(follower, figures, full=full)
+            for share in self.shares_of(follower, _without_empty_parts(figures), full=full)
         ]
 
     def shares_of(self, follower: Follower, figures: PeriodFigures, *, full: bool) -> list[Share]:
         """Return the shares of these figures as they are, without applying the corrections."""
+        if len(figures.parts) == 1:  # nearly always
+            _owner, points = self.payable_parts(follower, figures)[0]
+            return [self._share(follower, figures.parts[0], points, full)]
+
         by_owner: dict[str, Part] = {}
         for part in reversed(figures.parts):
             if part.owner in by_owner:
@@ -158,26 +181,25 @@ class PeriodReader:
         for owner, points in self.payable_parts(follower, figures):
             payable[owner] += points
 
-        shares = []
-        for owner, part in by_owner.items():
-            group = part.group
-            if group is None:  # a part from before the books
-                group = self._ledger.terms.of(follower.id).group
-            share = Share(
-                follower=follower.id,
-                owner=owner,
-                weight_ms=part.exact_weight_ms,
-                up_ms=part.up_ms,
-                down_ms=part.down_ms,
-                maintenance_ms=part.maintenance_ms,
-                unmeasured_ms=part.unmeasured_ms,
-                points=part.points,
-                payable_points=payable[owner],
-                excused_ms=part.excused_ms if full else 0,
-                group=group if full else "",
-            )
-            shares.append(share)
-        return shares
+        return [self._share(follower, part, payable[owner], full) for owner, part in by_owner.items()]
+
+    def _share(self, follower: Follower, part: Part, payable_points: int, full: bool) -> Share:
+        group = part.group
+        if group is None:  # a part from before the books
+            group = self._ledger.terms.of(follower.id).group
+        return Share(
+            follower=follower.id,
+            owner=part.owner,
+            weight_ms=part.exact_weight_ms,
+            up_ms=part.up_ms,
+            down_ms=part.down_ms,
+            maintenance_ms=part.maintenance_ms,
+            unmeasured_ms=part.unmeasured_ms,
+            points=part.points,
+            payable_points=payable_points,
+            excused_ms=part.excused_ms if full else 0,
+            group=group if full else "",
+        )
 
     def outages(self, follower: Follower, figures: PeriodFigures) -> Iterator[tuple[str, Outage]]:
         """Yield the kept outages, clipped to each part, with the part's owner."""
@@ -198,6 +220,11 @@ class PeriodReader:
                     if begin < end:
                         yield part.owner, Outage(begin, end, outage.reason)
             part_begin = part.until
+
+
+def _without_empty_parts(figures: PeriodFigures) -> PeriodFigures:
+    parts = [part for part in figures.parts if part.enrolled_ms or part.points]
+    return PeriodFigures(figures.period, figures.gained_before, parts)
 
 
 def _note(corrections: Sequence[Correction]) -> str:

@@ -233,6 +233,22 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         """Add what the follower has gained since the latest cut to a period, and return that period's
         figures. at_ms: the moment up to which the timesheet is counted."""
         figures = self.figures(period, terms)
+        if self.add_uncut(figures, at_ms, follower, timesheet, terms, rules):
+            total_points = follower.balance + follower.claimed
+            self.cut = Cut(figures.parts[-1].until, *timesheet.times, total_points, self.cut.gained)
+            self.keep(period, figures)
+        return figures
+
+    def add_uncut(
+        self,
+        figures: PeriodFigures,
+        at_ms: int,
+        follower: Follower,
+        timesheet: Timesheet,
+        terms: Terms,
+        rules: int,
+    ) -> bool:
+        """Change the figures as `cut_at` does, but not the tally. Return whether they have changed."""
         last_cut = self.cut
         up_ms = max(0, timesheet.up_ms - last_cut.up_ms)
         down_ms = max(0, timesheet.down_ms - last_cut.down_ms)
@@ -241,7 +257,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         enrolled_ms = up_ms + down_ms + maintenance_ms + unmeasured_ms
         total_points = follower.balance + follower.claimed
         if not enrolled_ms and total_points == last_cut.points:
-            return figures
+            return False
 
         if _needs_new_part(figures.parts, terms, at_ms, enrolled_ms, rules):
             figures.parts.append(Part(terms.owner, at_ms))
@@ -254,10 +270,7 @@ class Tally(msgspec.Struct, array_like=True, gc=False):
         part.maintenance_ms += maintenance_ms
         part.unmeasured_ms += unmeasured_ms
         part.points += total_points - last_cut.points
-
-        self.cut = Cut(part.until, *timesheet.times, total_points, last_cut.gained)
-        self.keep(period, figures)
-        return figures
+        return True
 
     def excuse(
         self, spans: Spans, periods: Iterable[Period], terms: Terms, rules: int, sign: int = 1

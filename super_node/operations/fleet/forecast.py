@@ -6,7 +6,7 @@ are up, so that their new terms always have a price. All functions raise Cluster
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from fractions import Fraction
@@ -198,8 +198,8 @@ def _planned_ms(window: tuple[int, int], now_ms: int, until_ms: int, *, weekly: 
 
 def _downtimes(shares: Iterable[Share]) -> dict[str, Fraction]:
     """Return the part of its measured time in which each service was down, if it was."""
-    down = Counter[str]()
-    measured = Counter[str]()
+    down: dict[str, int] = defaultdict(int)
+    measured: dict[str, int] = defaultdict(int)
     for share in shares:
         down[share.follower] += share.down_ms
         measured[share.follower] += share.down_ms + share.up_ms
@@ -233,7 +233,8 @@ class _Future(NamedTuple):
 
     def _share(self, service: str, terms: PayTerms, maintenance_ms: int) -> Share:
         measured_ms = self.length_ms - maintenance_ms
-        down_ms = int(measured_ms * self.downtimes.get(service, 0))
+        downtime = self.downtimes.get(service, 0)
+        down_ms = measured_ms * downtime.numerator // downtime.denominator
         up_ms = measured_ms - down_ms
 
         policy = self.policy

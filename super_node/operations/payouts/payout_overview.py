@@ -25,8 +25,10 @@ class PayoutOverview(NamedTuple):
     owed: list[ListedBalance]
 
 
-def read_overview(cluster: Asker, progress: Progress = quiet) -> PayoutOverview:
-    """Return what has been paid, and what waits for payment."""
+def read_overview(
+    cluster: Asker, progress: Progress = quiet, *, with_left_due: bool = True
+) -> PayoutOverview:
+    """Return what has been paid, and what waits for payment. with_left_due: that reads all open payments."""
     reward = LedgerClient(cluster).reward
     progress("reading payouts", 0, 0)
     payouts = reward.all_payouts()
@@ -38,7 +40,7 @@ def read_overview(cluster: Asker, progress: Progress = quiet) -> PayoutOverview:
 
     unpaid_periods = _unpaid_periods(cluster)
     own_claims = _waiting_claims(cluster, progress)
-    left_due, owed = _open_money(cluster, payouts)
+    left_due, owed = _open_money(cluster, payouts, with_left_due)
     return PayoutOverview(payouts, unpaid_periods, own_claims, left_due, owed)
 
 
@@ -56,11 +58,11 @@ def open_steps(cluster: Asker, payouts: list[PayoutDescription]) -> dict[str, Pa
 
 
 def _open_money(
-    cluster: Asker, payouts: list[PayoutDescription]
+    cluster: Asker, payouts: list[PayoutDescription], with_left_due: bool
 ) -> tuple[list[ListedPayment], list[ListedBalance]]:
     money = LedgerClient(cluster).money
     try:
-        open_payments = money.all_payments(only_open=True)
+        open_payments = money.all_payments(only_open=True) if with_left_due else []
         balances = money.all_balances(owed=True)
     except (OldRulesError, NoPermissionError):
         return [], []

@@ -77,14 +77,18 @@ def is_in_force(payout: PayoutDescription) -> bool:
     return payout.totals is not None and payout.undone is None
 
 
-def read_payout(
-    cluster: Asker, settings: PayoutSettings, payout: PayoutDescription, progress: Progress = quiet
-) -> PeriodPayout:
-    """Return a payout that is in force, with its payments."""
+def require_in_force(payout: PayoutDescription) -> None:
+    """Raise ClusterError unless a payout is in force."""
     if not is_in_force(payout):
         problem = worded("was undone", page="was cancelled") if payout.totals else "is not complete"
         raise ClusterError(f"payout '{payout.name}' {problem}")
 
+
+def read_payout(
+    cluster: Asker, settings: PayoutSettings, payout: PayoutDescription, progress: Progress = quiet
+) -> PeriodPayout:
+    """Return a payout that is in force, with its payments."""
+    require_in_force(payout)
     if payout.period:
         return pay_period(cluster, settings, payout.name, progress=progress)
     return pay_owed(cluster, settings, payout.name, progress=progress)

@@ -36,6 +36,7 @@ from super_node.web.money_pages import (
     READ,
     Reviewed,
     booked,
+    books_of,
     money_refusals,
     named_payout,
     payout_url,
@@ -84,7 +85,7 @@ class ApprovalForm(Reviewed):
 
 @pages.get("/payouts", Needs(*READ), slow=True)
 def index() -> Response:
-    overview = read_overview(visit.cluster, visit.progress)
+    overview = read_overview(visit.cluster, visit.progress, with_left_due=False)
     rows: list[ListedPeriod | PayoutDescription] = [*overview.payouts, *overview.unpaid_periods]
     paged = Paged(sorted(rows, key=lambda row: _FINISHED.get(row.state, 0)), _LISTED)
 
@@ -277,9 +278,10 @@ def _made(description: PayoutDescription) -> Response:
 def mark_paid() -> Response:
     description = named_payout()
     form = Reviewed()
-    payout, books = booked(description)
+    books = books_of(description)
     states = books.states_to_mark
-    covered = [payment.amount for payment in payout.payments if payment.state in states]
+    payments = LedgerClient(visit.cluster).money.all_payments(payout=description.name)
+    covered = [payment.amount for payment in payments if payment.state in states]
     lacks_approval = books.lacks_approval and not books.exports
     if covered and not lacks_approval and form.confirms(reviews.version_of(books)):
         with money_refusals(form):

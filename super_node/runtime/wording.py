@@ -6,7 +6,7 @@ text. Inside `on_page` it names what a browser offers, and uses display names an
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import NamedTuple
@@ -16,11 +16,14 @@ from super_node.runtime.titles import payout_phrase, period_title
 
 
 class PageWords(NamedTuple):
-    """How a page shows a moment in ms, an owner's id and a service's id."""
+    """How a page shows a moment in ms, an owner's id and a service's id.
+
+    expect_services: is given the number of services that a message is about to name."""
 
     moment: Callable[[int], str]
     owner: Callable[[str], str]
     service: Callable[[str], str]
+    expect_services: Callable[[int], None] | None = None
 
 
 _page: ContextVar[PageWords | None] = ContextVar("page", default=None)
@@ -59,6 +62,14 @@ def payout_label(name: str) -> str:
 def owner_label(owner: str) -> str:
     """Return an owner's id, or on a page the owner's name."""
     return words.owner(owner) if (words := _page.get()) else owner
+
+
+def service_labels(followers: Sequence[str]) -> list[str]:
+    """Return the `service_label` of each service. A page can read many names faster at once."""
+    words = _page.get()
+    if words and words.expect_services:
+        words.expect_services(len(followers))
+    return [service_label(follower) for follower in followers]
 
 
 def service_label(follower: str) -> str:

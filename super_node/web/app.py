@@ -6,6 +6,7 @@ import io
 import logging
 import re
 import threading
+from collections.abc import Mapping
 from datetime import datetime
 from functools import cache, partial
 from typing import IO, Any
@@ -14,6 +15,7 @@ from urllib.parse import urlencode
 import flask
 import h11
 from flask import Flask, Response, request
+from flask.templating import Environment
 from werkzeug.exceptions import HTTPException, MethodNotAllowed
 
 from super_node.clients.request import BUSY
@@ -65,7 +67,14 @@ class _Request(flask.Request):
         return io.BytesIO()  # an upload has accounts and secrets, so it is never written to a file
 
 
+class _Templates(Environment):
+    def make_globals(self, d: Mapping[str, Any] | None) -> dict[str, Any]:
+        """Every page copies the globals for each of its templates, which is slow with Jinja's ChainMap."""
+        return {**self.globals, **(d or {})}
+
+
 class _App(Flask):
+    jinja_environment = _Templates
     request_class, session_interface = _Request, sessions.Cookies()
 
     def dispatch_request(self) -> Any:

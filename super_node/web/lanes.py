@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
+from super_node.runtime.progress import Progress
+
 MOST_PAGES, MOST_SLOW = 4, 2
+_POLL_S = 0.05
 
 _thread = threading.local()
 
@@ -25,6 +29,16 @@ class Lanes:
     def has_slow_request(self) -> bool:
         """Whether a request that works on the whole fleet is running."""
         return bool(self._slow_threads)
+
+    def giving_way(self, within_s: float) -> Progress:
+        """Return a Progress for background work. It pauses during slow requests, until this time is over."""
+        deadline = time.monotonic() + within_s
+
+        def pause(_step: str, _done: int, _total: int) -> None:
+            while self.has_slow_request and time.monotonic() < deadline:
+                time.sleep(_POLL_S)
+
+        return pause
 
     @contextmanager
     def slow(self) -> Iterator[None]:

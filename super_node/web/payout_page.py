@@ -14,7 +14,6 @@ from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.periods import PeriodState
-from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.concern import Concern, by_code
 from super_node.operations.payouts.downloads import PlannedFile, planned_files
@@ -29,6 +28,7 @@ from super_node.web.forms import refuse, show
 from super_node.web.money_pages import STALE, Reviewed, searched
 from super_node.web.payment_labels import LAST_RANK, RANKS, STAFF_LABELS, count_by_label
 from super_node.web.visit import visit
+from super_node.web.wording import listed_owners
 
 _WARNINGS_OF_A_KIND = 10  # so that many of one kind hide no other kind
 
@@ -111,10 +111,7 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
     plan = ""
     if payout.period.name and (payout.recorded is None or payout.recorded.sha256):
         plan = in_words(payout.plan, payout.unit or payout.period.kind)
-    if payout.books:
-        holders = payout.holders
-    else:
-        holders = {owner.id: owner.holder for owner in LedgerClient(visit.cluster).owner.list_all()}
+    holders = payout.holders if payout.books else {owner.id: owner.holder for owner in listed_owners()}
 
     return show(
         "money/payout.html",

@@ -64,7 +64,7 @@ class Site:
         self.lanes, self.jobs, self.limit = Lanes(), Jobs(), RateLimit()
         self.pushes = PushReceiver()
         self.reader = reader = WorkerAsker(self.submit)
-        self.work = WorkCache(reader, status)
+        self.work = WorkCache(reader, status, self.lanes)
         self.boards = Boards(self.board, reader)
         self.history = HistoryReader(self.records)
         self.fleet = FleetView(self.boards, status, self.problems, thresholds(settings.payouts))

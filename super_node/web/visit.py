@@ -16,6 +16,7 @@ from werkzeug.local import LocalProxy
 
 from super_node.clients.asker import UserAsker
 from super_node.clients.attribution import wrapped
+from super_node.ledger.enrollment.owner_replies import ListedOwner
 from super_node.runtime.zones import zone_named
 from super_node.security.users import User
 from super_node.web.jobs import PageJob
@@ -38,6 +39,7 @@ class Visit:
         self.user = site.users.stranger
         self.is_logged_in = self.has_session = False
         self.token = ""
+        self.listed_owners: list[ListedOwner] | None = None  # see web/wording.py
 
     @cached_property
     def cluster(self) -> UserAsker:
@@ -123,6 +125,7 @@ class Visit:
 
         A template's context refers to the request in a cycle, which lasts until a garbage collection."""
         self.http = self.http._replace(body=b"")
+        self.listed_owners = None
         if "cluster" in vars(self):
             self.cluster.close()
 

@@ -12,8 +12,10 @@ from super_node.ledger.notification.work_replies import WorkFacts
 from super_node.ledger.views.board import Board
 from super_node.operations.payouts.period_totals import PeriodTotal, read_period_totals
 from super_node.operations.wide_outages import WideOutage, outages_on, priced
+from super_node.runtime.progress import quiet
 from super_node.status import NodeStatus, why_no_quorum
 from super_node.web.computations import Computations
+from super_node.web.lanes import Lanes
 from super_node.web.pages import PageError
 from super_node.web.reader import WorkerAsker
 
@@ -21,13 +23,15 @@ ROWS_A_SECOND = 10_000  # a large ledger is read less often
 _PATIENCE_S = 1.5  # then the page is shown without the facts
 _TOTALS_FRESH_S = 30.0  # unless the books have changed, or a form was sent
 _LARGE_FLEET = 2000  # services or owners; its pages do not wait for amounts
+_GIVE_WAY_S = 3.0  # for which amounts that no page waits for let slow pages go first
 _PRICED_PERIODS = 3  # of those that wait for a payout
 
 
 class WorkCache:
     """Any thread may use it."""
 
-    def __init__(self, reader: WorkerAsker, status: Callable[[], NodeStatus]) -> None:
+    def __init__(self, reader: WorkerAsker, status: Callable[[], NodeStatus], lanes: Lanes) -> None:
+        self._lanes = lanes
         self._reader = reader
         self._status = status
         self._facts: WorkFacts | None = None
@@ -67,8 +71,10 @@ class WorkCache:
 
         key = repr((names, facts.totals, self._forms))
         patience_s = _patience_s(max(facts.size, len(board.rows) if board else 0))
+        progress = quiet if patience_s else self._lanes.giving_way(_GIVE_WAY_S)
+        compute = partial(read_period_totals, self._reader, names, progress)
         try:
-            return self._totals.recent(key, partial(read_period_totals, self._reader, names), patience_s)
+            return self._totals.recent(key, compute, patience_s)
         except PageError:  # each period's own page has its amount, or the cause
             return {}
 

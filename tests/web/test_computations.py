@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Callable
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from super_node.commands import RefusedError
 from super_node.web.boards import REST
 from super_node.web.computations import BURST_CPU_S, MAX_FAILED_S, Computations
+from super_node.web.lanes import Lanes
 from super_node.web.pages import TEXT, Page, PageError
 from super_node.web.reader import WorkerAsker
 
@@ -75,3 +77,12 @@ def test_a_failure_is_reused_briefly(error: Exception, code: int) -> None:
 def test_a_worker_that_takes_nothing_more_is_busy() -> None:
     with pytest.raises(RefusedError, match=r"^BUSY"):
         WorkerAsker(lambda _request: False).ask("PERIOD", "LIST")
+
+
+def test_background_work_gives_way_to_a_slow_request_for_a_limited_time() -> None:
+    lanes = Lanes()
+    began = time.monotonic()
+    lanes.giving_way(60)("reading", 0, 0)
+    with lanes.slow():
+        lanes.giving_way(0.1)("reading", 0, 0)
+    assert 0.1 <= time.monotonic() - began < 60

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Annotated, TypeVar
 
+from msgspec.structs import replace
+
 from super_node.commands import ANY, MOST, READ, Reach, RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.arguments import Cursor, LookupKey, PayoutName, integer_named
@@ -173,7 +175,7 @@ def _listed_payment(ledger: Ledger, payment: BookedPayment, *, with_history: boo
     if payment.state in OPEN_STATES or change.action == JournalAction.CANCEL:
         changed_at = change.at  # no money has moved on the transaction's date
 
-    return ListedPayment(
+    listed = ListedPayment(
         id=payment.id,
         payout=payment.payout,
         owner=payment.owner,
@@ -191,10 +193,11 @@ def _listed_payment(ledger: Ledger, payment: BookedPayment, *, with_history: boo
         overpaid=payment.overpaid,
         was_paid=payment.was_paid,
         is_set_off=payment.is_set_off,
-        takes_bookings=with_history,
-        history=payment.events() if with_history else None,
-        may_be_repaid=ledger.books.may_be_repaid(payment) if with_history else None,
     )
+    if not with_history:
+        return listed
+    may_be_repaid = ledger.books.may_be_repaid(payment)
+    return replace(listed, takes_bookings=True, history=payment.events(), may_be_repaid=may_be_repaid)
 
 
 def _page(

@@ -44,23 +44,36 @@ class _Comparison:
         self, ledger: Ledger, context: Context, names: Sequence[str], commands: Sequence[Words]
     ) -> None:
         self._rules = context.rules
-        self.before = Sandbox(ledger, names)
         self.after = Sandbox(ledger, names)
         for command in commands:
             self.after.run(context, command)
 
-        # A command may count the time since a follower's last turn, which is no effect of that command.
-        for follower in self.before.ledger.followers.in_order:
-            until = ledger.timesheet_of(self.after.ledger.known(follower.id)).until
-            if until > ledger.timesheet_of(follower).until:
-                timekeeping.pass_boundaries(self.before.ledger, context, follower)
-                counting.note_gap(self.before.ledger, context)
-                timekeeping.count_until(self.before.ledger, context, follower, until)
-        self._followers = [(self.before.follower(name), self.after.follower(name)) for name in names]
+        self._before = ledger
+        old_followers = [ledger.followers.by_id.get(name) for name in names]
+        if caught_up := self._caught_up(ledger, context, names):
+            self._before = caught_up.ledger
+            old_followers = [caught_up.follower(name) for name in names]
+        self._followers = list(zip(old_followers, map(self.after.follower, names), strict=True))
+
+    def _caught_up(self, ledger: Ledger, context: Context, names: Sequence[str]) -> Sandbox | None:
+        """A command may count the time since a follower's last turn, which is no effect of that command.
+
+        Return a sandbox in which only that has happened, or None if no command has counted any time."""
+        sandbox = None
+        for changed in self.after.ledger.followers.in_order:
+            real = ledger.followers.by_id.get(changed.id)
+            until = ledger.timesheet_of(changed).until
+            if real and until > ledger.timesheet_of(real).until:
+                sandbox = sandbox or Sandbox(ledger, names)
+                follower = sandbox.ledger.known(real.id)
+                timekeeping.pass_boundaries(sandbox.ledger, context, follower)
+                counting.note_gap(sandbox.ledger, context)
+                timekeeping.count_until(sandbox.ledger, context, follower, until)
+        return sandbox
 
     def shares(self, period: Period, *, only_changed: bool) -> PreviewedShares:
         """Return the followers' shares before and after."""
-        before = PeriodReader(self.before.ledger, period, self._rules)
+        before = PeriodReader(self._before, period, self._rules)
         after = PeriodReader(self.after.ledger, period, self._rules)
         shares = PreviewedShares([], [])
         for old, new in self._followers:

@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from fractions import Fraction
+from functools import lru_cache
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -238,9 +239,9 @@ class _Future(NamedTuple):
         up_ms = measured_ms - down_ms
 
         policy = self.policy
-        weighted = Terms(service, weight=terms.weight).points
+        reward, penalty = _weighted(terms.weight, policy.reward, policy.penalty)
         turn_ms = policy.interval_ms * policy.turn_every
-        points = (weighted(policy.reward) * up_ms - weighted(policy.penalty) * down_ms) // turn_ms
+        points = (reward * up_ms - penalty * down_ms) // turn_ms
         return Share(
             follower=service,
             owner=terms.owner,
@@ -253,6 +254,12 @@ class _Future(NamedTuple):
             points=points,
             payable_points=max(0, points),
         )
+
+
+@lru_cache(maxsize=256)  # a large fleet has few different weights
+def _weighted(weight: int, reward: int, penalty: int) -> tuple[int, int]:
+    terms = Terms("", weight=weight)
+    return terms.points(reward), terms.points(penalty)
 
 
 def _extended(past: Share, future: Share) -> Share:

@@ -302,7 +302,7 @@ def _compared(plan: FleetPlan, rows: list[_MatchedRow], roster: Roster) -> Itera
     for follower_id in roster.followers | changes:
         old = roster.followers.get(follower_id) or ListedFollower(follower_id)
         had_fresh = any(endpoint.fresh for endpoint in old.checks)
-        if not had_fresh and follower_id not in changes:
+        if not had_fresh and not (follower_id in changes and changes[follower_id].check):
             continue
 
         change = changes.get(follower_id) or FleetChange(

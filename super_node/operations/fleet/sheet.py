@@ -472,7 +472,7 @@ def _read_weights(table: Table, sheet: FleetSheet, factor: Fraction | int, round
 
     cells = _parse_weight_cells(table, sheet, factor)
     numbers = {number for _, _, number in cells}
-    fix = _how_to_scale(numbers or {Fraction(1)}, option)
+    fix = _how_to_scale(set(map(Fraction, numbers or {1})), option)
     scaled = f" after {option}" if factor != 1 else ""
 
     for entry, cell, number in cells:
@@ -495,14 +495,14 @@ def _read_weights(table: Table, sheet: FleetSheet, factor: Fraction | int, round
 
 def _parse_weight_cells(
     table: Table, sheet: FleetSheet, factor: Fraction | int
-) -> list[tuple[SheetEntry, str, Fraction]]:
+) -> list[tuple[SheetEntry, str, Fraction | int]]:
     """Return the entry, the text and the unscaled number of each valid weight. Add errors to the sheet."""
     read_number = number_reader(table, "weight")
     weighted_rows = [row for row in table.rows if row.cells.get("weight")]
     weighted_names = {row.cells["name"] for row in weighted_rows if row.cells.get("name")}
     weighted_ids = {row.cells["id"] for row in weighted_rows if row.cells.get("id")}
 
-    number_cache = {}
+    number_cache: dict[object, Fraction | int] = {}
     cells = []
     for row, entry in zip(table.rows, sheet.entries, strict=True):
         cell = row.cells.get("weight")
@@ -516,7 +516,8 @@ def _parse_weight_cells(
         key = (cell, row.values.get("weight"))
         try:
             if key not in number_cache:
-                number_cache[key] = read_number(row) if cell else Fraction(1)
+                parsed = read_number(row) if cell else Fraction(1)
+                number_cache[key] = int(parsed) if parsed.denominator == 1 else parsed  # an int is faster
             number = number_cache[key]
             if number <= 0:
                 raise ValueError(f"is out of range: use a weight from 1 to {MAX_WEIGHT:,}")

@@ -13,6 +13,7 @@ from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PayoutResult, PlanError
 from super_node.pay.currency_units import display
 from super_node.runtime.asking import Asker, ClusterError
+from super_node.runtime.progress import Progress, quiet
 
 
 class PeriodTotal(NamedTuple):
@@ -32,7 +33,9 @@ def earned_in(result: PayoutResult) -> str:
     return total([payment.earned for payment in result.payments])
 
 
-def read_period_totals(cluster: Asker, names: Collection[str]) -> dict[str, PeriodTotal]:
+def read_period_totals(
+    cluster: Asker, names: Collection[str], progress: Progress = quiet
+) -> dict[str, PeriodTotal]:
     """Return the totals by period. A period that cannot be computed is left out. Raises ClusterError."""
     client = LedgerClient(cluster)
     totals = {}
@@ -41,7 +44,7 @@ def read_period_totals(cluster: Asker, names: Collection[str]) -> dict[str, Peri
         if planned is None or planned.plan is None:
             continue
         with suppress(PlanError, ClusterError):
-            result = Settlement(cluster, period).compute(planned.plan)
+            result = Settlement(cluster, period, progress).compute(planned.plan)
             amount = earned_in(result) if period.state == PeriodState.RUNNING else result.totals.total
             totals[period.name] = PeriodTotal(amount, planned.plan.currency)
     return totals

@@ -114,7 +114,8 @@ def _by_service(shares: Iterable[Share]) -> dict[str, list[Share]]:
 
 
 def _longest_ms(by_service: Mapping[str, list[Share]]) -> int:
-    return max((sum(share.enrolled_ms for share in shares) for shares in by_service.values()), default=0)
+    enrolled_ms = attrgetter("enrolled_ms")
+    return max((sum(map(enrolled_ms, shares)) for shares in by_service.values()), default=0)
 
 
 class _Fleet:

@@ -20,7 +20,7 @@ from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, thresholds
 from super_node.runtime.asking import parse_info
 from super_node.runtime.formatting import counted
-from super_node.runtime.wording import owner_label, period_label, service_label, worded
+from super_node.runtime.wording import owner_label, period_label, service_label, service_labels, worded
 
 
 def warnings(payout: PeriodPayout) -> Iterator[Concern]:
@@ -125,9 +125,10 @@ def unpaid_services(payout: PeriodPayout) -> Iterator[Concern]:
         yield Concern(ConcernCode.EARNS_NOTHING, text, _owners(unpaid))
 
     steps = thresholds(payout.plan)
-    for line in unpaid:
+    services = service_labels([line.follower for line in unpaid])
+    for line, service in zip(unpaid, services, strict=True):
         owner = owner_label(line.owner) if line.owner else "no owner"
-        text = f"service {service_label(line.follower)} ({owner}) earns nothing"
+        text = f"service {service} ({owner}) earns nothing"
         if is_zero(line.factor):
             uptime = percent(line.up_ms, line.down_ms, steps=steps) or 0
             text += f" at {uptime:g}% uptime"

@@ -117,7 +117,8 @@ def former_accounts(scope: Scope) -> Iterator[Concern]:
 
 def forgotten_payments(scope: Scope) -> Iterator[Concern]:
     """Yield the earlier payouts' payments that were never sent. No later payout includes them."""
-    if not scope.earlier:
+    wholly_sent = [payout for payout, books in scope.sent if not books.states[PaymentState.DUE]]
+    if len(wholly_sent) == len(scope.earlier):
         return
 
     due: dict[str, list[str]] = {payout.name: [] for payout in scope.earlier}

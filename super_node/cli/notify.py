@@ -16,9 +16,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.notify.addresses import OPERATOR, Addresses, check_mail_server
 from super_node.notify.daemon import RETRY_S, AddressFile, FollowedSettings, serve
 from super_node.notify.delivery import AddressError, send
-from super_node.notify.letters import (
-    Letter,
-)
+from super_node.notify.letters import Letter
 from super_node.notify.mail import Connections
 from super_node.notify.marks import LEASE_S, LeaseLost, Marks
 from super_node.operations.notifications import ALERT_AFTER_S, NotifierSetup

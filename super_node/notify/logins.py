@@ -10,9 +10,7 @@ from super_node.ledger.enrollment.logins import INVITATION_S, LINK_S, OWNER_PREF
 from super_node.ledger.notification.notice_kinds import OF_LOGIN, LoginNotice, NoticeKind
 from super_node.notify.delivery import Message
 from super_node.notify.events import Event
-from super_node.notify.letters import (
-    Letter,
-)
+from super_node.notify.letters import Letter
 from super_node.notify.marks import Marks
 from super_node.notify.network import NetworkFacts
 from super_node.operations.people import link_validity, new_link

@@ -8,16 +8,18 @@ from contextlib import suppress
 
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED
 from super_node.ledger.notification.notice_kinds import (
+    OF_ENROLLMENT,
     OF_HEALTH,
     OF_PAYOUT,
     NoticeKind,
     PayChange,
+    PaymentNotice,
     UnmeasuredNotice,
 )
 from super_node.ledger.notification.notice_replies import NotifiedFollower, TurnSums
 from super_node.notify.alerts import Alert
 from super_node.notify.event_texts import ENROLLMENT_TEXTS, describe_event
-from super_node.notify.events import DROPPED, OF_OWNER, Event, MoneyInPayout
+from super_node.notify.events import DROPPED, OF_OWNER, Event, MoneyInPayout, PointsInPayout
 from super_node.notify.letters import (
     CLUSTER_PAGE,
     START_PAGE,
@@ -84,9 +86,27 @@ def _in_listed_order(events: Sequence[Event]) -> list[Event]:
     return sorted(events, key=lambda event: [event.kind != kind for kind in _LISTED_FIRST])
 
 
+def _payment_of(event: Event) -> tuple[str, str] | None:
+    """Return the payout and the payee of an event about a payment."""
+    match event.content:
+        case MoneyInPayout() as part:
+            return part.payout, part.only_follower or part.payment.payee
+        case PointsInPayout() as points:
+            return points.payout, points.follower
+        case PaymentNotice() as notice if event.details.owner:
+            return notice.payout, event.details.owner
+    return None
+
+
+def _without_fulfilled(events: Sequence[Event]) -> list[Event]:
+    """Leave out that a payment will be sent if another event says that it was."""
+    sent = {_payment_of(event) for event in events if event.kind in (NoticeKind.PAID, NoticeKind.SENT)}
+    return [event for event in events if event.kind != NoticeKind.PAYOUT or _payment_of(event) not in sent]
+
+
 def of_events(events: Sequence[Event], network: NetworkFacts) -> Letter:
     """Return one letter for all events."""
-    events = _in_listed_order(events)
+    events = _in_listed_order(_without_fulfilled(events))
     letters = [describe_event(event, network) for event in events[:LISTED]]
     readers = {letter.reader for letter in letters} - {""}
     paragraphs = _merged(events, letters, network, names_readers=len(readers) > 1)
@@ -115,9 +135,9 @@ def _merged(
 
     names_readers: several owners share the mailbox."""
     corrected = {event.subject for event in events if event.kind == NoticeKind.CORRECTED}
-    current = {event.serial for event in _current_events(events)}
+    current = {(event.serial, _payment_of(event)) for event in _current_events(events)}
     history = []
-    corrections = Counter[str]()  # a service's corrections must stay in order
+    changes = Counter[str]()  # a service's transfers and corrections must stay in order
     openings: dict[tuple[int, tuple[str, ...]], list[str]] = defaultdict(list)
     for event, letter in zip(events, letters, strict=False):
         opening, *advice = letter.paragraphs
@@ -126,11 +146,11 @@ def _merged(
         if event.kind in (NoticeKind.TRANSFERRED, NoticeKind.RECEIVED) and event.subject in corrected:
             advice = []  # the transfer may be backdated
 
-        if event.kind == NoticeKind.CORRECTED:
-            corrections[event.subject] += 1
+        if event.kind in OF_ENROLLMENT:
+            changes[event.subject] += 1
 
-        if event.serial in current:
-            openings[corrections[event.subject], tuple(advice)].append(opening)
+        if (event.serial, _payment_of(event)) in current:
+            openings[changes[event.subject], tuple(advice)].append(opening)
         else:
             history.append(f"{letter.subject} ({network.minute(event.at)}).")
 
@@ -149,15 +169,21 @@ def _as_list(lines: Sequence[str]) -> str:
 def _current_events(events: Sequence[Event]) -> list[Event]:
     """Return the events that the title may name.
 
-    A service that has recovered since is not named as down, and its ban does not hide the recovery."""
+    A service that has recovered since is not named as down, and its ban does not hide the recovery. A payment
+    is named only in its latest state."""
     health_kinds = {*_OF_MANY, NoticeKind.STABLE}
     last_health = {event.subject: event for event in events if event.kind in health_kinds}
     recovered = {
         event.subject for event in last_health.values() if event.kind in (NoticeKind.UP, NoticeKind.STABLE)
     }
 
+    last_serials = {_payment_of(event): event.serial for event in events}
+
     current = []
     for event in events:
+        payment = _payment_of(event)
+        if payment and event.serial < last_serials[payment]:
+            continue
         if event.kind in _OF_MANY and last_health[event.subject] is not event:
             continue
         if event.subject in recovered and event.is_part_of_outage:

@@ -44,9 +44,7 @@ from super_node.notify.alerts import MAIL_FAILING, Alert, AlertTracker
 from super_node.notify.delivery import AddressError, MailRefused, MailServerDown, Message, mail_account
 from super_node.notify.delivery_health import Health
 from super_node.notify.events import DROPPED, OF_OWNER, DroppedNotices, Event, MoneyInPayout, PointsInPayout
-from super_node.notify.letters import (
-    Letter,
-)
+from super_node.notify.letters import Letter
 from super_node.notify.mail import Account
 from super_node.notify.mail_servers import LAST_RETRY_S, MailServer, next_pause_s
 from super_node.notify.marks import NO_NOTICE, LeaseLost, Marks, key_of

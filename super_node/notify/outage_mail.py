@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification.overview_replies import FleetHealth
-from super_node.ledger.notification.watch import STILL_DOWN_DAYS
+from super_node.ledger.notification.watch import STEADY_TURNS, STILL_DOWN_DAYS
 from super_node.notify.alerts import MANY_FAIL
 from super_node.notify.letters import Letter, PageLink, paragraph
 from super_node.notify.marks import Marks, key_of
@@ -25,6 +25,7 @@ from super_node.runtime.wording import PageWords, on_page
 
 READ_S = 10.0
 SERVICES_A_SECOND = 400  # a large fleet is read less often
+_HOUR_MS = 3_600_000
 _FLEET = ""  # the group of an outage that spans groups
 IF_NOT_THEIR_FAULT = (
     "If the owners are not at fault, as in a power cut, you can excuse the outage. It then no longer counts "
@@ -38,7 +39,6 @@ class _Announced(NamedTuple):
     since: int
     at: int
     subject: str
-    names: str
 
 
 class OutageNews(NamedTuple):
@@ -61,7 +61,9 @@ class OutageMail:
         self._current: dict[str, WideOutage] = {}  # these four by group
         self._last_seen: dict[str, WideOutage] = {}
         self._changed_at: dict[str, int] = {}
-        self._priced: dict[str, WideOutage] = {}
+        self._cleared_at: dict[str, int] = {}
+        self._flapping: set[str] = set()  # the groups that went down again soon after an all-clear
+        self._priced: dict[str, WideOutage] = {}  # by path
         self.is_available = False
         self.due: dict[str, OutageNews] = {}
 
@@ -90,20 +92,33 @@ class OutageMail:
             if news := self._news(self._known_to(address)):
                 self.due[address] = news
 
-    def record(self, address: str, known: dict[str, _Announced]) -> None:
+    def record(self, address: str, received: dict[str, _Announced]) -> None:
         """Note what an address has received."""
         self.due.pop(address, None)
         if not self._marks.stands_by:
-            self._marks.put(f"outages {key_of(address)}", msgspec.json.encode(known).decode())
+            self._marks.put(f"outages {key_of(address)}", msgspec.json.encode(received).decode())
 
     def _observe(self, health: FleetHealth) -> None:
         current = {outage.group: outage for outage in wide_outages(health)}
         for group in current.keys() ^ self._current.keys():
             self._changed_at[group] = health.at
         self._health = health
+        for group in current.keys() & self._cleared_at.keys():
+            if health.at - self._cleared_at.pop(group) < self._steady_ms:
+                self._flapping.add(group)
+
         self._current = current
         self._last_seen |= current
         self._priced = {}
+
+    @property
+    def _steady_ms(self) -> int:
+        return max(STEADY_TURNS * self._health.turn_ms, _HOUR_MS)
+
+    def _is_over(self, group: str) -> bool:
+        if self._current.keys() & {group, _FLEET} or not self._is_settled(group):
+            return False
+        return group not in self._flapping or self._health.at - self._changed_at[group] >= self._steady_ms
 
     def _is_settled(self, group: str) -> bool:
         """The services of one outage go down and come back up to a turn apart."""
@@ -118,40 +133,55 @@ class OutageMail:
             return {}
 
         # The outage was announced before the upgrade.
-        known = {group: self._announced(outage) for group, outage in self._current.items()}
-        if known:
-            self.record(address, known)
-        return known
+        received = {group: self._announced(outage) for group, outage in self._current.items()}
+        if received:
+            self.record(address, received)
+        return received
 
     def _announced(self, outage: WideOutage) -> _Announced:
-        shown = _escaped(outage)
-        return _Announced(outage.since, self._health.at, shown.subject, shown.names)
+        """It has no names of services, because OWNER ERASE does not search the marks."""
+        return _Announced(outage.since, self._health.at, _escaped(outage).subject)
 
-    def _news(self, known: dict[str, _Announced]) -> OutageNews | None:
+    def _news(self, received: dict[str, _Announced]) -> OutageNews | None:
         """An outage of the fleet includes those of its groups."""
-        for group, announced in known.items():
-            if not self._current.keys() & {group, _FLEET} and self._is_settled(group):
-                others = {other: known[other] for other in known if other != group}
+        for group, announced in received.items():
+            if self._is_over(group):
+                self._flapping.discard(group)
+                self._cleared_at[group] = self._health.at
+                others = {other: received[other] for other in received if other != group}
                 return OutageNews(self._all_clear(group, announced), others)
 
+        if _FLEET in received and (later := self._later_outage(received[_FLEET])):
+            updated = received[_FLEET]._replace(at=self._health.at)
+            return OutageNews(self._alert(later, is_reminder=False), {_FLEET: updated})
+
         for group, outage in self._current.items():
-            if group in known:
-                reminders = (known[group].since + days * DAY_MS for days in STILL_DOWN_DAYS)
-                is_due = any(known[group].at < at_ms <= self._health.at for at_ms in reminders)
+            if group in received:
+                reminders = (received[group].since + days * DAY_MS for days in STILL_DOWN_DAYS)
+                is_due = any(received[group].at < at_ms <= self._health.at for at_ms in reminders)
             else:
-                is_due = _FLEET not in known and (self._health.many_fail or self._is_settled(group))
+                is_due = _FLEET not in received and (self._health.many_fail or self._is_settled(group))
             if is_due:
-                others = {} if group == _FLEET else known
-                letter = self._alert(outage, is_reminder=group in known)
+                others = {} if group == _FLEET else received
+                letter = self._alert(outage, is_reminder=group in received)
                 return OutageNews(letter, others | {group: self._announced(outage)})
         return None
 
+    def _later_outage(self, announced: _Announced) -> WideOutage | None:
+        """Return a wide outage that has begun well after the last mail about a lasting one."""
+        if _FLEET in self._flapping:
+            return None
+        health = self._health
+        down = [service for service in health.down if service.since > announced.at + _HOUR_MS]
+        outages = wide_outages(replace(health, down=down, many_fail=False))
+        return next((outage for outage in outages if health.at - outage.since >= LONGEST_WAIT_MS), None)
+
     def _with_cost(self, outage: WideOutage) -> WideOutage:
-        if outage.group not in self._priced:
+        if outage.path not in self._priced:
             with suppress(ClusterError):  # an alert without an amount beats silence
                 (outage,) = priced(self._marks, [outage])
-            self._priced[outage.group] = _escaped(outage)
-        return self._priced[outage.group]
+            self._priced[outage.path] = _escaped(outage)
+        return self._priced[outage.path]
 
     def _alert(self, outage: WideOutage, *, is_reminder: bool) -> Letter:
         self._network.read(self._marks)
@@ -177,13 +207,14 @@ class OutageMail:
 
         state = "partly up again" if remaining else "no longer down"
         subject = f"{announced.subject} are {state}"
-        effect = "The outage counts as downtime, which can reduce their pay."
+        effect = "Without an excuse, the outage counts as downtime, which can reduce their pay."
         if shown and shown.cost and shown.cost.money:
             subject += f", with {shown.cost.money} of pay at stake"
             effect = shown.effect
 
+        names = shown.names if shown else announced.subject
         opening = paragraph(
-            f"{announced.names} went down on {self._network.minute(announced.since)}, and are {state}.",
+            f"{names} went down on {self._network.minute(announced.since)}, and are {state}.",
             f"Still down: {counted(remaining, 'service')}." if remaining else "",
             effect,
         )

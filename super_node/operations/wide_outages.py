@@ -202,7 +202,8 @@ def _with_costs(client: LedgerClient, outages: Sequence[WideOutage]) -> list[Wid
         after = earned(plan, running.length_ms, _excused(shares, outage))
         gain = sum(max(0, units - before[payee]) for payee, units in after.items())
         cost = OutageCost(running.name, to_money(gain, plan.decimals), plan.currency)
-        with_costs.append(replace(outage, cost=cost))
+        costs_only_points = plan.basis == "points" and not gain  # an excuse does not award the missed points
+        with_costs.append(outage if costs_only_points else replace(outage, cost=cost))
     return with_costs
 
 

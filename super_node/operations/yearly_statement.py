@@ -87,9 +87,8 @@ def _undone(entries: Sequence[_Posted]) -> set[int]:
 
     serials: set[int] = set()
     for posted in payouts.values():
-        if any(transaction.action == JournalAction.CANCEL for transaction, _ in posted) and _cancel_out(
-            posted
-        ):
+        is_cancelled = any(transaction.action == JournalAction.CANCEL for transaction, _ in posted)
+        if is_cancelled and _cancel_out(posted):
             serials.update(transaction.serial for transaction, _ in posted)
 
     since_payout: dict[str, _Posted] = {}  # by the id that their undo would have

@@ -6,10 +6,14 @@ import re
 
 import pytest
 
+from super_node.ledger.enrollment import erasure
+from super_node.ledger.money import excuse_commands
 from super_node.ledger.notification import message_facts
+from super_node.ledger.notification.watch import STEADY_TURNS
 from super_node.ledger_client import LedgerClient
 from super_node.notify.alerts import MANY_FAIL
 from super_node.notify.marks import key_of
+from super_node.operations import books
 from tests.support.local_network import LocalNetwork, Mail
 
 OPERATOR = "olaf@example.org"
@@ -148,3 +152,99 @@ def test_a_name_cannot_reorder_a_mail(mesh: LocalNetwork) -> None:
     (mail,) = mails_to(mesh, ANN)
     for text in (mail.title, mail.body):
         assert "\u2068שער\u2069 was retired" in text
+
+
+def test_a_flapping_group_is_not_mailed_at_each_change(mesh: LocalNetwork) -> None:
+    mails = []
+    for _ in range(4):
+        mails += alerts(mesh, VALLEY, 2) + alerts(mesh, [], 2)
+    assert sum("Valley are down" in mail.title for mail in mails) == 2
+    assert sum("no longer down" in mail.title for mail in mails) == 1
+    assert sum("no longer down" in mail.title for mail in alerts(mesh, [], STEADY_TURNS)) == 1
+
+
+def test_a_lasting_outage_hides_no_later_one(mesh: LocalNetwork) -> None:
+    alerts(mesh, HALF, 5)
+    began = mesh.cluster.now_ms
+    (alert,) = alerts(mesh, [f"gw-{number}" for number in range(11)], 3)
+    assert "5 services are down" in alert.title and "gw-9" in alert.body
+    assert int(path_in(alert).removeprefix("/excuses/new?from=")) > began - 60_000
+
+
+def test_the_mark_of_an_outage_has_no_name_that_would_outlast_an_erasure(mesh: LocalNetwork) -> None:
+    mesh.cluster.ask("FOLLOWER", "SET", "gw-0", "NAME", "Meyer")
+    assert alerts(mesh, VALLEY, 2)
+    assert "Meyer" not in str(mesh.cluster.machine.ledger.notices.marks)
+
+
+def test_an_outage_that_costs_points_is_not_called_free(mesh: LocalNetwork) -> None:
+    mesh.cluster.set_plan(basis="points", steps={"0%": 1})
+    (alert,) = alerts(mesh, VALLEY, 2)
+    assert "reduces their pay" in alert.body
+
+
+@pytest.mark.parametrize("whole_payout", [True, False])
+def test_a_payment_that_was_sent_is_not_announced_too(mesh: LocalNetwork, whole_payout: bool) -> None:
+    mesh.cluster.ask("OWNER", "SET", "bob", "EMAIL", ANN)
+    period = mesh.cluster.close_period()
+    mesh.cluster.pay(period)
+    (payment,) = LedgerClient(mesh.cluster).money.all_payments()
+    mesh.cluster.ask(*(("REWARD", "PAID", period) if whole_payout else ("MONEY", "CONFIRM", payment.id)))
+
+    (mail,) = mails_to(mesh, ANN)
+    assert "was sent" in mail.title and "will be sent" not in mail.body
+    assert "waits for a later payout" in mail.body, "Bob shares the mailbox"
+
+
+def test_a_mail_has_the_latest_state_of_a_payment(mesh: LocalNetwork) -> None:
+    mesh.cluster.pay(mesh.cluster.close_period())
+    mesh.mails()
+    (payment,) = LedgerClient(mesh.cluster).money.all_payments()
+    mesh.cluster.ask("MONEY", "CONFIRM", payment.id)
+    books.reopen(mesh.cluster, payment.id, "wrong row")
+    mesh.cluster.ask("MONEY", "CONFIRM", payment.id)
+
+    (mail,) = mails_to(mesh, ANN)
+    news, _, history = mail.body.partition("Also since")
+    assert "was sent" in mail.title and news.count("was sent") == 1
+    assert "still pending" in history
+
+
+def test_a_service_that_came_back_is_not_last_called_transferred(mesh: LocalNetwork) -> None:
+    for owner in ("ann", "bob", "ann"):
+        mesh.cluster.now_ms += 1000
+        mesh.cluster.ask("FOLLOWER", "SET", "gw-9", "OWNER", owner)
+    (mail,) = mails_to(mesh, ANN)
+    assert re.findall(r"transferred (\w+) you", mail.body) == ["to", "from", "to"]
+
+
+def test_each_owner_reads_of_their_own_part_of_an_excuse(mesh: LocalNetwork) -> None:
+    mesh.cluster.ask("OWNER", "SET", "bob", "EMAIL", "bob@example.org")
+    alerts(mesh, ["gw-0"], 1)
+    mesh.cluster.ask("FOLLOWER", "SET", "gw-0", "OWNER", "bob")
+    alerts(mesh, ["gw-0"], 1)
+    mesh.cluster.ask("FLEET", "EXCUSE", "e", "-1d", "now", "power cut")
+
+    times = {mail.to: re.findall(r"\d\d:\d\d UTC", mail.body) for mail in mesh.mails()}
+    assert times[ANN][1] == times["bob@example.org"][0]
+
+
+def test_an_excuse_cannot_fill_the_notices(mesh: LocalNetwork, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(excuse_commands, "MAX_NOTIFIED", 2)
+    alerts(mesh, HALF, 1)
+    notices = mesh.cluster.machine.ledger.notices
+    before = notices.newest
+    mesh.cluster.ask("FLEET", "EXCUSE", "e", "-1d", "now", "power cut")
+    assert notices.newest == before + 2
+
+
+def test_an_erasure_finds_the_notice_for_an_owner_of_past_time(mesh: LocalNetwork) -> None:
+    mesh.cluster.ask("OWNER", "SET", "cy", "EMAIL", "cy@example.org")
+    period = mesh.cluster.close_period()
+    mesh.cluster.ask("FLEET", "CORRECT", "c", "gw-0", period, "a typo", "OWNER", "cy")
+    mesh.cluster.ask("FLEET", "WITHDRAW", "c", "gw-0", "no typo")
+    ledger = mesh.cluster.machine.ledger
+    assert "cy@example.org" in str(ledger.notices.kept)
+
+    erasure.erase_history(ledger, "cy")
+    assert "cy@example.org" not in str(ledger.notices.kept)

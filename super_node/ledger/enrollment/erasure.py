@@ -98,12 +98,14 @@ def _erased_entry(entry: AuditEntry) -> AuditEntry:
 
 
 def _erase_notices(ledger: Ledger, owner: Owner, services: set[str], entries: Collection[AuditEntry]) -> None:
-    """Owners may share a name or a mailbox, so a notice must match in both."""
+    """Owners may share a name or a mailbox, so a notice without the owner's id must match in both."""
     subjects = {owner.id, owner.name, OWNER_PREFIX + owner.id, *_former(entries, OwnerField.NAME)}
     subjects.update(services, (entry.follower for entry in entries if entry.follower))
     emails = {owner.email, owner.earlier_email, *_former(entries, OwnerField.EMAIL)}
 
     def is_theirs(notice: Notice) -> bool:
+        if notice.details and notice.details.owner == owner.id:
+            return True
         if notice.to:
             return notice.to in emails and notice.about in subjects and notice.kind != NoticeKind.STAFF
         if notice.kind == NoticeKind.REQUEST:

@@ -17,6 +17,7 @@ from super_node.ledger import arguments, timekeeping, times
 from super_node.ledger.arguments import Reason
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
+from super_node.ledger.enrollment.tenure_spans import Tenure
 from super_node.ledger.enrollment.term_changes import put_terms
 from super_node.ledger.enrollment.terms import FormerOwner
 from super_node.ledger.handlers import WithLedger, handler
@@ -33,6 +34,7 @@ from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 MAX_EXCUSES = 100_000
+MAX_NOTIFIED = 5000  # services of one excuse; more notices could displace unsent ones about payments
 DISPUTE_PREFIX = "dispute "  # of the id of an excuse that accepts a dispute
 # The work of one piece. A follower counts 1, more for its kept outages, and _CHANGE more if it changes.
 _PIECE = 2000
@@ -228,23 +230,39 @@ def _excuse_follower(
         _apply(ledger, context, follower, row)
         new = {"down_s": timesheet.down_ms / 1000, "id": excuse_id, "reason": excuse.reason}
         ledger.audit(context, AuditAction.EXCUSE, old, new, follower=follower.id)
-        _notify_owner(ledger, context, row)
+        if excuse.followers <= MAX_NOTIFIED:
+            _notify_owners(ledger, context, row)
     return True
 
 
-def _notify_owner(ledger: Ledger, context: Context, row: ExcuseRow) -> None:
+def _notify_owners(ledger: Ledger, context: Context, row: ExcuseRow) -> None:
     """An accepted dispute has a notice of its own."""
     if row.id.startswith(DISPUTE_PREFIX) or not ledger.notices.sends_details(context):
         return
 
-    since = row.spans[0][0]
-    until = row.spans[-1][1]
     terms = ledger.terms.of(row.node)
-    owner = ledger.owners.get(terms.owner_at(until))
-    if owner and owner.email:
-        details = NoticeDetails(owner=owner.id, change=str(PayChange.EXCUSE), until=until, reason=row.reason)
-        notice = CorrectedNotice(row.node, terms.name, since)
+    owner_ids = {former.owner for former in terms.former_owners if former.until > row.spans[0][0]}
+    for owner_id in sorted(owner_ids | {terms.owner}):
+        owner = ledger.owners.get(owner_id)
+        spans = _owned_spans(row, Tenure.of(terms, owner_id))
+        if not (owner and owner.email and spans):
+            continue
+
+        name = terms.name if owner_id == terms.owner else ""  # a former owner does not learn the new name
+        since = spans[0][0]
+        until = spans[-1][1]
+        details = NoticeDetails(owner=owner_id, change=str(PayChange.EXCUSE), until=until, reason=row.reason)
+        notice = CorrectedNotice(row.node, name, since)
         ledger.notices.announce(context, notice, to=owner.email, details=details)
+
+
+def _owned_spans(row: ExcuseRow, tenure: Tenure) -> list[tuple[int, int]]:
+    spans = []
+    for begin, end in row.spans:
+        for owned_from, owned_until in tenure.spans:
+            if begin < owned_until and owned_from < end:
+                spans.append((max(begin, owned_from), min(end, owned_until)))
+    return spans
 
 
 def _excuse_again(ledger: Ledger, context: Context, name: str, excuse_id: str, excuse: Excuse) -> None:

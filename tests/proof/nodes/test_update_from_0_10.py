@@ -159,6 +159,8 @@ def test_a_rolling_upgrade_loses_no_write_amount_setting_or_mail(office: Upgrade
     assert fourth == scheduled and office.preview(old, fourth) == office.preview(ROOT, fourth) == doubled
     office.approve(ROOT, "pay-3", fourth)
     assert office.transfers(ROOT, "pay-3", fourth) == doubled | {"bob": doubled["bob"] + uploaded["bob"]}
+    # A mail that says that a payment was sent does not announce it too.
+    eventually(lambda: len(office.mailed_amounts("ann", "will pay")) >= 3, "the announcement", 60)
     office.run(ROOT, "cashier", "payout pay-3 --paid")
     totals = {owner: uploaded[owner] + approved[owner] + doubled[owner] for owner in WEIGHTS}
     assert office.books() == {owner: [0, 0, total] for owner, total in totals.items()}

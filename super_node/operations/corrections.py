@@ -30,7 +30,7 @@ from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.previews import CommandsByService, Previewer
-from super_node.operations.service_changes import batch_at
+from super_node.operations.service_changes import first_batch
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
@@ -174,7 +174,8 @@ def preview_backdated(
 
     entries, _ = read_audit(cluster, span[0])
     groups = {service: corrected.group for service, corrected in values.items()}
-    warnings = [*_replaced_changes(entries, values, span), *mismatched_excuses(entries, groups, span)]
+    warnings = _replaced_changes(entries, values, span, has_start=correction.begin > 0)
+    warnings += mismatched_excuses(entries, groups, span)
     free_in_steps(entries)
     return Outlook(outlook.previews, warnings + outlook.warnings)
 
@@ -208,25 +209,35 @@ def _erased_gainers(roster: Roster, previews: Sequence[Preview]) -> list[str]:
 
 
 def _replaced_changes(
-    entries: Sequence[ListedAuditEntry], values: Mapping[str, CorrectedValues], span: tuple[int, int]
+    entries: Sequence[ListedAuditEntry],
+    values: Mapping[str, CorrectedValues],
+    span: tuple[int, int],
+    *,
+    has_start: bool,
 ) -> list[str]:
     """Return a warning with the changes that a correction overrides. Some of them may have been right.
 
-    A correction that begins at the very moment of a change or a sheet is meant to override that."""
+    A correction with a chosen start is meant to undo the first change after it, if it has the old value."""
     begins_at, until = span
-    intended = {entry.serial for entry in batch_at(entries, begins_at)}
-    changes = []
+    overridden = []
     for entry in entries:
-        service = entry.follower or ""
-        if entry.serial in intended:
-            continue
-        if service in values and begins_at <= entry.at < until and _overrides(values[service], entry):
+        corrected = values.get(entry.follower or "")
+        if corrected and begins_at <= entry.at < until and _overrides(corrected, entry):
+            overridden.append(entry)
+
+    intended = set()
+    for entry in first_batch(overridden) if has_start else ():
+        if getattr(values[entry.follower or ""], entry.action) == (entry.old or ""):
+            intended.add(entry.serial)
+
+    changes = []
+    for entry in overridden:
+        if entry.serial not in intended:
             label = owner_label if entry.action == AuditAction.OWNER else str
             old = label(entry.old) if entry.old else "none"
             new = label(entry.new) if entry.new else "none"
-            changes.append(
-                f"{entry.action} of {service_label(service)} from {old} to {new} on {moment_label(entry.at)}"
-            )
+            service = service_label(entry.follower or "")
+            changes.append(f"{entry.action} of {service} from {old} to {new} on {moment_label(entry.at)}")
     if not changes:
         return []
 

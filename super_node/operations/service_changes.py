@@ -15,12 +15,26 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.money_list import abridged
 from super_node.runtime.asking import Asker
 from super_node.runtime.wording import owner_label, service_label
+from super_node.settings import RewardSettings
 
 _SAME_SHEET_MS = 2000  # between two changes; nobody sends forms as quickly
-_MAX_BATCHES = 10
+_LOOK_BACK_TURNS = 3
 _CORRECTABLE = (AuditAction.WEIGHT, AuditAction.GROUP, AuditAction.OWNER, AuditAction.RETIRE)
 _OF_CORRECTIONS = (AuditAction.CORRECT, AuditAction.WITHDRAW)
-_OF_SHEETS = (*_CORRECTABLE, AuditAction.ADD, AuditAction.ENROLL)
+_OF_SHEETS = (
+    *_CORRECTABLE,
+    AuditAction.ADD,
+    AuditAction.ENROLL,
+    AuditAction.NAME,
+    AuditAction.CHECK,
+    AuditAction.NOTIFY,
+    AuditAction.OWNER_ADD,
+    AuditAction.OWNER_NAME,
+    AuditAction.OWNER_EMAIL,
+    AuditAction.OWNER_ACCOUNT,
+    AuditAction.OWNER_HOLDER,
+    AuditAction.OWNER_ADDRESS,
+)
 
 
 def can_be_corrected(entry: ListedAuditEntry) -> bool:
@@ -46,7 +60,7 @@ class ChangeBatch(NamedTuple):
     @property
     def services(self) -> list[str]:
         """The ids of the changed services."""
-        return list(dict.fromkeys(entry.follower or "" for entry in reversed(self.entries)))
+        return list(dict.fromkeys(entry.follower for entry in reversed(self.entries) if entry.follower))
 
     @property
     def is_sheet(self) -> bool:
@@ -88,7 +102,7 @@ def recent_batches(cluster: Asker, unpaid: Sequence[ListedPeriod]) -> list[Chang
         return False
 
     batches = _batches(entry for entry in entries if not is_covered(entry))
-    return [batch for batch in batches if any(map(can_be_corrected, batch.entries))][:_MAX_BATCHES]
+    return [batch for batch in batches if any(map(can_be_corrected, batch.entries))]
 
 
 def find_change(cluster: Asker, serial: int) -> ListedAuditEntry | None:
@@ -103,24 +117,39 @@ def find_batch(cluster: Asker, serial: int) -> ChangeBatch | None:
     return batch if batch and batch.entries[0].serial == serial else None
 
 
-def batch_at(oldest_first: Sequence[ListedAuditEntry], at_ms: int) -> list[ListedAuditEntry]:
-    """Return the entries of the batch that begins at exactly this moment, if there is one."""
-    for batch in _batches(reversed(oldest_first)):
-        if batch.entries[-1].at == at_ms:
-            return batch.entries
-    return []
+def first_batch(oldest_first: Sequence[ListedAuditEntry]) -> list[ListedAuditEntry]:
+    """Return the entries of the oldest batch."""
+    batches = list(_batches(reversed(oldest_first)))
+    return batches[-1].entries if batches else []
 
 
-def correction_start(unpaid: Sequence[ListedPeriod], changed_at: int) -> tuple[str, int]:
-    """Return the period and the moment from which a change can still be undone; 0 for the period's start.
+def correction_start(
+    cluster: Asker, rewards: RewardSettings, unpaid: Sequence[ListedPeriod], batch: ChangeBatch
+) -> tuple[str, int]:
+    """Return the period and the moment from which a correction undoes a batch. unpaid: newest first.
 
-    unpaid: newest first. A correction cannot reach across a period that is paid."""
+    The moment is 0 if the batch is older than that period: a correction cannot reach across a payout."""
+    oldest = batch.entries[-1]
     first = unpaid[0]
     for period in unpaid[1:]:
-        if period.until <= changed_at or period.until != first.begins_at:
+        if period.until <= oldest.at or period.until != first.begins_at:
             break
         first = period
-    return first.name, changed_at if changed_at >= first.begins_at else 0
+    if oldest.at < first.begins_at:
+        return first.name, 0
+
+    # A change counts from the service's last turn. So begin before that, but not before its previous change.
+    begins_at = max(first.begins_at, oldest.at - _LOOK_BACK_TURNS * rewards.interval_ms * rewards.turn_every)
+    changed = {(entry.follower, entry.action) for entry in batch.entries}
+    for entry in _entries_from(cluster, oldest.serial - 1):
+        if entry.at < begins_at:
+            break
+        is_same_value = (entry.follower, entry.action) in changed
+        if is_same_value or (
+            entry.action == AuditAction.ENROLL and (entry.follower, AuditAction.RETIRE) in changed
+        ):
+            return first.name, entry.at
+    return first.name, begins_at
 
 
 def _entries_from(cluster: Asker, serial: int) -> Iterator[ListedAuditEntry]:

@@ -36,7 +36,7 @@ def undo_entry(cluster: Asker, transaction: ListedTransaction, reason: str = "")
     entry = transaction.entries[-1]
     key = undo_key(transaction.serial)
     reason = reason or "entered by mistake"
-    warnings = _included(cluster, transaction, entry.owner)
+    warnings = undo_warnings(cluster, transaction)
 
     if transaction.action == JournalAction.MOVE:
         source = transaction.entries[0].owner
@@ -47,7 +47,9 @@ def undo_entry(cluster: Asker, transaction: ListedTransaction, reason: str = "")
     return warnings
 
 
-def _included(cluster: Asker, original: ListedTransaction, owner: str) -> list[str]:
+def undo_warnings(cluster: Asker, original: ListedTransaction) -> list[str]:
+    """Return a warning if a payout includes the transaction."""
+    owner = original.entries[-1].owner
     payouts: list[str] = []
     for transaction, entry in LedgerClient(cluster).money.all_entries(owner):
         if transaction.key == undo_key(original.serial):  # this is a retry

@@ -35,7 +35,7 @@ _FLEET_PERCENT = 30
 _SMALLEST_FLEET = 10
 _SMALLEST_GROUP = 2
 _MAX_GROUPS = 5  # more are one outage of the fleet
-_TOGETHER_MS = 3_600_000  # outages that begin within this time probably have one cause
+TOGETHER_MS = 3_600_000  # outages that begin within this time probably have one cause
 
 
 class OutageCost(Struct, frozen=True):
@@ -158,7 +158,7 @@ def _began_together(services: Sequence[DownService]) -> list[DownService]:
     starts = [service.since for service in in_order]
     best = slice(0, 0)
     for first, start in enumerate(starts):
-        end = bisect_right(starts, start + _TOGETHER_MS)
+        end = bisect_right(starts, start + TOGETHER_MS)
         if end - first >= best.stop - best.start:
             best = slice(first, end)
     return in_order[best]

@@ -121,7 +121,7 @@ _TEXTS = {
     TaskKind.STAFF: (
         "Confirm or reject the login of {}",
         "A change to the staff requires a second person.",
-        "Decide",
+        "Confirm",
     ),
     TaskKind.INVITE: (
         "Invite {}",

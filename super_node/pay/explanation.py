@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
 from typing import NamedTuple
@@ -97,7 +98,7 @@ class Calculation:
     def sentence(self, line: Line, left_ms: int | None = None) -> str:
         """Say whether a service gets its full pay, and why. left_ms: how much of a running period is still to
         be counted; None for a payout."""
-        pay = "pay" if left_ms is None else "pay expected"
+        pay = "pay" if left_ms is None else "pay so far"
         if reason := self._why_nothing(line):
             return f"No {pay}: {reason}."
         if reasons := self._why_less(line, left_ms or 0):
@@ -140,7 +141,7 @@ class Calculation:
         better_steps = [step for step in steps if to_units(step.factor, FACTOR_DECIMALS) > factor]
         has_best_step = bool(steps) and not better_steps
         if not line.down_ms or has_best_step:
-            return f"the plan counts it {line.factor} times"
+            return f"the plan gives it {Decimal(f'{line.factor}e2'):f}% of the full pay"
 
         reason = f"it was down for {rough_duration(line.down_ms)}, so its uptime was {self.uptime(line)}"
         if better_steps:

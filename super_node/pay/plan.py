@@ -213,7 +213,8 @@ def _factor_in_words(steps: Sequence[Step]) -> str:
 
     factors = []
     for step in reversed(steps):
-        how_much = "in full" if step.factor == "1" else f"{step.factor} times"
+        part = worded(f"{step.factor} times", page=f"at {Decimal(f'{step.factor}e2'):f}%")
+        how_much = "in full" if step.factor == "1" else part
         factors.append(f"{how_much} from {step.uptime_percent}% uptime")
     below = "" if steps[0].uptime_percent == "0" else ", and not at all below that"
     return f"A service counts {', '.join(factors)}{below}."

@@ -126,6 +126,7 @@ class Rules(IntEnum):
     FULL_WITHDRAWALS = 12  # all that no payout includes can be withdrawn, also settings and adjusted points
     UNWEIGHTED_BONUSES = 12  # a correction neither scales nor divides adjusted points
     WEIGHTS_IN_TIME = 12  # retired time, and a stop of the cluster, keep the weight that preceded them
+    EXCUSED_DISPUTES = 12  # a dispute can be accepted although its downtime is excused already
     PERIOD_PREVIEWS = 12  # PERIOD PREVIEW and PERIOD EDITS
     PROPOSED_RULES = 12  # LOGIN ADD refuses to propose an ACL rule that is not UTF-8
 

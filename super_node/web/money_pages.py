@@ -38,6 +38,7 @@ READ = ("REWARD PAYOUTS", "MONEY PAGE", "MONEY PAYMENTS", "MONEY BALANCES", "OWN
 STALE = "Nothing was done, because something has changed since you opened this page. Check it again."
 
 _CHANGES_A_PAGE = 25
+_LISTED_BATCHES = 10
 _HASHED_AT_ONCE = 1000  # rows; the encoder holds the interpreter
 
 _Row = TypeVar("_Row")
@@ -185,6 +186,6 @@ def unpaid_period_choices() -> list[SelectChoice]:
 def undoable_batches() -> list[ChangeBatch]:
     """Return the latest changes of services; none if the user may not read the audit trail."""
     try:
-        return recent_batches(visit.cluster, unpaid_periods(visit.cluster))
+        return recent_batches(visit.cluster, unpaid_periods(visit.cluster))[:_LISTED_BATCHES]
     except (NoPermissionError, OldRulesError):
         return []

@@ -12,6 +12,8 @@ from werkzeug import Response
 
 from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
 from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.journal_kinds import JournalAction
+from super_node.ledger.money.payment_states import OPEN_STATES
 from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.periods import PeriodState
 from super_node.operations.payouts import review as reviews
@@ -34,7 +36,7 @@ _WARNINGS_OF_A_KIND = 10  # so that many of one kind hide no other kind
 
 
 class WarningRow(NamedTuple):
-    """amount: what the payout pays the owners concerned; "" if the concern has no owners.
+    """amount: what is at stake; "" if that is not known.
 
     more: how many further concerns of its kind have no row."""
 
@@ -46,19 +48,23 @@ class WarningRow(NamedTuple):
 def warning_rows(concerns: Sequence[Concern], payout: PeriodPayout | None) -> list[WarningRow]:
     """Return the concerns that require consent and then the others, each with the largest amount first."""
     payments = payout.result.payments if payout and concerns else ()
-    amounts = {payment.owner: payment.amount for payment in payments}
+    amounts = {payment.owner: payment.carried if payment.held else payment.amount for payment in payments}
 
-    def size(concern: Concern) -> float:
-        return sum(float(amounts.get(owner, 0)) for owner in concern.owners)
+    def at_stake(concern: Concern) -> list[str]:
+        if concern.is_about_whole_pay:
+            return [amounts[owner] for owner in concern.owners if owner in amounts]
+        return [concern.amount] if concern.amount else []
 
     rows = []
     for group in by_code(concerns).values():
-        shown = sorted(group, key=size, reverse=True)[:_WARNINGS_OF_A_KIND]
+        shown = sorted(group, key=lambda concern: sum(map(float, at_stake(concern))), reverse=True)[
+            :_WARNINGS_OF_A_KIND
+        ]
         for concern in shown:
-            paid = [amounts[owner] for owner in set(concern.owners) if owner in amounts]
-            rows.append(WarningRow(concern, reviews.total(paid) if paid else ""))
+            parts = at_stake(concern)
+            rows.append(WarningRow(concern, reviews.total(parts) if parts else ""))
         rows[-1] = rows[-1]._replace(more=len(group) - len(shown))
-    return sorted(rows, key=lambda row: (not row.concern.needs_consent, -float(row.amount or "inf")))
+    return sorted(rows, key=lambda row: (not row.concern.needs_consent, -float(row.amount or 0)))
 
 
 class Sending(NamedTuple):
@@ -87,6 +93,12 @@ def sending_of(
         form = file_form(payout, books, next_file.format)
         form.confirms(reviews.version_of(books), unacknowledged(payout.name, concerns))
     return Sending(files, by_hand, next_file, form)
+
+
+def _pending_part(payout: PeriodPayout) -> str:
+    """Return the sum of the open payments if only some are open; otherwise ""."""
+    amounts = [payment.amount for payment in payout.payments if payment.state in OPEN_STATES]
+    return reviews.total(amounts) if 0 < len(amounts) < len(payout.payments) else ""
 
 
 def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> Response:
@@ -121,6 +133,8 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
         warnings=warning_rows(form.concerns, payout),
         expected=earned_in(payout.result) if payout.period.state == PeriodState.RUNNING else "",
         earlier=earlier,
+        pending=_pending_part(payout),
+        reopened_by={payment.user for payment in payout.payments if payment.action == JournalAction.REOPEN},
         earned_before=reviews.total(list(earned_before.values())),
         paid_owners=sum(not is_zero(row.amount) for row in payout.result.payments),
         absent=sorted(earned_before.keys() - {row.owner for row in payout.result.payments}),

@@ -63,6 +63,8 @@ def fleet_headline(counts: Mapping[str, int]) -> FleetHeadline:
         tone = "bad"
 
     others = {word: counts[health] for health, word in _COUNTED.items() if counts[health]}
+    if counts[ServiceHealth.UNKNOWN] == total > 1:
+        return FleetHeadline(f"None of the {total:,} services has a current result", tone)
     if not up and len(others) == 1:
         subject = "The service is" if total == 1 else f"All {total:,} services are"
         return FleetHeadline(f"{subject} {next(iter(others))}", tone)

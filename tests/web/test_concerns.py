@@ -209,7 +209,7 @@ BEFORE_THE_PAYOUT: Causes = {
     ),
     ConcernCode.NO_ACCOUNT: ("1 owner without", [day(), "OWNER SET o-2 ACCOUNT "]),
     ConcernCode.EARNS_NOTHING: (r"s-2.* 66\.\d+% uptime", [plan(steps={"90%": 1}), day(s_2=1)]),
-    ConcernCode.FLAGGED: ("2 services flagged", [stop_for_two_turns]),
+    ConcernCode.FLAGGED: ("2 services (flagged and )?not paid", [stop_for_two_turns]),
     ConcernCode.MAINTENANCE: ("s-2 .* 92%", ["FLEET ANNOUNCE id now 80000 works", day()]),
     ConcernCode.CORRECTION: (
         "s-2.*weight 7.* eve .*typo",

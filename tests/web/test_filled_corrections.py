@@ -10,7 +10,8 @@ import pytest
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.period_payout import pay_period
 from super_node.settings import PayoutSettings
-from tests.support.local_network import local_network
+from tests.support.local_cluster import LocalCluster
+from tests.support.local_network import LocalNetwork, local_network
 from tests.support.visitors import Visitor
 from tests.web.test_money_pages import BOB, Club, click, club, net, otto  # noqa: F401 - fixtures
 
@@ -19,7 +20,7 @@ from tests.web.test_money_pages import BOB, Club, click, club, net, otto  # noqa
 USUAL = {"o-1": "100.00", "o-2": "200.00"}
 
 
-def amounts(club: Club, period: str) -> dict[str, str]:
+def amounts(club: LocalCluster, period: str) -> dict[str, str]:
     payout = pay_period(club, PayoutSettings(), "trial", period, dry_run=True)
     return {payment.owner: payment.amount for payment in payout.result.payments}
 
@@ -52,12 +53,36 @@ def test_undoing_a_change_warns_of_a_later_one_and_of_a_payout(club: Club, otto:
     assert otto.get("/corrections/new?undo=999").code == 404
 
 
-def test_undoing_a_sheet_needs_only_the_right_sheet(club: Club, otto: Visitor) -> None:
+@pytest.mark.parametrize("link", ["Undo roof: weight 1000", "Undo the sheet"])
+def test_a_change_between_two_turns_is_undone_exactly(local: LocalNetwork, link: str) -> None:
+    cluster = local.cluster
+    cluster.add_fleet()
+    operator = local.visitor("operator")
+    for _ in range(5):
+        cluster.run_interval()
+    cluster.now_ms += 30_000
+    if "sheet" in link:
+        sheet = b"name,weight,owner,group\nroof,1000,Bob,hill\nhut,4,Cy,"
+        operator.send(operator.send("/sheet", "Show", file=("old.csv", sheet), prune="y"), "Apply")
+    else:
+        cluster.ok("FOLLOWER", "WEIGHT", "roof", 1000)
+    cluster.run_interval()
+
+    form = click(operator, "/corrections", link)
+    assert "overrides" not in form.text
+    reason = {} if "sheet" in link else {"reason": "a typo"}
+    assert "Recent changes" not in operator.send(form, "Apply", **reason).text
+    assert amounts(cluster, cluster.close_period()).items() >= {"ann": "100.00", "bob": "200.00"}.items()
+
+
+def test_a_sheet_that_has_changed_a_check_needs_the_right_sheet(club: Club, otto: Visitor) -> None:
     club.run_interval()
-    otto.send(otto.send("/sheet", "Show", file=("old.csv", b"name,weight\ns-1,5\ns-2,1")), "Apply")
+    wrong = b"name,weight,url\ns-1,5,https://one.example/\ns-2,1,"
+    otto.send(otto.send("/sheet", "Show", file=("old.csv", wrong)), "Apply")
     period = club.day()
 
     form = click(otto, "/sheet", "Undo the sheet")
+    assert "upload the right sheet" in form.text
     preview = otto.send(form, "Show", file=("right.csv", b"name,weight\ns-1,1\ns-2,2"))
     assert "warning" not in preview.text
     assert "Undo the sheet" not in otto.send(preview, "Apply").links
@@ -67,9 +92,12 @@ def test_undoing_a_sheet_needs_only_the_right_sheet(club: Club, otto: Visitor) -
 def test_an_excuse_names_its_services_and_hours(club: Club, otto: Visitor) -> None:
     began = club.now_ms
     period = club.day(s_2=1)
+    club.day(s_1=1)  # another outage, before the alert's link is opened
+    LedgerClient(club).request.dispute("d", "s-2", began, began + 1000, "no power")
     form = otto.get(f"/excuses/new?from={began}")
     assert "s-2 (8 h)" in form.text and "s-1 (" not in form.text and f"{BOB} +28.58 EUR" in form.text
     otto.send(form, "Apply", reason="power cut")
+    assert "is accepted" in otto.send("/requests/d", "Accept").text
     assert amounts(club, period) == USUAL
 
 

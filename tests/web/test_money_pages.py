@@ -83,7 +83,7 @@ def net(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LocalNetwor
 
     def checked(visitor: Visitor, page: Document) -> Document:
         assert page.code < 500
-        assert not re.search(r"`| --[a-z]|\bo-[12]\b|UTC", page.text), page.text
+        assert not re.search(r"`| --[a-z]|(?<!=)\bo-[12]\b|UTC", page.text), page.text
         assert not OTHER_WORDS.findall(page.text), page.url
         assert ANN.encode() not in page.body or not page.text
         return follow(visitor, page)

@@ -40,6 +40,19 @@ def test_the_period_to_pay_has_its_amount_everywhere(net: LocalNetwork, club: Cl
     assert "s-1" not in tess.get("/").links and "s-1" in tess.get("/services").links
 
 
+def test_a_bonus_counts_once_and_is_not_undone_unawares(club: Club, tess: Visitor) -> None:
+    club.ok("MONEY", "ADJUST", "o-2", "25.00", "EUR", "travel", "bonus")
+    club.day()
+    assert "325.00 EUR to pay 17 November 2023 300.00 EUR to pay" in tess.get("/").text
+
+    club.pay(club.period)
+    assert "325.00 at stake" in click(tess, "/payouts", "Review").text
+    asked = tess.send("/payouts/entries?owner=o-2", "Undo")
+    assert "includes it" in asked.text and club.owed() == {}
+    tess.send(asked, "Undo it anyway")
+    assert club.owed() == {"o-2": "-25.00"}
+
+
 @pytest.mark.parametrize("account", ["other:cash", "TR330006100519786457841326"])
 def test_a_task_names_who_remains_after_the_file(club: Club, tess: Visitor, account: str) -> None:
     club.ok("OWNER", "SET", "o-2", "ACCOUNT", account)
@@ -65,6 +78,8 @@ def test_a_reopened_payment_waits_for_approval_and_leaves_no_warning(
     tess.send(click(tess, payout, "Mark the payout"), "Mark")
     tess.send(click(tess, payout, "Change state for Bob"), "Save", outcome="pending", reason="wrong row")
     assert "Approve the payout for 16 November 2023: 200.00 EUR" in otto.get("/").links
+    assert "Still pending 200.00 EUR" in tess.get(payout).text
+    assert "Approve the payout" not in tess.get(payout).text
 
     otto.send(payout, "Approve")
     club.day()

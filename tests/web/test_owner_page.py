@@ -87,10 +87,10 @@ def test_a_phone_shows_at_once_why_services_that_are_up_earn_nothing(
     expect(page.locator(".service h2")).to_have_text(["d", "c", "a"])
     expect(page.locator(".outlook")).to_contain_text(
         [
-            "No pay expected: it was down for 4 h 48 min, so its uptime was 33.33%, below the 85% "
+            "No pay so far: it was down for 4 h 48 min, so its uptime was 33.33%, below the 85% "
             "required for any pay. It can no longer qualify",
             "It can still reach 85%, which allows 1 h 12 min more downtime.",
-            "Full pay expected: it had no downtime. It can be down for 3 h 36 min more before it loses all",
+            "Full pay so far: it had no downtime. It can be down for 3 h 36 min more before it loses all",
         ]
     )
     expect(page.locator(".outlook").first).to_be_in_viewport(ratio=1)
@@ -100,7 +100,7 @@ def test_a_phone_shows_at_once_why_services_that_are_up_earn_nothing(
     assert_accessible(page)
 
     page.locator(".service h2 a").first.click()
-    expect(page.locator("#pay")).to_contain_text("No pay expected")
+    expect(page.locator("#pay")).to_contain_text("No pay so far")
 
 
 def test_a_statement_lists_an_interrupted_outage_once(office: Office, serve: Serve, page: Page) -> None:

@@ -316,6 +316,9 @@ def obstacle(ledger: Ledger, request: OwnerRequest, rules: int) -> str:
     if request.kind == RequestKind.URL:
         return _url_obstacle(ledger, request, rules)
     if request.kind == RequestKind.DISPUTE:
+        may_be_excused = rules >= Rules.EXCUSED_DISPUTES and request.id in ledger.requests.open
+        if may_be_excused and ledger.corrections.excused(request.follower, request.begins_at, request.until):
+            return ""
         gone = "no downtime is on record in that time; it may be excused already, or be too old"
         return "" if _downtime(ledger, request) else gone
     owner = ledger.owners[request.owner]

@@ -6,14 +6,18 @@ Times and durations are arguments of FLEET ANNOUNCE and FLEET EXCUSE, such as Un
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from zoneinfo import ZoneInfo
 
 from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.ledger.measurement.interruptions import whole_outages
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.money.correction_replies import ExcuseProgress
+from super_node.ledger.views.board import BoardRow
 from super_node.ledger_client import LedgerClient
 from super_node.operations.fleet.roster import Roster, read_roster
 from super_node.operations.payouts.money_list import abridged
+from super_node.operations.wide_outages import TOGETHER_MS
 from super_node.runtime.asking import Asker
 from super_node.runtime.formatting import counted, short_duration
 from super_node.runtime.progress import Progress, quiet
@@ -71,6 +75,15 @@ def services_of(roster: Roster, follower: str | None, group: str | None) -> list
     if follower is None:
         return [service.id for service in roster.select(group=group, retired=True)]
     return [] if follower.startswith(MEMBER_PREFIX) else [roster.follower(follower).id]
+
+
+def recovered_at(rows: Iterable[BoardRow], began_at: int) -> int:
+    """Return the end of the outages that began at about this moment; 0 if one of them lasts."""
+    ends = []
+    for row in rows:
+        outages = whole_outages(row.follower, row.timesheet)
+        ends += [end or 0 for begin, end in outages if began_at <= begin <= began_at + TOGETHER_MS]
+    return max(ends) if ends and all(ends) else 0
 
 
 def window_warnings(

@@ -85,6 +85,17 @@ _ACTIONS = {
     ConcernCode.MEASUREMENT,
     ConcernCode.PAYEE,
 }
+_ABOUT_WHOLE_PAY = {
+    ConcernCode.RESTORED,
+    ConcernCode.FAILED_ACCOUNT,
+    ConcernCode.REPLACED_ACCOUNT,
+    ConcernCode.CHANGED_ACCOUNT,
+    ConcernCode.NEW_ACCOUNT,
+    ConcernCode.NO_ACCOUNT,
+    ConcernCode.PROPOSED_ACCOUNT,
+    ConcernCode.ALREADY_PAID,
+    ConcernCode.STILL_DUE,
+}
 _NEED_CONSENT = {
     ConcernCode.RESTORED,
     ConcernCode.REOPENED,
@@ -116,11 +127,17 @@ class Concern(NamedTuple):
     owners: Sequence[str] = ()
     is_warning: bool = False
     services: Sequence[str] = ()  # that it is about
+    amount: str = ""  # at stake, unless that is the owners' whole pay
 
     @property
     def is_action(self) -> bool:
         """Whether it lists what somebody did. People read the effects instead: see changes/."""
         return self.code in _ACTIONS
+
+    @property
+    def is_about_whole_pay(self) -> bool:
+        """Whether all that the payout has for its owners is at stake."""
+        return self.code in _ABOUT_WHOLE_PAY
 
     @property
     def needs_consent(self) -> bool:

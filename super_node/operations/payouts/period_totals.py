@@ -12,15 +12,19 @@ from super_node.operations.payouts.review import total
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PayoutResult, PlanError
 from super_node.pay.currency_units import display
+from super_node.pay.plan import Plan
 from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 
 
 class PeriodTotal(NamedTuple):
-    """amount: what a payout would pay now. For the running period, it is without the owners' balances."""
+    """amount: what a payout would pay now. The owners' balances count only for the oldest ended period.
+
+    note: what kind of amount it is."""
 
     amount: str
     currency: str
+    note: str
 
     @property
     def text(self) -> str:
@@ -33,18 +37,24 @@ def earned_in(result: PayoutResult) -> str:
     return total([payment.earned for payment in result.payments])
 
 
-def read_period_totals(
-    cluster: Asker, names: Collection[str], progress: Progress = quiet
-) -> dict[str, PeriodTotal]:
-    """Return the totals by period. A period that cannot be computed is left out. Raises ClusterError."""
+def _expected(plan: Plan) -> str:
+    """A pool is shared in full from the first day. A rate covers only the time that has passed."""
+    has_rate = any(budget.rate is not None for budget in plan.by_group().values())
+    return "expected for the time so far" if has_rate else "expected"
+
+
+def read_period_totals(cluster: Asker, names: Collection[str], progress: Progress = quiet) -> dict[str, PeriodTotal]:
+    """Return the totals that can be computed, by period and oldest first. Raises ClusterError."""
     client = LedgerClient(cluster)
-    totals = {}
-    for period in client.period.all_periods():
+    totals: dict[str, PeriodTotal] = {}
+    for period in reversed(client.period.all_periods()):
         planned = client.plan.show(period.name) if period.name in names else None
         if planned is None or planned.plan is None:
             continue
         with suppress(PlanError, ClusterError):
             result = Settlement(cluster, period, progress).compute(planned.plan)
-            amount = earned_in(result) if period.state == PeriodState.RUNNING else result.totals.total
-            totals[period.name] = PeriodTotal(amount, planned.plan.currency)
+            is_running = period.state == PeriodState.RUNNING
+            amount = earned_in(result) if is_running or totals else result.totals.total
+            note = _expected(planned.plan) if is_running else "to pay"
+            totals[period.name] = PeriodTotal(amount, planned.plan.currency, note)
     return totals

@@ -24,7 +24,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations import books
 from super_node.operations.payouts import downloads
 from super_node.operations.reconcile import PaymentChange, Reconciliation, reconcile
-from super_node.operations.undo_entries import can_be_undone, entry_with_serial, undo_entry
+from super_node.operations.undo_entries import can_be_undone, entry_with_serial, undo_entry, undo_warnings
 from super_node.pay.bank_archives import MAX_BYTES_IN_NODE
 from super_node.pay.bank_replies import BankReplyError
 from super_node.pay.currency_units import display
@@ -151,11 +151,14 @@ def undo() -> Response:
     if transaction is None:
         abort(404, "there is no such bonus, deduction or move")
 
-    warnings = undo_entry(visit.cluster, transaction)
     entry = transaction.entries[-1]
-    amount = display(entry.signed_amount, transaction.currency)
-    message = f"The {amount} for {owner_label(entry.owner)} are cancelled."
-    return done(" ".join([message, *map(sentence, warnings)]), _back_url(entry.owner))
+    subject = f"{display(entry.signed_amount, transaction.currency)} for {owner_label(entry.owner)}"
+    back = _back_url(entry.owner)
+    if "confirmed" not in request.form and (warnings := undo_warnings(visit.cluster, transaction)):
+        return show("money/undo_entry.html", subject=subject, warnings=warnings, back=back)
+
+    warnings = undo_entry(visit.cluster, transaction)
+    return done(" ".join([f"The {subject} are cancelled.", *map(sentence, warnings)]), back)
 
 
 def _unique_names(owners: list[ListedOwner]) -> dict[str, str]:

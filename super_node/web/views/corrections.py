@@ -143,7 +143,9 @@ def _fill_to_undo(form: CorrectionForm, roster: Roster, change: ListedAuditEntry
         case _:
             form.enrolled.data = True
 
-    period, begins_at = service_changes.correction_start(corrections.unpaid_periods(visit.cluster), change.at)
+    unpaid = corrections.unpaid_periods(visit.cluster)
+    batch = service_changes.ChangeBatch([change])
+    period, begins_at = service_changes.correction_start(visit.cluster, visit.settings.rewards, unpaid, batch)
     form.period.data = period
     form.begins.fill(begins_at)
     if begins_at:

@@ -23,6 +23,7 @@ from super_node.operations.fleet.maintenance import (
     announce_window,
     excuse_downtime,
     has_window,
+    recovered_at,
     services_of,
     window_warnings,
 )
@@ -104,7 +105,7 @@ def _page(*, plans_at_once: bool) -> Response:
     ]
     is_filled = "from" in request.args and not form.is_submitted()
     if is_filled:
-        _fill_with_outage(form)
+        _fill_with_outage(form, roster)
     is_valid = form.validate_on_submit() if plans_at_once else is_filled or form.validate_for_preview()
 
     outlook = Outlook(None, [])
@@ -136,9 +137,17 @@ def _page(*, plans_at_once: bool) -> Response:
     )
 
 
-def _fill_with_outage(form: WindowForm) -> None:
-    form.begins.fill(number(request.args, "from", 0))
-    until_s = math.ceil(number(request.args, "until", 0) / 1000)
+def _fill_with_outage(form: WindowForm, roster: Roster) -> None:
+    """An alert's link has no end, and may be opened long after the outage."""
+    began_at = number(request.args, "from", 0)
+    until = number(request.args, "until", 0)
+    if not until:
+        with suppress(ClusterError):  # the form names an unknown service or group
+            ids = set(services_of(roster, request.args.get("service"), request.args.get("group")))
+            until = recovered_at((row for row in visit.site.boards.recent().rows if row.id in ids), began_at)
+
+    form.begins.fill(began_at)
+    until_s = math.ceil(until / 1000)
     if until_s < time.time():
         form.ends.fill(1000 * until_s)
 

@@ -29,10 +29,11 @@ from super_node.operations.corrections import CorrectionRequest, unpaid_periods
 from super_node.operations.fleet.apply import PartlyAppliedError, apply_sheet, plan_sheet
 from super_node.operations.fleet.export import example_file, export_file
 from super_node.operations.fleet.planning import FleetPlan
+from super_node.operations.fleet.rewind import sheet_before
 from super_node.operations.fleet.roster import read_roster
 from super_node.operations.fleet.sheet import FleetSheet, SheetError, parse_encoding, parse_factor, read_sheet
 from super_node.operations.fleet.sheet_review import review_file, sections_of, summary
-from super_node.operations.service_changes import ChangeBatch, correction_start, find_batch
+from super_node.operations.service_changes import correction_start, find_batch
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.progress import begin_step
 from super_node.runtime.threads import free_in_steps
@@ -60,6 +61,7 @@ MAX_LINES = 200  # of each section of a preview; its download has all
 _READ = Needs("FLEET LIST", "OWNER LIST")
 _APPLY = Needs(*_READ.commands, "FLEET LEASE", "FLEET APPLY", "FOLLOWER SET", "FOLLOWER RETIRE", "OWNER SET")
 _TYPES = {"csv": CSV, "xlsx": XLSX, "yaml": "application/yaml"}
+_REWOUND = "the services before the wrong sheet.csv"
 _OUTDATED = "Nothing was applied, because the fleet or your choices have changed. Review the changes again."
 
 pages = Routes("sheet")
@@ -97,7 +99,7 @@ class SheetForm(Form):
     since = MomentField(
         "But only since",
         [Optional()],
-        description="The time of the wrong sheet. Earlier changes keep their dates.",
+        description="A few minutes before the wrong sheet, so that earlier changes keep their dates.",
     )
     reason = StringField("Reason for the correction", **one_line(MAX_REASON_BYTES))
     worksheet = StringField("Worksheet", description="By default, the first one that has a column “name”.")
@@ -144,23 +146,28 @@ def upload() -> Response:
             with refusals(form):
                 return _review(form, *form.carried.get())
     elif "undo" in request.args:
-        return show("sheet.html", form=form, wrong=_fill_to_undo(form))
+        return _undo(form)
     return show("sheet.html", form=form, batches=[batch for batch in undoable_batches() if batch.is_sheet])
 
 
-def _fill_to_undo(form: SheetForm) -> ChangeBatch:
+def _undo(form: SheetForm) -> Response:
     """Make the form a correction of the sheet that the parameter `undo` names by its last audit entry."""
     batch = find_batch(visit.cluster, number(request.args, "undo", 0))
     unpaid = unpaid_periods(visit.cluster)
     if batch is None or not unpaid:
         abort(404, "there is no such sheet to undo")
 
-    period, begins_at = correction_start(unpaid, batch.entries[-1].at)
+    period, begins_at = correction_start(visit.cluster, visit.settings.rewards, unpaid, batch)
     form.correct.data = period
     form.since.fill(begins_at)
     form.reason.data = "A wrong sheet was uploaded"
     form.prune.data = any(entry.action in (AuditAction.ADD, AuditAction.ENROLL) for entry in batch.entries)
-    return batch
+
+    if content := sheet_before(visit.cluster, batch):
+        form.carried.put(_REWOUND, content)
+        with refusals(form):
+            return _review(form, _REWOUND, content)
+    return show("sheet.html", form=form, wrong=batch)
 
 
 def _review(form: SheetForm, name: str, content: bytes) -> Response:

@@ -86,7 +86,8 @@ def _flagged_services(payout: PeriodPayout) -> Iterator[Concern]:
 
     required = payout.plan.min_measured_percent
     limit = worded(f"payouts.min_measured_percent is {required}", page=f"the plan requires {required}%")
-    text = f"{counted(len(flagged), 'service')} flagged and not paid, because too little time was measured"
+    state = worded("flagged and not paid", page="not paid")
+    text = f"{counted(len(flagged), 'service')} {state}, because too little time was measured"
     yield warning(ConcernCode.FLAGGED, f"{text} ({limit}): {abridged(named)}", _owners(flagged))
 
 
@@ -149,7 +150,7 @@ def corrections(payout: PeriodPayout) -> Iterator[Concern]:
         text = f"the payout includes {amount} of back pay for {abridged(periods, period_label)}"
         if not payout.period.name:
             text += ". No later pool bears it, so that time may cost more than its own pool"
-        yield Concern(ConcernCode.BACK_PAY, text, owners)
+        yield Concern(ConcernCode.BACK_PAY, text, owners, amount=result.totals.back_pay)
 
     if payout.recorded is None or payout.books is None or payout.books.is_imported:
         return

@@ -50,13 +50,13 @@ def in_books(scope: Scope) -> Iterator[Concern]:
             f"executed a payment of {payout_label(transaction.payout)} that was already paid, returned or "
             "cancelled"
         )
-        yield Concern(ConcernCode.OVERPAID, text, [entry.owner])
+        yield Concern(ConcernCode.OVERPAID, text, [entry.owner], amount=entry.amount)
 
     for reason, booking, owner in unsettled(scope.cluster, transactions):
         amount = display(booking.amount, currency) if booking.amount else "an unknown amount"
         day = booking.day or "an unknown day"
         text = f"the bank's booking of {amount} on {day} is in no balance: {reason}"
-        yield Concern(ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [])
+        yield Concern(ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [], amount=booking.amount)
 
     yield from _late_rejections(scope)
     yield from _lost(transactions, currency, BankIds(scope.cluster))
@@ -88,7 +88,9 @@ def _lost(transactions: Sequence[ListedTransaction], currency: str, ids: BankIds
             amount = display(booking.amount, currency)
             advice = lost_advice(booking, ids)
             text = f"the bank has {verb} {amount} for {recipient} on {booking.day}, but {advice}"
-            yield Concern(ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [])
+            yield Concern(
+                ConcernCode.UNMATCHED_BOOKING, text, [owner] if owner else [], amount=booking.amount
+            )
 
 
 def _not_withheld(

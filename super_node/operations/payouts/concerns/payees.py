@@ -18,6 +18,7 @@ from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import overdrawn
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.period_payout import PeriodPayout
+from super_node.operations.payouts.review import total
 from super_node.operations.requests import all_open_requests
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
@@ -96,7 +97,7 @@ def reopened_payments(payout: PeriodPayout) -> Iterator[Concern]:
                 f"check that {owner_label(payment.owner)} has not received {amount}, which {payment.user} "
                 f"changed from paid to pending on {moment_label(payment.at)}: {payment.reason}"
             )
-            yield Concern(ConcernCode.REOPENED, text, [payment.owner])
+            yield Concern(ConcernCode.REOPENED, text, [payment.owner], amount=payment.amount)
 
 
 def former_accounts(scope: Scope) -> Iterator[Concern]:
@@ -121,17 +122,19 @@ def forgotten_payments(scope: Scope) -> Iterator[Concern]:
     if len(wholly_sent) == len(scope.earlier):
         return
 
-    due: dict[str, list[str]] = {payout.name: [] for payout in scope.earlier}
+    due: dict[str, list[ListedPayment]] = {payout.name: [] for payout in scope.earlier}
     for payment in scope.client.money.all_payments(only_open=True):
         if payment.state == PaymentState.DUE and payment.payout in due and scope.covers(payment.owner):
-            due[payment.payout].append(payment.owner)
+            due[payment.payout].append(payment)
 
-    for name, owners in due.items():
-        if owners:
+    for name, payments in due.items():
+        if owners := [payment.owner for payment in payments]:
             state = worded("due to", page="pending for")
             names = abridged(owners, owner_label)
             text = f"{payout_label(name)} is still {state} {names}: send or confirm it there"
-            yield Concern(ConcernCode.FORGOTTEN, text, owners)
+            yield Concern(
+                ConcernCode.FORGOTTEN, text, owners, amount=total([payment.amount for payment in payments])
+            )
 
 
 def unproven_accounts(scope: Scope) -> Iterator[Concern]:
@@ -275,8 +278,10 @@ def open_requests(scope: Scope) -> Iterator[Concern]:
             code = ConcernCode.DISPUTE
             text = (
                 f"an open dispute of {owner} is about {request.name}, {moment_label(request.begins_at)} "
-                f"to {moment_label(request.until)}; if it is accepted after the payout, it gives back pay"
+                f"to {moment_label(request.until)}"
             )
+            if request.downtime:
+                text += "; if it is accepted after the payout, it gives back pay"
         elif request.kind == RequestKind.URL and request.at < until:
             code = ConcernCode.PROPOSED_URL
             text = f"a new URL for {request.name} was proposed by {owner}, but is not accepted yet"

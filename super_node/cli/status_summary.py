@@ -78,6 +78,8 @@ def summary_line(cluster: ClusterReport, overview: FleetOverview, now_s: float) 
         counts += ", no services yet"
 
     needs_attention = bool(cluster.problems or overview.outages)
+    if overview.health and overview.health.groups and not overview.health.up:
+        needs_attention = True
     verdict = "Needs attention" if needs_attention else "Healthy"
     sentences = [f"{verdict}: {counts}.", _money(overview.work), _backup(cluster, now_s)]
     return " ".join(filter(None, sentences)), "bold yellow" if needs_attention else "bold green"

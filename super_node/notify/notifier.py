@@ -287,7 +287,7 @@ class Notifier:
         marks.put(DOWN_AFTER_MARK, "" if down_after == DOWN_AFTER else str(down_after))
         marks.put(MOVES_MARK, str(marks.generation))
         marks.save()
-        self.outages.read(now, self.addresses.operators)
+        self.outages.read(now, self.addresses.operators or self._work.operators)
         reread = self._reread or (bool(self._failures) and now >= self._reread_at + REREAD_S)
         if self._wait_for_shared_outages(now) or reread or now >= self._read_at + READ_S:
             self._read_at = now
@@ -543,7 +543,8 @@ class Notifier:
 
     def _send_outages(self) -> None:
         for address, news in self.outages.due.items():
-            if self._marks.may_send and self._is_free(address):
+            has_route = self.addresses.mail_server or not _is_mail(address)
+            if has_route and self._marks.may_send and self._is_free(address):
                 done = partial(self.outages.record, address, news.after)
                 self._begin(address, "the operator", self._message(news.letter), done)
 

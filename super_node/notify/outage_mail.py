@@ -208,7 +208,7 @@ class OutageMail:
         state = "partly up again" if remaining else "no longer down"
         subject = f"{announced.subject} are {state}"
         effect = "Without an excuse, the outage counts as downtime, which can reduce their pay."
-        if shown and shown.cost and shown.cost.money:
+        if shown and shown.cost and shown.cost.money and not shown.cost.if_it_lasts:
             subject += f", with {shown.cost.money} of pay at stake"
             effect = shown.effect
 

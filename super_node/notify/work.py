@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from super_node.ledger.enrollment.logins import LoginRole
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.notification.work_replies import WorkFacts
 from super_node.notify.letters import (
@@ -65,6 +66,7 @@ class WorkMail:
     def __init__(self, marks: Marks) -> None:
         self._marks = marks
         self._read_at = -float("inf")
+        self.operators: list[str] = []  # their email addresses
         self._amounts: dict[str, str] = {}  # by period
         self.due: dict[str, WorkNews] = {}
 
@@ -81,6 +83,8 @@ class WorkMail:
         if facts is None:
             return
         self._read_at += facts.size / ROWS_A_SECOND
+        operators = [colleague for colleague in facts.staff if colleague.role == LoginRole.OPERATOR]
+        self.operators = [operator.email for operator in operators if operator.email]
         by_address: dict[str, list[Task]] = {}
         for task in pending_work(facts, problems) if facts.staff else ():
             for address in dict.fromkeys(recipients(task, facts) or (() if task.excluded else fallback)):

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from operator import attrgetter
 from typing import TYPE_CHECKING
@@ -39,11 +39,14 @@ TOGETHER_MS = 3_600_000  # outages that begin within this time probably have one
 
 
 class OutageCost(Struct, frozen=True):
-    """What the owners would earn more in the running period, by its figures so far, after an excuse."""
+    """What the owners would earn more in the running period after an excuse, if all is up from now on.
+
+    if_it_lasts: that is nothing yet, so the amount is for an outage until the period's end."""
 
     period: str
     amount: str
     currency: str
+    if_it_lasts: bool = False
 
     @property
     def money(self) -> str:
@@ -90,7 +93,14 @@ class WideOutage(Struct, frozen=True):
         if not self.cost.money:
             return "This counts as downtime, and can reduce their pay if it lasts."
         period = period_title(self.cost.period, year=False)
-        return f"This reduces their pay for {period} by about {self.cost.money}, going by the uptime so far."
+        if self.cost.if_it_lasts:
+            return (
+                f"This counts as downtime. If it lasts, it reduces their pay for {period} by up to "
+                f"{self.cost.money}."
+            )
+        return (
+            f"This reduces their pay for {period} by about {self.cost.money}, even without further downtime."
+        )
 
     @property
     def sentence(self) -> str:
@@ -195,16 +205,46 @@ def _with_costs(client: LedgerClient, outages: Sequence[WideOutage]) -> list[Wid
         return list(outages)
 
     plan = planned.plan
-    shares = client.period.all_shares(running.name, full=True)
+    counted_until = max(service.until for outage in outages for service in outage.services)
+    left_ms = max(0, running.until - counted_until)
+    shares = [_with_uptime(share, left_ms) for share in client.period.all_shares(running.name, full=True)]
     before = earned(plan, running.length_ms, shares)
     with_costs = []
     for outage in outages:
         after = earned(plan, running.length_ms, _excused(shares, outage))
-        gain = sum(max(0, units - before[payee]) for payee, units in after.items())
-        cost = OutageCost(running.name, to_money(gain, plan.decimals), plan.currency)
-        costs_only_points = plan.basis == "points" and not gain  # an excuse does not award the missed points
-        with_costs.append(outage if costs_only_points else replace(outage, cost=cost))
+        gain = _gain(before, after)
+        if plan.basis == "points" and not gain:  # an excuse does not award the missed points
+            with_costs.append(outage)
+            continue
+
+        if_it_lasts = not gain
+        if if_it_lasts:
+            gain = _gain(earned(plan, running.length_ms, _lasting(shares, outage, left_ms)), after)
+        cost = OutageCost(running.name, to_money(gain, plan.decimals), plan.currency, if_it_lasts)
+        with_costs.append(replace(outage, cost=cost))
     return with_costs
+
+
+def _gain(before: Mapping[str, int], after: Mapping[str, int]) -> int:
+    return sum(max(0, units - before[payee]) for payee, units in after.items())
+
+
+def _lasting(shares: Sequence[Share], outage: WideOutage, left_ms: int) -> list[Share]:
+    """Return the shares if the outage's services are down for the rest of the period, instead of up."""
+    down = {(service.id, service.owner) for service in outage.services}
+    lasting = []
+    for share in shares:
+        moved_ms = min(share.up_ms, left_ms) if (share.follower, share.owner) in down else 0
+        lasting.append(replace(share, up_ms=share.up_ms - moved_ms, down_ms=share.down_ms + moved_ms))
+    return lasting
+
+
+def _with_uptime(share: Share, length_ms: int) -> Share:
+    """Return a share after further uptime at its mean weight. A missed step costs the whole period's pay."""
+    if not share.enrolled_ms:
+        return share
+    weight_ms = share.weight_ms + share.weight_ms * length_ms // share.enrolled_ms
+    return replace(share, up_ms=share.up_ms + length_ms, weight_ms=weight_ms)
 
 
 def _excused(shares: Sequence[Share], outage: WideOutage) -> list[Share]:

@@ -30,8 +30,10 @@ def acknowledge(response: Response, payout: str, concerns: Iterable[Concern]) ->
 
 def unacknowledged(payout: str, concerns: Iterable[Concern]) -> list[Concern]:
     """Return the concerns that require the user's consent, and do not have it yet."""
-    known = set(_acknowledged())
-    return [concern for concern in concerns if concern.needs_consent and _hash(payout, concern) not in known]
+    accepted = set(_acknowledged())
+    return [
+        concern for concern in concerns if concern.needs_consent and _hash(payout, concern) not in accepted
+    ]
 
 
 def _acknowledged() -> list[str]:

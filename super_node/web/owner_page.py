@@ -70,7 +70,7 @@ def owner_page(owner: str, name: str | None) -> dict[str, Any]:
                 }
 
     shares, unpaid_services = earnings.worst_first(owner) if earnings else ({}, 0)
-    paged = Paged(_listed(rows, shares), SERVICES_A_PAGE, "part")
+    paged = Paged(_listed(rows, shares), SERVICES_A_PAGE, "part" if "part" in request.args else "page")
     cards = [
         _card(follower, rows.get(follower), shares.get(follower), earnings, board.at)
         for follower in paged.rows

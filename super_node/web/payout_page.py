@@ -13,7 +13,7 @@ from werkzeug import Response
 from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
 from super_node.ledger.money.journal import is_zero
 from super_node.ledger.money.journal_kinds import JournalAction
-from super_node.ledger.money.payment_states import OPEN_STATES
+from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.periods import PeriodState
 from super_node.operations.payouts import review as reviews
@@ -82,7 +82,10 @@ def sending_of(
     """Return what remains to be sent."""
     planned = planned_files(payout)
     files = [file for file in planned if file.format]
-    by_hand = next((file.payments for file in planned if not file.format), [])
+    by_hand = []
+    for file in planned:
+        if not file.awaits_download:
+            by_hand += [payment for payment in file.payments if payment.state == PaymentState.DUE]
 
     next_file = None
     if step == PayoutStep.EXPORT:
@@ -108,8 +111,8 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
             refuse(form, None, STALE)
         return show("money/payout.html", form=form, **more)
 
-    known = form.review.previous if form.review else None
-    earlier = reviews.read_earlier(visit.cluster, payout.period, payout.plan.currency, known)
+    previous = form.review.previous if form.review else None
+    earlier = reviews.read_earlier(visit.cluster, payout.period, payout.plan.currency, previous)
     earned_before = earlier.earned if earlier else {}
     payments = {payment.owner: payment for payment in payout.payments}
 

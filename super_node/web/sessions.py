@@ -55,7 +55,8 @@ class Cookies(SessionInterface):
         return SecureCookieSession(content)
 
     def save_session(self, _app: Flask, session: SessionMixin, response: Response) -> None:
-        login, messages = cookie_options(visit, "login"), cookie_options(visit, "messages")
+        login = cookie_options(visit, "login")
+        messages = cookie_options(visit, "messages")
         is_used = (request.method == "POST" and response.status_code == 303) or "csrf_token" in g
         if is_used and request.cookies.get(login["key"]) != visit.token:
             response.set_cookie(value=visit.token, **login)

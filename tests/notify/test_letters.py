@@ -70,9 +70,11 @@ def test_a_power_cut_is_mailed_with_its_services_its_cost_and_the_form(
     assert "6 services are down" in alert.title and "still down" in reminder.title
     assert re.fullmatch(r"/excuses/new\?from=\d+", path_in(alert))
     assert path_in(all_clear).startswith(f"{path_in(alert)}&until=")
+    for mail in (alert, reminder):
+        assert "6,000.00 EUR" in mail.title and "If it lasts, it reduces their pay" in mail.body
+    assert "EUR" not in all_clear.title  # the services can still reach the plan's step
     for mail in (alert, reminder, all_clear):
-        assert "6,000.00 EUR" in mail.title
-        assert "gw-4 and gw-5" in mail.body and "reduces their pay" in mail.body
+        assert "gw-4 and gw-5" in mail.body
         assert "excused" not in mail.title + mail.body
 
 

@@ -81,7 +81,10 @@ def test_a_reopened_payment_waits_for_approval_and_leaves_no_warning(
     assert "Still pending 200.00 EUR" in tess.get(payout).text
     assert "Approve the payout" not in tess.get(payout).text
 
-    otto.send(payout, "Approve")
+    approved = otto.send(payout, "Approve").text
+    assert (
+        f"Pay {BOB} 200.00 EUR by hand" in approved and DOWNLOAD not in approved
+    )  # a file would pay Ann again
     club.day()
     assert "pending instead of paid" in click(tess, "/payouts", "Review").text
     tess.send(click(tess, payout, "Change state for Bob"), "Save", outcome="paid")
@@ -120,6 +123,29 @@ def test_revoking_the_last_approver_has_a_warning(net: LocalNetwork, club: Club,
     people.add_staff(net.admin, "deputy", "operator")
     assert successor not in otto.get("/people/tina/revoke").links
     assert "Invite a deputy" not in otto.get("/people").links
+
+
+def test_a_power_cut_is_priced_for_the_whole_period(local: LocalNetwork) -> None:
+    cluster = local.cluster
+    cluster.add_fleet()
+    cluster.set_plan(pool=None, rate="100", steps={"99.5": 1})
+    for service in ("roof", "mill"):
+        cluster.ok("FOLLOWER", "SET", service, "GROUP", "hill")
+    people.add_staff(local.admin, "operator", "operator", "otto@example.org")
+    cluster.close_period()
+    cluster.run_interval()
+    local.start_notifier()
+
+    mails = []
+    for _ in range(2):
+        cluster.run_interval(["roof", "mill"])
+        mails += local.mails()
+    assert any(mail.to == "otto@example.org" and "300.00 EUR of pay at stake" in mail.title for mail in mails)
+
+    operator = local.visitor("operator")
+    assert "by about 300.00 EUR" in operator.get("/").text
+    assert "EUR" not in local.visitor().get("/").text
+    assert "roof (16 h" in click(operator, "/", "Excuse this outage").text
 
 
 def test_a_new_member_takes_one_form(net: LocalNetwork, club: Club, otto: Visitor) -> None:

@@ -236,7 +236,7 @@ def _pay_points(
     if concerns and options.undo:
         confirm([], f"Undo payout {name}?")
     elif _may_ask(options) and any(concern.code == ConcernCode.NO_PERIOD for concern in concerns):
-        confirm([], "To pay money, add --period, such as --period 2027-11. Claim all points instead?")
+        confirm([], "To pay money, add --period; `payouts` lists the periods. Claim all points instead?")
 
     with step_bar() as progress:
         progress(f"payout {name}", 0, 0)

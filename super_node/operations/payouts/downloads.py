@@ -82,8 +82,9 @@ class PlannedFile(NamedTuple):
 
     @property
     def awaits_download(self) -> bool:
-        """Whether it is a file that has a payment to send."""
-        return bool(self.format) and any(payment.state == PaymentState.DUE for payment in self.payments)
+        """Whether it is a file that has a payment to send, and that would pay nobody twice."""
+        states = {payment.state for payment in self.payments}
+        return bool(self.format) and PaymentState.DUE in states and PaymentState.PAID not in states
 
 
 def planned_files(payout: PeriodPayout) -> list[PlannedFile]:

@@ -43,7 +43,9 @@ def _expected(plan: Plan) -> str:
     return "expected for the time so far" if has_rate else "expected"
 
 
-def read_period_totals(cluster: Asker, names: Collection[str], progress: Progress = quiet) -> dict[str, PeriodTotal]:
+def read_period_totals(
+    cluster: Asker, names: Collection[str], progress: Progress = quiet
+) -> dict[str, PeriodTotal]:
     """Return the totals that can be computed, by period and oldest first. Raises ClusterError."""
     client = LedgerClient(cluster)
     totals: dict[str, PeriodTotal] = {}

@@ -12,6 +12,7 @@ _CONTROLS = "\u061c\u200f\u202a-\u202e\u2066-\u2069"
 _RIGHT_TO_LEFT = "\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\U00010800-\U00010fff\U0001e800-\U0001efff"
 _FIRST_STRONG_ISOLATE = "\u2068"
 _POP_ISOLATE = "\u2069"
+_ASCII = bytes(range(128))
 
 _CONTROL = re.compile(f"[{_CONTROLS}]")
 _AFFECTED = re.compile(f"[{_CONTROLS}{_RIGHT_TO_LEFT}]")
@@ -34,7 +35,9 @@ def isolated_html(page: str) -> str:
     """Isolate the text of a page whose users' text is escaped. The values of its forms stay as they are.
 
     An element with a `dir` attribute isolates its text by itself: use that for a user's whole paragraph."""
-    if not _AFFECTED.search(page):
+    # Nearly all of a page is ASCII. Deleting that is much faster than searching it.
+    non_ascii = page.encode(errors="ignore").translate(None, _ASCII).decode()
+    if not _AFFECTED.search(non_ascii):
         return page
 
     pieces = []

@@ -107,7 +107,9 @@ class Calculation:
             return f"{pay.capitalize()} for {counted(base_of(self._plan, line), 'point')}."
         if line.down_ms:
             return f"Full {pay}: its uptime of {self.uptime(line)} is high enough."
-        return f"Full {pay}: it had no downtime{' that counts' if line.maintenance_ms else ''}."
+        return (
+            f"Full {pay}: it had no downtime{' that counts' if line.maintenance_ms else ''} in this period."
+        )
 
     def _why_nothing(self, line: Line) -> str:
         if line.corrections and line.enrolled_ms and not line.weight_ms:

@@ -104,14 +104,28 @@ class Measurements(NamedTuple):
 
 
 def days_of(row: BoardRow, at_ms: int, count: int, zone: tzinfo) -> list[DayBar]:
-    """Return a service's last days, without those of its former owners; none if the ledger has none."""
-    if not row.follower.daily:
-        return []
-    days = DailyTotals.decode(row.follower.daily).by_day(row.timesheet)
-    uptimes = {
-        start: percent(day.up_ms, day.down_ms) for start, day in days.items() if start > row.owned_since
-    }
-    return Measurements.of_row(row, uptimes, at_ms).bars(at_ms, count, zone, row.owned_since)
+    """Return a service's last days, without those of its former owners."""
+    if row.follower.daily:
+        days = DailyTotals.decode(row.follower.daily).by_day(row.timesheet)
+        uptimes = {start: percent(day.up_ms, day.down_ms) for start, day in days.items()}
+    else:
+        uptimes = dict.fromkeys(_days_with_known_outages(row, at_ms - count * DAY_MS), 100.0)
+
+    owned = {start: uptime for start, uptime in uptimes.items() if start > row.owned_since}
+    return Measurements.of_row(row, owned, at_ms).bars(at_ms, count, zone, row.owned_since)
+
+
+def _days_with_known_outages(row: BoardRow, since_ms: int) -> range:
+    """The ledger has no days of a service that reports by itself, so its bars show only its outages."""
+    timesheet = row.timesheet
+    if not timesheet.up_ms or timesheet.retired:
+        return range(0)
+
+    outages = timesheet.past_spans()
+    begin = max(since_ms, row.follower.joined_at)
+    if timesheet.may_lack_outages_after(begin, outages):
+        begin = outages[0][0] if outages else timesheet.until
+    return range(day_of(begin), timesheet.until, DAY_MS)
 
 
 def day_runs(bars: Iterable[DayBar]) -> list[DayRun]:

@@ -54,7 +54,7 @@ class Outlooks:
         budgets = [self._budgets[group] for group in {line.group for line in lines}]
         has_rate = any(budget.rate is not None for budget in budgets)
         if not has_rate:
-            caveat = "Your share of the whole period, if it went on as so far. It can still rise or fall."
+            caveat = "For the whole period, based on the time so far. It can still rise or fall."
         elif any(budget.pool is not None for budget in budgets):
             caveat = "It grows while your services are up, and can fall if the budget runs short."
         else:

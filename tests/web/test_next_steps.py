@@ -159,6 +159,13 @@ def test_a_new_member_takes_one_form(net: LocalNetwork, club: Club, otto: Visito
     assert any(mail.to == "nora@example.org" and "/login/" in mail.body for mail in net.mails())
 
 
+def test_a_service_that_reports_by_itself_has_bars(club: Club, tess: Visitor) -> None:
+    club.day(s_1=1)
+    club.day()
+    page = tess.get("/o/o-1").text
+    assert "17 Nov: down for 8 h" in page and "16 Nov: no downtime" in page
+
+
 def test_a_refusal_fits_its_reader(club: Club, tess: Visitor, otto: Visitor) -> None:
     assert "Ask an operator" in tess.get("/settings").text
     refused = otto.send("/corrections/new", "Preview", services="s-11", weight="1").text

@@ -90,7 +90,8 @@ def test_a_phone_shows_at_once_why_services_that_are_up_earn_nothing(
             "No pay so far: it was down for 4 h 48 min, so its uptime was 33.33%, below the 85% "
             "required for any pay. It can no longer qualify",
             "It can still reach 85%, which allows 1 h 12 min more downtime.",
-            "Full pay so far: it had no downtime. It can be down for 3 h 36 min more before it loses all",
+            "Full pay so far: it had no downtime in this period. "
+            "It can be down for 3 h 36 min more before it loses all",
         ]
     )
     expect(page.locator(".outlook").first).to_be_in_viewport(ratio=1)

@@ -117,7 +117,7 @@ class WorkMail:
         """Note that a mail has been delivered."""
         self.due.pop(address, None)
         if not self._marks.stands_by:
-            self._put(address, _Sent(news.at, [key_of(each.key) for each in news.tasks]))
+            self._put(address, _Sent(news.at, [key_of(task.key) for task in news.tasks]))
 
     def _facts(self) -> WorkFacts | None:
         try:

@@ -241,7 +241,7 @@ def _replaced_changes(
     if not changes:
         return []
 
-    fix = "If one of them was right, choose a start after it"
+    fix = "If one of them was right, choose a start after it, or restore it with a second correction"
     return [f"the correction overrides these changes: {abbreviated(changes)}. {fix}"]
 
 

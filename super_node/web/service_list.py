@@ -129,9 +129,9 @@ class ServiceList(NamedTuple):
     def sort_url(self, column: str) -> str:
         """Return the link of a column's heading, which reverses the order if the column has it already."""
         query = self.query
-        given = {"q": query.q, "health": query.health, "owner": query.owner, "group": query.group}
-        given["sort"] = f"-{column}" if query.sort == column else column
-        return "?" + urlencode({name: value for name, value in given.items() if value})
+        parameters = {"q": query.q, "health": query.health, "owner": query.owner, "group": query.group}
+        parameters["sort"] = f"-{column}" if query.sort == column else column
+        return "?" + urlencode({name: value for name, value in parameters.items() if value})
 
     def rows_html(self, *, may_excuse: bool) -> Markup:
         """Return the table's rows. They are drawn once for a board, however many dashboards are open."""

@@ -97,6 +97,8 @@ def test_an_excuse_names_its_services_and_hours(club: Club, otto: Visitor) -> No
     form = otto.get(f"/excuses/new?from={began}")
     assert "s-2 (8 h)" in form.text and "s-1 (" not in form.text and f"{BOB} +28.58 EUR" in form.text
     otto.send(form, "Apply", reason="power cut")
+    again = otto.get(form.url).text
+    assert "excused already" in again and "Who gains" not in again
     assert "is accepted" in otto.send("/requests/d", "Accept").text
     assert amounts(club, period) == USUAL
 

@@ -141,10 +141,10 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _adjust(cluster: Asker, settings: Settings, options: argparse.Namespace) -> None:
-    given = options.owner, options.amount, options.currency, options.reason
+    entry = options.owner, options.amount, options.currency, options.reason
     if options.key is None:
-        options.key = books.new_adjustment_key(cluster, settings.payouts, *given)
-    _print_posted(books.adjust(cluster, settings.payouts, *given, options.key), "credited", options)
+        options.key = books.new_adjustment_key(cluster, settings.payouts, *entry)
+    _print_posted(books.adjust(cluster, settings.payouts, *entry, options.key), "credited", options)
 
 
 def _move(cluster: Asker, settings: Settings, options: argparse.Namespace) -> None:

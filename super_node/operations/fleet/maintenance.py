@@ -6,10 +6,11 @@ Times and durations are arguments of FLEET ANNOUNCE and FLEET EXCUSE, such as Un
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from zoneinfo import ZoneInfo
 
 from super_node.ledger.arguments import MEMBER_PREFIX
+from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.measurement.interruptions import whole_outages
 from super_node.ledger.measurement.uptime_replies import ServiceHealth
 from super_node.ledger.money.correction_replies import ExcuseProgress
@@ -77,13 +78,23 @@ def services_of(roster: Roster, follower: str | None, group: str | None) -> list
     return [] if follower.startswith(MEMBER_PREFIX) else [roster.follower(follower).id]
 
 
-def recovered_at(rows: Iterable[BoardRow], began_at: int) -> int:
-    """Return the end of the outages that began at about this moment; 0 if one of them lasts."""
-    ends = []
+def outage_end(rows: Sequence[BoardRow], began_at: int) -> int | None:
+    """Return the end of the outages that began together at this moment, or LAST_MS if one of them lasts.
+
+    Return None if there is no such outage, as after an excuse."""
+    earliest = began_at if len(rows) > 1 else 0  # among several, a service that was down before is left out
+    spans = []
     for row in rows:
-        outages = whole_outages(row.follower, row.timesheet)
-        ends += [end or 0 for begin, end in outages if began_at <= begin <= began_at + TOGETHER_MS]
-    return max(ends) if ends and all(ends) else 0
+        for begin, end in whole_outages(row.follower, row.timesheet):
+            if earliest <= begin <= began_at + TOGETHER_MS and began_at < (end or LAST_MS):
+                spans.append((begin, end or LAST_MS))
+
+    until = None
+    for begin, end in sorted(spans):
+        if until and begin > until:  # all had recovered
+            break
+        until = max(until or 0, end)
+    return until
 
 
 def window_warnings(

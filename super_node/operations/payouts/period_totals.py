@@ -57,6 +57,8 @@ def read_period_totals(
             result = Settlement(cluster, period, progress).compute(planned.plan)
             is_running = period.state == PeriodState.RUNNING
             amount = earned_in(result) if is_running or totals else result.totals.total
-            note = _expected(planned.plan) if is_running else "to pay"
+            note = "to pay, without the balances" if amount != result.totals.total else "to pay"
+            if is_running:
+                note = _expected(planned.plan)
             totals[period.name] = PeriodTotal(amount, planned.plan.currency, note)
     return totals

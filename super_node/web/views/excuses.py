@@ -8,7 +8,7 @@ from collections import Counter
 from contextlib import suppress
 from typing import NamedTuple
 
-from flask import request, url_for
+from flask import flash, request, url_for
 from werkzeug import Response
 from wtforms import BooleanField, SelectChoice, SelectField, StringField
 from wtforms.validators import Optional
@@ -23,7 +23,7 @@ from super_node.operations.fleet.maintenance import (
     announce_window,
     excuse_downtime,
     has_window,
-    recovered_at,
+    outage_end,
     services_of,
     window_warnings,
 )
@@ -103,9 +103,7 @@ def _page(*, plans_at_once: bool) -> Response:
     form.group.choices = [
         SelectChoice(each, f"Group {each}" if each else "All services") for each in ("", *roster.groups())
     ]
-    is_filled = "from" in request.args and not form.is_submitted()
-    if is_filled:
-        _fill_with_outage(form, roster)
+    is_filled = "from" in request.args and not form.is_submitted() and _fill_with_outage(form, roster)
     is_valid = form.validate_on_submit() if plans_at_once else is_filled or form.validate_for_preview()
 
     outlook = Outlook(None, [])
@@ -137,19 +135,24 @@ def _page(*, plans_at_once: bool) -> Response:
     )
 
 
-def _fill_with_outage(form: WindowForm, roster: Roster) -> None:
-    """An alert's link has no end, and may be opened long after the outage."""
+def _fill_with_outage(form: WindowForm, roster: Roster) -> bool:
+    """Return whether there is an outage. An alert's link has no end, and may be opened much later."""
     began_at = number(request.args, "from", 0)
-    until = number(request.args, "until", 0)
-    if not until:
-        with suppress(ClusterError):  # the form names an unknown service or group
-            ids = set(services_of(roster, request.args.get("service"), request.args.get("group")))
-            until = recovered_at((row for row in visit.site.boards.recent().rows if row.id in ids), began_at)
-
     form.begins.fill(began_at)
+
+    until = number(request.args, "until", 0) or None
+    if until is None:
+        with suppress(ClusterError):  # the service or the group no longer exists
+            ids = set(services_of(roster, request.args.get("service"), request.args.get("group")))
+            until = outage_end([row for row in visit.site.boards.recent().rows if row.id in ids], began_at)
+    if until is None:
+        flash("No outage from that time counts as downtime. It may be excused already.")
+        return False
+
     until_s = math.ceil(until / 1000)
     if until_s < time.time():
         form.ends.fill(1000 * until_s)
+    return True
 
 
 def _preview(form: WindowForm, roster: Roster, window: _Window) -> Outlook:

@@ -1,7 +1,8 @@
 """A ledger with copies of a few followers, on which a preview runs the real commands.
 
 The sandbox copies what the commands of `ALLOWED` change, and shares what they only read. It keeps no audit
-trail, and its notices and outbox are thrown away. A read creates it, so it must never change what it shares.
+trail and no daily totals, and its notices and outbox are thrown away. A read creates it, so it must never
+change what it shares.
 """
 
 from __future__ import annotations
@@ -82,7 +83,7 @@ class Sandbox:
     def _copy_follower(self, follower: Follower) -> None:
         name = follower.id
         followers = self.ledger.followers
-        followers.in_order.append(replace(follower, ordinal=len(followers.in_order)))
+        followers.in_order.append(replace(follower, ordinal=len(followers.in_order), daily=b""))
         followers.counts[follower.state] += 1
 
         corrections = self._real.corrections

@@ -121,7 +121,7 @@ def preview_commands(
     """Return the effects on the time so far, and on the next period. span: of an excuse, which can also
     change paid periods."""
     previewer = Previewer(cluster, progress)
-    previewer.names = roster.owner_names()
+    previewer.use_roster(roster)
     try:
         change = previewer.run(commands, previewer.overlapping(*span) if span else previewer.unpaid())
     except OldRulesError:

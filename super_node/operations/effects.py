@@ -118,8 +118,8 @@ def compared(
 ) -> Preview:
     """Return the preview for two results of `earned`. names: of the owners, by id."""
     changes = {owner: after.get(owner, 0) - before.get(owner, 0) for owner in before.keys() | after.keys()}
-    affected = [owner for owner, change in changes.items() if change]
-    affected.sort(key=lambda owner: (changes[owner], owner))
+    affected = sorted(owner for owner, change in changes.items() if change)
+    affected.sort(key=lambda owner: changes[owner])  # two sorts are faster than one that compares tuples
 
     effects = [
         Effect(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from functools import cached_property
 
@@ -25,6 +26,7 @@ from super_node.ledger.money.plans import Plan
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.section import CommandWords
 from super_node.operations.effects import Basis, Preview, compared, earned
+from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.lookups import frozen_plan
 from super_node.operations.payouts.settlement import CompletePayouts, Settlement
 from super_node.pay.back_pay import fitted_to
@@ -51,8 +53,14 @@ class Previewer:
         self._shares: dict[str, list[Share]] = {}
         self._plans: dict[str, Plan | None] = {}
         self._earned_now: dict[str, dict[str, int]] = {}
+        self._roster: Roster | None = None
 
     # --- The cluster as it is
+
+    def use_roster(self, roster: Roster) -> None:
+        """Take the services and the owners' names from a roster that the caller has just read."""
+        self._roster = roster
+        self.names = roster.owner_names()
 
     @cached_property
     def names(self) -> dict[str, str]:
@@ -85,6 +93,12 @@ class Previewer:
         if period.name not in self._shares:
             self._shares[period.name] = self._settlement.shares(period.name)
         return self._shares[period.name]
+
+    def shares_without(self, period: ListedPeriod, services: AbstractSet[str]) -> list[Share]:
+        """Return a period's shares of all other services. Nothing is read if the roster has no others."""
+        if self._roster and self._roster.followers.keys() <= services:
+            return []
+        return [share for share in self.shares(period) if share.follower not in services]
 
     def unpaid(self) -> list[ListedPeriod]:
         """Return the periods that have a plan and are not paid."""
@@ -123,7 +137,7 @@ class Previewer:
         """Return all shares of a period. A running period moves on, so both sides come from the preview."""
         changed = change.periods.get(period.name, PreviewedShares([], []))
         services = {share.follower for share in changed.before + changed.after}
-        others = [share for share in self.shares(period) if share.follower not in services]
+        others = self.shares_without(period, services)
         return PreviewedShares(others + changed.before, others + changed.after)
 
     # --- Back pay
@@ -226,7 +240,7 @@ class Previewer:
     def _earned_before(self, period: ListedPeriod, plan: Plan, shares: Sequence[Share]) -> dict[str, int]:
         """Most previews begin with the shares as they were read, so those amounts are computed once."""
         back_pay = self.borne_by(period, plan, self.back_pay)
-        if set(shares) != set(self.shares(period)):
+        if period.name not in self._shares or set(shares) != set(self._shares[period.name]):
             return earned(plan, period.length_ms, shares, back_pay)
         if period.name not in self._earned_now:
             self._earned_now[period.name] = earned(plan, period.length_ms, shares, back_pay)

@@ -198,7 +198,8 @@ def earnings_of(
 
     with_lines: false if only the payees' amounts are needed, in any order, which is much faster."""
     shares = sorted(shares, key=attrgetter("payee", "follower")) if with_lines else list(shares)
-    if len({(share.payee, share.follower) for share in shares}) < len(shares):
+    has_repeats = len({share.follower for share in shares}) < len(shares)
+    if has_repeats and len({(share.payee, share.follower) for share in shares}) < len(shares):
         raise PlanError("a follower has two shares with the same owner")
 
     budgets = plan.by_group()

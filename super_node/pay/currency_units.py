@@ -8,6 +8,7 @@ from functools import lru_cache
 _DECIMAL = re.compile(r"([0-9]+)(?:\.([0-9]+))?")
 
 
+@lru_cache(maxsize=256)  # most balances are zero, and most factors are 1
 def to_units(amount: str, decimals: int) -> int:
     """Return the amount in the smallest unit: 1250 for "12.5" with 2 decimals.
 

@@ -348,6 +348,7 @@ def number(dividend: int, divisor: int, decimals: int | None = None) -> str:
     return f"{int(whole):,}{point}{fraction}{ellipsis}"
 
 
+@lru_cache(maxsize=256)  # most services have the same times
 def seconds(ms: int) -> str:
     """Return a time in seconds, with its unit."""
     return f"{number(ms, 1000, 3)}\u00a0s"

@@ -111,6 +111,7 @@ class Renderer:
         jinja = Environment(
             loader=FileSystemLoader(TEMPLATE.parent), autoescape=True, trim_blocks=True, auto_reload=False
         )
+        jinja.globals.clear()  # every render would copy them
         jinja.filters.update(
             abbreviated=abbreviated,
             day=self._day,

@@ -35,7 +35,7 @@ from super_node.ledger.measurement import push_commands
 from super_node.ledger.measurement.check_parser import parse_change
 from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.interruptions import health_since
-from super_node.ledger.measurement.uptime import HEALTH_BY_NUMBER, MAINTENANCE, UNKNOWN, Timesheet
+from super_node.ledger.measurement.uptime import HEALTH_BY_NUMBER, MAINTENANCE, UNKNOWN, Timesheet, percent
 from super_node.ledger.measurement.why import Why
 from super_node.ledger.money import booking
 from super_node.ledger.notification.addressed import notify_owner
@@ -238,7 +238,7 @@ def _listed(ledger: Ledger, context: Context, follower: Follower, terms: Terms) 
         health=HEALTH_BY_NUMBER[timesheet.health],
         health_since=health_since(follower, timesheet),
         why=why_not_up(ledger, follower, timesheet),
-        uptime_percent=timesheet.totals.uptime_percent(context.rules),
+        uptime_percent=percent(timesheet.up_ms, timesheet.down_ms, context.rules),
         check=check.as_reply(context.rules) if check else None,
         edits_if_any=owner_commands.listed_edits(ledger, context, EditSubject.FOLLOWER, follower.id),
     )

@@ -335,8 +335,9 @@ def _apply(ledger: Ledger, context: Context, follower: Follower, row: ExcuseRow)
         daily.excuse(row.changed, row.sign)
         follower.daily = daily.encode()
 
-    former_owners = tuple(_with_excuse(former, row) for former in ledger.terms.of(follower.id).former_owners)
-    put_terms(ledger, context, follower, former_owners=former_owners)
+    if former_owners := ledger.terms.of(follower.id).former_owners:
+        excused = tuple(_with_excuse(former, row) for former in former_owners)
+        put_terms(ledger, context, follower, former_owners=excused)
 
 
 def _with_excuse(former: FormerOwner, row: ExcuseRow) -> FormerOwner:

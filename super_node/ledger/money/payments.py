@@ -174,9 +174,7 @@ class ResultPage(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=Tr
     def unpack(content: bytes) -> ResultPage:
         """Return the page that pack() has made."""
         lines, back_pay, payments = msgspec.msgpack.decode(content)
-        for row in lines:
-            row[_WEIGHT_MS] = int(row[_WEIGHT_MS])
-        return ResultPage(_rows(Line, lines), _rows(BackPay, back_pay), _payment_rows(payments))
+        return ResultPage(tuple(map(_line, lines)), _rows(BackPay, back_pay), _payment_rows(payments))
 
     @staticmethod
     def unpack_back_pay(content: bytes) -> tuple[BackPay, ...]:
@@ -192,6 +190,7 @@ class ResultPage(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=Tr
 _middle_table = msgspec.msgpack.Decoder(tuple[msgspec.Raw, list[list[Any]], msgspec.Raw]).decode
 _last_table = msgspec.msgpack.Decoder(tuple[msgspec.Raw, msgspec.Raw, list[list[Any]]]).decode
 _WEIGHT_MS = Line.__struct_fields__.index("weight_ms")
+_REQUIRED_IN_LINE = 12  # fields
 _HELD = Payment.__struct_fields__.index("held")
 _HOLD_REASONS = {reason.value: reason for reason in HoldReason}  # faster than a call of the enum
 
@@ -220,6 +219,27 @@ def _packed(kind: type[_Row], rows: Sequence[_Row]) -> list[tuple[Any, ...]]:
             values = values[:-2]  # without a correction, a line must have the bytes of rules 10
         packed.append(values)
     return packed
+
+
+def _line(row: list[Any]) -> Line:
+    """Unpack a line. Most have no optional fields, and naming the others is much faster than a dict."""
+    row[_WEIGHT_MS] = int(row[_WEIGHT_MS])
+    if len(row) > _REQUIRED_IN_LINE:
+        return Line(**dict(zip(_layout(Line)[0], row, strict=False)))
+    return Line(
+        follower=row[0],
+        owner=row[1],
+        weight_ms=row[2],
+        up_ms=row[3],
+        down_ms=row[4],
+        maintenance_ms=row[5],
+        unmeasured_ms=row[6],
+        points=row[7],
+        payable_points=row[8],
+        factor=row[9],
+        flagged=row[10],
+        amount=row[11],
+    )
 
 
 def _payment_rows(rows: list[list[Any]]) -> tuple[Payment, ...]:

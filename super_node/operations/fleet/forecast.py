@@ -51,7 +51,7 @@ def forecast(
         if not (has_plan or may_have_balances):
             return None
 
-        previewer.names = roster.owner_names()
+        previewer.use_roster(roster)
         change = previewer.run(commands, periods)
         previews = _rest_of_period(previewer, roster, change)
         previews += later_periods(previewer, roster, change)
@@ -126,7 +126,7 @@ def later_periods(previewer: Previewer, roster: Roster, change: PreviewedChange)
         future = _Future(change.policy, running.length_ms, downtimes)
         return earned(plan, running.length_ms, future.continued([], fleet))
 
-    downtimes = _downtimes(share for share in previewer.shares(running) if share.follower not in change.terms)
+    downtimes = _downtimes(previewer.shares_without(running, change.terms.keys()))
     previews = []
     with suppress(PlanError):
         for basis, old_fleet, new_fleet in _fleets_to_compare(_fleet_of(roster), change.terms):

@@ -294,10 +294,12 @@ def with_books(cluster: Asker, payout: PeriodPayout) -> PeriodPayout:
         return payout
 
     payments = money.all_payments(payout=payout.name)
-    expected = {row.owner: row.amount for row in payout.result.payments if not is_zero(row.amount)}
-    booked = {payment.owner: payment.amount for payment in payments}
-    if payout.is_checked and booked != expected:  # the ledger cannot check a result's hash
-        raise ClusterError(f"another run has recorded other amounts for payout {payout.name}: run this again")
+    if payout.is_checked:  # the ledger cannot check a result's hash
+        expected = {row.owner: row.amount for row in payout.result.payments if not is_zero(row.amount)}
+        if {payment.owner: payment.amount for payment in payments} != expected:
+            raise ClusterError(
+                f"another run has recorded other amounts for payout {payout.name}: run this again"
+            )
 
     run = payout.run
     if payments and not any(payment.state.is_open for payment in payments):  # all have come back

@@ -73,8 +73,6 @@ class _Wanted(NamedTuple):
 
 def check_change(entry: SheetEntry, current: ListedFollower, *, is_upgraded: bool = True) -> CheckChange:
     """Return how a follower's rows change its checks. is_upgraded: see Roster. Raises CheckError."""
-    if not (current.check or entry.fields.get("url") or entry.also or entry.options):
-        return CheckChange(None, [], {})
     if is_upgraded and (plain := _plain_change(entry, current)):
         return plain
 

@@ -33,8 +33,8 @@ RESULTS = (
     "2 services are up.*checks: [3-9] up",
     "The plan is set",
     "200 without the text",
-    r"Node 3\s*unreachable",
-    r"Paid\s*25\.00\sEUR",
+    r"Node 3\s*Unreachable",
+    r"Paid in total\s*25\.00\sEUR",
 )
 
 

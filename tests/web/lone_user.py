@@ -40,7 +40,7 @@ _TYPED: dict[str, tuple[Any, ...]] = {
     "decision": ("CONFIRM",),
 }
 # These would soon leave nothing to pay, or nobody to impersonate.
-_SELDOM = ("payouts.undo", "payouts.paid", "books.payment", "people.revoke", "services.retire")
+_SELDOM = ("payouts.undo", "payouts.mark_paid", "books.payment", "people.revoke", "services.retire")
 _NOT_FOLLOWED = re.compile(r"/(logout|login|api|static|cluster|metrics)\b|\.(zip|xlsx|csv)|year=|period=")
 _TRANSFER = re.compile(
     r'Ccy="EUR">([0-9.]+)<.*?<Nm>(.*?)<.*?<IBAN>(\w+)|erc20,(\w+),(\w+),([0-9.]+)', re.DOTALL
@@ -120,6 +120,8 @@ class LoneUser:
         choose = rng.choice if self.sent[endpoint] else itemgetter(0)  # the first values are all valid
         typed = {name: choose(_TYPED[name]) for name in form.values if name in _TYPED}
         typed |= {"understood": "y", "form_id": str(rng.random())}
+        if endpoint in ("services.add", "services.edit"):  # only a new owner can have these details
+            typed |= rng.choice(({"email": "", "account": ""}, {"owner": "Lone"}))
         if endpoint == "sheet.upload":
             form = HtmlForm(form.action, form.values | {"file": ("fleet.csv", _SHEET)})
         for _ in range(3):

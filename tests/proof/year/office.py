@@ -22,11 +22,12 @@ from tests.proof.year.world import PATCHED, STORMY, ZONE, World, hour_of, local,
 Payments = dict[str, tuple[str, Decimal]]  # each owner's payment id and amount
 
 _TWO_PARTS = (
-    r'(?P<beginning><tr><td>(?P<service>[^<]+)</td>\n<td data-name="From">[^<]+</td>\n)'
-    r'<td data-name="Until">{ended}</td>\n.*\n<td data-name="Length">(?P<hours>\d+):00:00</td></tr>\n'
-    r'<tr><td>(?P=service)</td>\n<td data-name="From">{resumed}</td>\n'
-    r'(?P<end>.*\n.*\n<td data-name="Length">)(?P<more_hours>\d+)'
+    r"(?P<beginning><li><div>(?P<service>[^<:]+): [^<]+<small>[^<]+ to )"
+    r'{ended}</small></div><span class="amount">(?P<hours>\d+) h</span></li>\n'
+    r"<li><div>(?P=service): [^<]+<small>{resumed} to "
+    r'(?P<end>[^<]+</small></div><span class="amount">)(?P<more_hours>\d+)'
 )
+_DAYS = rb'(?<=<span class="amount">)(?P<days>\d+) days?(?: (?P<hours>\d+) h)?'
 
 
 class Dispute(NamedTuple):
@@ -229,13 +230,16 @@ class Office:
         files = {each.name: each.read_bytes() for each in directory.iterdir()}
         if self._node.uses_mongodb:
             return {name: self._join_outages(text) for name, text in files.items()}
-        return {name: re.sub(rb"(?s)<h2>Outages</h2>.*?<h2>", b"", text) for name, text in files.items()}
+        return {
+            name: re.sub(rb"(?s)<summary>Outages .*?</details>", b"", text) for name, text in files.items()
+        }
 
     def _join_outages(self, statement: bytes) -> bytes:
         """Join the two rows of an outage that a stop has interrupted. Only the ledger can do that itself, so
         a statement lists the parts once it reads the outage from MongoDB."""
+        statement = re.sub(rb"Outages \(\d+\)", b"Outages", re.sub(_DAYS, _in_hours, statement))
         for stop in self.stops:
-            ended, resumed = (f"{local(hour):%Y-%m-%d %H:%M:%S %Z}" for hour in (stop.start, stop.stop))
+            ended, resumed = (f"{local(hour):%-d %b %Y, %H:%M:%S %Z}" for hour in (stop.start, stop.stop))
             pattern = _TWO_PARTS.format(ended=ended, resumed=resumed).encode()
             statement = re.sub(pattern, _as_one_row, statement)
         return statement
@@ -244,6 +248,10 @@ class Office:
         rows = self._node.run("rewards", *options, "--no-members", "--json")["followers"]
         times = {row["follower"]: tuple(row[f"{state}_s"] for state in STATES) for row in rows}
         self._compare(what, times, self._model.seconds(hours))
+
+
+def _in_hours(length: re.Match[bytes]) -> bytes:
+    return b"%d h" % (24 * int(length["days"]) + int(length["hours"] or 0))
 
 
 def _as_one_row(parts: re.Match[bytes]) -> bytes:

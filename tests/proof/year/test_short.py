@@ -78,8 +78,8 @@ def test_the_model_uses_nothing_of_the_product() -> None:
 
 def test_wrong_uptime_wrong_pay_and_leaks_are_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     need_mongod()
-    price = compute._price
-    monkeypatch.setattr(compute, "_price", lambda *given: price(*given) * Fraction(9999, 10000))
+    price = compute.price_of
+    monkeypatch.setattr(compute, "price_of", lambda *given: price(*given) * Fraction(9999, 10000))
     monkeypatch.setattr(node, "PROGRAM", ("-c", FAULTY_NODE))
     monkeypatch.setattr(figures, "WARM_UP", 1)
     (faulty,) = live(MongoRun(tmp_path, 12, days_of(2, first_day=29), seed=1, incidents=False))

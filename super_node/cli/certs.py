@@ -13,6 +13,7 @@ from pathlib import Path
 from super_node.cli.deployment import give_to_node
 from super_node.cli.options import add_config, command_line, whole_number
 from super_node.cli.output import failed
+from super_node.runtime.formatting import capitalized
 from super_node.runtime.program import PROGRAM
 from super_node.security.authority import make_ca, make_certificate
 from super_node.security.tls import client_name, node_name
@@ -31,7 +32,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
         ("node", "issue a node's certificate"),
         ("client", "issue a client certificate, which logs a user in without a password"),
     ):
-        each = what.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.")
+        each = what.add_parser(name, help=text, description=f"{capitalized(text)}.")
         if name == "node":
             each.add_argument("node_id", type=whole_number, metavar="N", help="node id, as in cluster.nodes")
         if name == "client":

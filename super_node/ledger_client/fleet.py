@@ -116,9 +116,9 @@ class FleetCommands(ClientSection):
         scope = [] if owner is None else [owner]
         return self._json(AuditTrailPage, "FLEET", "AUDIT", before, *scope)
 
-    def audit_pages(self, owner: str | None = None) -> Iterator[AuditTrailPage]:
-        """Yield all pages of the audit trail, newest first."""
-        page = self.audit(owner=owner)
+    def audit_pages(self, owner: str | None = None, *, before: int = 0) -> Iterator[AuditTrailPage]:
+        """Yield all pages of the audit trail, newest first. before: as for `audit`."""
+        page = self.audit(before, owner)
         yield page
         while page.before is not None:
             page = self.audit(page.before, owner)

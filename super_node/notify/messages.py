@@ -107,13 +107,13 @@ def _without_fulfilled(events: Sequence[Event]) -> list[Event]:
 def of_events(events: Sequence[Event], network: NetworkFacts) -> Letter:
     """Return one letter for all events."""
     events = _in_listed_order(_without_fulfilled(events))
+    current = _current_events(events)
     letters = [describe_event(event, network) for event in events[:LISTED]]
     readers = {letter.reader for letter in letters} - {""}
-    paragraphs = _merged(events, letters, network, names_readers=len(readers) > 1)
+    paragraphs = _merged(events, current, letters, network, names_readers=len(readers) > 1)
     if len(events) > LISTED:
         paragraphs.append(f"And {len(events) - LISTED:,} more.")
 
-    current = _current_events(events)
     urgent = _most_urgent(current)
     alike = [event for event in current if event.kind == urgent.kind]
     headline, covered = _headline(alike, network)
@@ -129,13 +129,18 @@ def of_events(events: Sequence[Event], network: NetworkFacts) -> Letter:
 
 
 def _merged(
-    events: Sequence[Event], letters: Sequence[Letter], network: NetworkFacts, *, names_readers: bool
+    events: Sequence[Event],
+    current: Sequence[Event],
+    letters: Sequence[Letter],
+    network: NetworkFacts,
+    *,
+    names_readers: bool,
 ) -> list[str]:
     """List the letters that have the same advice together, so that it appears once.
 
     names_readers: several owners share the mailbox."""
     corrected = {event.subject for event in events if event.kind == NoticeKind.CORRECTED}
-    current = {(event.serial, _payment_of(event)) for event in _current_events(events)}
+    current_keys = {(event.serial, _payment_of(event)) for event in current}
     history = []
     changes = Counter[str]()  # a service's transfers and corrections must stay in order
     openings: dict[tuple[int, tuple[str, ...]], list[str]] = defaultdict(list)
@@ -149,7 +154,7 @@ def _merged(
         if event.kind in OF_ENROLLMENT:
             changes[event.subject] += 1
 
-        if (event.serial, _payment_of(event)) in current:
+        if (event.serial, _payment_of(event)) in current_keys:
             openings[changes[event.subject], tuple(advice)].append(opening)
         else:
             history.append(f"{letter.subject} ({network.minute(event.at)}).")

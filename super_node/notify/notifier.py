@@ -520,6 +520,10 @@ class Notifier:
             and (failure is None or now >= max(failure.again_at, failure.not_before))
         )
 
+    def _can_send_to(self, address: str) -> bool:
+        has_route = bool(self.addresses.mail_server) or not _is_mail(address)
+        return has_route and self._marks.may_send and self._is_free(address)
+
     def _begin(self, address: str, whose: str, message: Message, done: Callable[[], None]) -> None:
         future = self._pool.submit(self._send, address, self.addresses.mail_server, message)
         server, slow_at = self._server_of(address), self._clock() + SLOW_S * (not _is_mail(address))
@@ -543,8 +547,7 @@ class Notifier:
 
     def _send_outages(self) -> None:
         for address, news in self.outages.due.items():
-            has_route = self.addresses.mail_server or not _is_mail(address)
-            if has_route and self._marks.may_send and self._is_free(address):
+            if self._can_send_to(address):
                 done = partial(self.outages.record, address, news.after)
                 self._begin(address, "the operator", self._message(news.letter), done)
 
@@ -582,8 +585,7 @@ class Notifier:
             return
         self._work.read(now, self.addresses.operators, len(self._alerts.active.keys() - {MAIL_FAILING}))
         for address, news in self._work.due.items():
-            has_route = self.addresses.mail_server or not _is_mail(address)
-            if has_route and self._marks.may_send and self._is_free(address):
+            if self._can_send_to(address):
                 message = self._message(news.letter())
                 self._begin(address, "a staff user", message, partial(self._work.record, address, news))
 

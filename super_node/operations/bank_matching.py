@@ -15,7 +15,7 @@ from typing import NamedTuple
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.money import journal
 from super_node.ledger.money.book_replies import ListedPayment, ListedTransaction
-from super_node.ledger.money.journal import exact, hash_in
+from super_node.ledger.money.journal import exact, hash_in, sum_of
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.transfer_count import PaymentEvent
@@ -28,7 +28,6 @@ from super_node.operations.bank_advice import (
 )
 from super_node.operations.bank_ids import BankIds
 from super_node.operations.books import zone_of_books
-from super_node.operations.payouts.review import total
 from super_node.pay import sepa
 from super_node.pay.bank_replies import BankOutcome, BankReport
 from super_node.runtime.asking import Asker, NoPermissionError
@@ -420,4 +419,4 @@ def _agrees(report: BankReport, amount: str, currency: str) -> bool:
 def _agrees_with_total(report: BankReport, payments: Sequence[ListedPayment]) -> bool:
     if not payments:
         return False
-    return _agrees(report, total([payment.amount for payment in payments]), payments[0].currency)
+    return _agrees(report, sum_of([payment.amount for payment in payments]), payments[0].currency)

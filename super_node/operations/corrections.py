@@ -30,11 +30,11 @@ from super_node.operations.fleet.roster import Roster
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.statement_facts import read_audit
 from super_node.operations.previews import CommandsByService, Previewer
-from super_node.operations.service_changes import first_batch
+from super_node.operations.service_changes import first_batch, old_and_new
 from super_node.runtime.asking import Asker, BatchAsker, ClusterError, OldRulesError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.threads import free_in_steps
-from super_node.runtime.wording import moment_label, owner_label, period_label, service_label
+from super_node.runtime.wording import moment_label, period_label, service_label
 
 _AT_ONCE = 50  # commands
 _MAX_SHOWN = 10  # in a sentence
@@ -233,9 +233,7 @@ def _replaced_changes(
     changes = []
     for entry in overridden:
         if entry.serial not in intended:
-            label = owner_label if entry.action == AuditAction.OWNER else str
-            old = label(entry.old) if entry.old else "none"
-            new = label(entry.new) if entry.new else "none"
+            old, new = old_and_new(entry)
             service = service_label(entry.follower or "")
             changes.append(f"{entry.action} of {service} from {old} to {new} on {moment_label(entry.at)}")
     if not changes:

@@ -18,7 +18,7 @@ from super_node.ledger.field_types import LAST_MS
 from super_node.ledger.lineage import IN_MONGODB, Successor
 from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW
 from super_node.operations.unmeasured import explain_unmeasured, parse_unmeasured
-from super_node.runtime.formatting import duration, utc_minute
+from super_node.runtime.formatting import capitalized, duration, utc_minute
 from super_node.runtime.node_names import Sites, node_label, node_labels
 from super_node.runtime.program import PROGRAM
 from super_node.settings import Member, Settings
@@ -176,7 +176,7 @@ def expiring_certificates(settings: Settings, now_s: float) -> list[Problem]:
             subject=file.name,
             text=f"The certificate {file.name} expires soon",
             detail=f"{file} is valid until {end:%Y-%m-%d}",
-            fix=fix[0].upper() + fix[1:],
+            fix=capitalized(fix),
         )
         for file, end, fix in expiring_files(Path(ca), now_s, ENDS_SOON_DAYS)
         if not (settings.cluster.managed and file.name == ADMIN_FILE)

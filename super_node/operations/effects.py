@@ -54,7 +54,7 @@ class Basis(StrEnum):
 
 
 class Side(NamedTuple):
-    """Those who gain, or those who lose, with the sum of their changes."""
+    """The total gain or the total loss in a preview. label: the owner's name, or the number of owners."""
 
     label: str
     amount: str
@@ -71,7 +71,7 @@ class Preview(msgspec.Struct, frozen=True):
     owners: list[Effect]
 
     def sides(self) -> list[Side]:
-        """Return those who gain and those who lose, if there are any."""
+        """Return the total gain and the total loss. A side without owners is left out."""
         first_gain = bisect_left(self.owners, 0, key=lambda effect: exact(effect.change))
         sides = []
         for effects in (self.owners[first_gain:], self.owners[:first_gain]):

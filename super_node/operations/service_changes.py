@@ -42,13 +42,19 @@ def can_be_corrected(entry: ListedAuditEntry) -> bool:
     return entry.action in _CORRECTABLE and bool(entry.old or entry.action != AuditAction.OWNER)
 
 
+def old_and_new(entry: ListedAuditEntry) -> tuple[str, str]:
+    """Return the weight, group or owner before and after a change, for a sentence."""
+    label = owner_label if entry.action == AuditAction.OWNER else str
+    old = label(entry.old) if entry.old else "none"
+    new = label(entry.new) if entry.new else "none"
+    return old, new
+
+
 def change_in_words(entry: ListedAuditEntry) -> str:
     """Return a change that can be corrected, as in "weight 11, was 1"."""
     if entry.action == AuditAction.RETIRE:
         return "retired"
-    label = owner_label if entry.action == AuditAction.OWNER else str
-    old = label(entry.old) if entry.old else "none"
-    new = label(entry.new) if entry.new else "none"
+    old, new = old_and_new(entry)
     return f"{entry.action} {new}, was {old}"
 
 
@@ -153,11 +159,8 @@ def correction_start(
 
 
 def _entries_from(cluster: Asker, serial: int) -> Iterator[ListedAuditEntry]:
-    before: int | None = serial + 1
-    while before is not None:
-        page = LedgerClient(cluster).fleet.audit(before)
+    for page in LedgerClient(cluster).fleet.audit_pages(before=serial + 1):
         yield from page.entries
-        before = page.before
 
 
 def _batches(newest_first: Iterable[ListedAuditEntry]) -> Iterator[ChangeBatch]:

@@ -241,7 +241,7 @@ def _paid_parts(cluster: Asker, listed: ExcuseOrCorrection, *, onward: bool) -> 
             if any(begin < period.until and period.begins_at < end for begin, end in spans):
                 services.append(service)
         if services:
-            payout = f"{payout_label(period.payout)}" + (" or its back pay" if listed.is_excuse else "")
+            payout = payout_label(period.payout) + (" or its back pay" if listed.is_excuse else "")
             warnings.append(
                 f"in {period_label(period.name)} it stays for {abridged(services, service_label)}, because "
                 f"{payout} includes it. If that money is not sent, undo its payout and try again"

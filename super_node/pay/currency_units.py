@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from decimal import Decimal
 from functools import lru_cache
 
 _DECIMAL = re.compile(r"([0-9]+)(?:\.([0-9]+))?")
@@ -51,3 +52,8 @@ def display(amount: str, currency: str = "") -> str:
     whole, point, fraction = trimmed(amount.removeprefix("-"), keep=2).partition(".")
     sign = "-" if amount.startswith("-") else ""
     return f"{sign}{int(whole):,}{point}{fraction} {currency}".rstrip()
+
+
+def as_percent(factor: str) -> str:
+    """Return "87.5%" for "0.875"."""
+    return f"{Decimal(f'{factor}e2'):f}%"

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
 from typing import NamedTuple
@@ -19,7 +18,7 @@ from super_node.ledger.money.payments import Line, Payment
 from super_node.ledger.money.plans import Budget
 from super_node.pay.allowance import is_funded
 from super_node.pay.compute import FACTOR_DECIMALS, PayoutResult, back_pay_by_budget, base_of, is_flagged
-from super_node.pay.currency_units import display, to_money, to_units, trimmed
+from super_node.pay.currency_units import as_percent, display, to_money, to_units, trimmed
 from super_node.pay.plan import Plan, thresholds
 from super_node.runtime.formatting import counted, short_duration
 
@@ -143,7 +142,7 @@ class Calculation:
         better_steps = [step for step in steps if to_units(step.factor, FACTOR_DECIMALS) > factor]
         has_best_step = bool(steps) and not better_steps
         if not line.down_ms or has_best_step:
-            return f"the plan gives it {Decimal(f'{line.factor}e2'):f}% of the full pay"
+            return f"the plan gives it {as_percent(line.factor)} of the full pay"
 
         reason = f"it was down for {rough_duration(line.down_ms)}, so its uptime was {self.uptime(line)}"
         if better_steps:
@@ -188,14 +187,12 @@ class Calculation:
         decimals = self._plan.decimals
         of_lines = sum(to_units(line.amount, decimals) for line in lines)
         fractions = to_money(max(0, to_units(payment.earned, decimals) - of_lines), decimals)
-        credited = to_units(payment.earned, decimals) + to_units(payment.back_pay, decimals)
-        withheld = to_money(min(credited, to_units(payment.debt, decimals)), decimals)
 
         steps = (
             ("+ Fractions that were rounded off above, added up", fractions),
             ("− Above the most that one owner earns in a period", self.capped(payment, lines)),
             ("+ Back pay", payment.back_pay),
-            ("− Withheld for your negative balance", withheld),
+            ("− Withheld for your negative balance", payment.withheld(decimals)),
             ("+ Your balance, such as a bonus or earlier pay", payment.carried_in),
             (f"− Stays owed ({payment.held})", payment.carried),
         )

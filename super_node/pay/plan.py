@@ -14,7 +14,7 @@ from msgspec.structs import asdict, replace
 from super_node.ledger.money.plans import MAX_PLAN_BYTES, Budget, PlanFile, PlanKey
 from super_node.ledger.money.plans import Plan as Plan
 from super_node.ledger.money.plans import Step as Step
-from super_node.pay.currency_units import display, to_money, to_units
+from super_node.pay.currency_units import as_percent, display, to_money, to_units
 from super_node.runtime.wording import worded
 from super_node.settings import (
     ConfigError,
@@ -213,7 +213,7 @@ def _factor_in_words(steps: Sequence[Step]) -> str:
 
     factors = []
     for step in reversed(steps):
-        part = worded(f"{step.factor} times", page=f"at {Decimal(f'{step.factor}e2'):f}%")
+        part = worded(f"{step.factor} times", page=f"at {as_percent(step.factor)}")
         how_much = "in full" if step.factor == "1" else part
         factors.append(f"{how_much} from {step.uptime_percent}% uptime")
     below = "" if steps[0].uptime_percent == "0" else ", and not at all below that"

@@ -99,13 +99,13 @@ class FleetQuery(NamedTuple):
         return query
 
     @classmethod
-    def of_link(cls, given: Mapping[str, str]) -> FleetQuery:
+    def of_link(cls, parameters: Mapping[str, str]) -> FleetQuery:
         """Read the parameters of a page's URL, and ignore those that are invalid."""
-        valid = {"q": given.get("q", "")[:MAX_SEARCH]}
-        for name in given.keys() & {"health", "owner", "group", "sort", "page"}:
+        valid = {"q": parameters.get("q", "")[:MAX_SEARCH]}
+        for name in parameters.keys() & {"health", "owner", "group", "sort", "page"}:
             with suppress(RefusedError):
-                cls.of({name: given[name]})
-                valid[name] = given[name]
+                cls.of({name: parameters[name]})
+                valid[name] = parameters[name]
         return cls.of(valid)
 
 

@@ -11,7 +11,7 @@ from flask import request
 from werkzeug import Response
 
 from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
-from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.journal import is_zero, sum_of
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.money.payments import Payment
@@ -57,12 +57,11 @@ def warning_rows(concerns: Sequence[Concern], payout: PeriodPayout | None) -> li
 
     rows = []
     for group in by_code(concerns).values():
-        shown = sorted(group, key=lambda concern: sum(map(float, at_stake(concern))), reverse=True)[
-            :_WARNINGS_OF_A_KIND
-        ]
+        largest_first = sorted(group, key=lambda concern: sum(map(float, at_stake(concern))), reverse=True)
+        shown = largest_first[:_WARNINGS_OF_A_KIND]
         for concern in shown:
             parts = at_stake(concern)
-            rows.append(WarningRow(concern, reviews.total(parts) if parts else ""))
+            rows.append(WarningRow(concern, sum_of(parts) if parts else ""))
         rows[-1] = rows[-1]._replace(more=len(group) - len(shown))
     return sorted(rows, key=lambda row: (not row.concern.needs_consent, -float(row.amount or 0)))
 
@@ -101,7 +100,7 @@ def sending_of(
 def _pending_part(payout: PeriodPayout) -> str:
     """Return the sum of the open payments if only some are open; otherwise ""."""
     amounts = [payment.amount for payment in payout.payments if payment.state in OPEN_STATES]
-    return reviews.total(amounts) if 0 < len(amounts) < len(payout.payments) else ""
+    return sum_of(amounts) if 0 < len(amounts) < len(payout.payments) else ""
 
 
 def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> Response:
@@ -138,7 +137,7 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
         earlier=earlier,
         pending=_pending_part(payout),
         reopened_by={payment.user for payment in payout.payments if payment.action == JournalAction.REOPEN},
-        earned_before=reviews.total(list(earned_before.values())),
+        earned_before=sum_of(earned_before.values()),
         paid_owners=sum(not is_zero(row.amount) for row in payout.result.payments),
         absent=sorted(earned_before.keys() - {row.owner for row in payout.result.payments}),
         paged=paged,

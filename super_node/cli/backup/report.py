@@ -12,7 +12,7 @@ from super_node.pay.currency_units import display
 from super_node.restore.restored import Restored
 from super_node.restore.roll_forward import DatabaseUse, RecoveredChanges, RecoveredPayout
 from super_node.restore.survivor import ReplayedLog
-from super_node.runtime.formatting import counted, duration, printable
+from super_node.runtime.formatting import capitalized, counted, duration, printable
 from super_node.settings.scopes import RETENTION
 from super_node.settings.shared import to_json
 
@@ -104,7 +104,7 @@ def what_may_be_missing(restored: Restored) -> list[str]:
         )
     else:
         lines.append(_later_payouts(restored, later))
-        lines += [warning[0].upper() + warning[1:] for warning in doubt_warnings(later)]
+        lines += [capitalized(warning) for warning in doubt_warnings(later)]
         lines += lost_secrets(later)
     if restored.log is not None:
         lines += describe_log(restored.log)

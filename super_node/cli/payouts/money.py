@@ -35,7 +35,7 @@ from super_node.pay.currency_units import display
 from super_node.remote.cluster import ClusterError, connect
 from super_node.remote.link import client_settings
 from super_node.runtime.asking import Asker
-from super_node.runtime.formatting import counted, printable
+from super_node.runtime.formatting import capitalized, counted, printable
 from super_node.settings import Settings
 from super_node.settings.files import read_limited
 from super_node.settings.shared import keys_in, with_values
@@ -50,7 +50,7 @@ def add_options(parser: argparse.ArgumentParser) -> None:
     subcommands = parser.add_subparsers(dest="subcommand", required=True, metavar="SUBCOMMAND")
 
     def add(name: str, handler: _Handler, text: str) -> argparse.ArgumentParser:
-        added = subcommands.add_parser(name, help=text, description=f"{text[0].upper()}{text[1:]}.")
+        added = subcommands.add_parser(name, help=text, description=f"{capitalized(text)}.")
         added.set_defaults(handler=handler)
         add_json(added)
         add_config(added)

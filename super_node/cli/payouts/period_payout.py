@@ -30,8 +30,8 @@ from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
-from super_node.ledger.money.journal import as_decimal, exact, is_zero
-from super_node.ledger.money.payments import Line, Payment
+from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.payments import Line
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts import approvals, changes, downloads, exports, money_list
 from super_node.operations.payouts.concern import Concern
@@ -322,7 +322,7 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
             *(earnings if period.name else ("", "", "")),
             _unless_zero(payment.back_pay),
             _unless_zero(payment.carried_in),
-            _withheld(payment, plan.decimals),
+            _unless_zero(payment.withheld(plan.decimals)),
             display(payment.amount),
             _unless_zero(payment.carried),
             payment.account,
@@ -346,11 +346,3 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
 
 def _unless_zero(amount: str) -> str:
     return "" if is_zero(amount) else display(amount)
-
-
-def _withheld(payment: Payment, decimals: int) -> str:
-    """Return the part of the pay that repays the owner's debt; "" if there is none."""
-    if is_zero(payment.debt):
-        return ""
-    pay = exact(payment.earned) + exact(payment.back_pay) + exact(payment.carried_in)
-    return _unless_zero(as_decimal(min(pay, exact(payment.debt)), decimals))

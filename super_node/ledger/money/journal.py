@@ -15,7 +15,8 @@ from __future__ import annotations
 
 import hashlib
 import re
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import Annotated
 
@@ -182,6 +183,13 @@ def is_zero(amount: str) -> bool:
 def decimals_of(amount: str) -> int:
     """Return how many decimals an amount is written with."""
     return len(amount.partition(".")[2])
+
+
+def sum_of(amounts: Iterable[str], min_decimals: int = 0) -> str:
+    """Return the exact sum, with as many decimals as its most precise amount."""
+    counts = Counter(amounts)  # a large fleet has few different amounts
+    units = sum(exact(amount) * count for amount, count in counts.items())
+    return as_decimal(units, max([min_decimals, *map(decimals_of, counts)]))
 
 
 def credit(

@@ -126,6 +126,11 @@ class Payment(_Fields, frozen=True, kw_only=True):
     held: HoldReason
     debt: Annotated[Money, Rules.BOOKS] = "0"
 
+    def withheld(self, decimals: int) -> str:
+        """Return the part of the pay that repays the debt. An owner with a debt has nothing carried in."""
+        pay = exact(self.earned) + exact(self.back_pay)
+        return as_decimal(min(pay, exact(self.debt)), decimals)
+
 
 class Sums(msgspec.Struct, frozen=True, gc=False, kw_only=True, forbid_unknown_fields=True):
     """The sums of a payout: total + carried + remainder = budget + carried_in − withheld.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator
 from itertools import filterfalse, islice
 from operator import attrgetter
@@ -168,6 +168,7 @@ def _open_payments(ledger: Ledger, book: PayoutBook) -> OpenPayments:
     for payment in book.in_order:
         by_state[payment.state].append(payment)
     due = by_state[PaymentState.DUE]
+    sent = by_state[PaymentState.EXPORTED]
 
     formats = None
     if len(due) <= _MAX_EXAMINED:
@@ -180,17 +181,10 @@ def _open_payments(ledger: Ledger, book: PayoutBook) -> OpenPayments:
 
     return OpenPayments(
         currency=book.opened.currency,
-        unsent=_sum_of(due, book.opened.decimals),
-        sent=_sum_of(by_state[PaymentState.EXPORTED], book.opened.decimals),
+        unsent=journal.sum_of([payment.amount for payment in due], book.opened.decimals),
+        sent=journal.sum_of([payment.amount for payment in sent], book.opened.decimals),
         names=[payment.name or payment.owner for payment in due[:MAX_LISTED_OWNERS]],
         formats=formats,
-    )
-
-
-def _sum_of(payments: list[BookedPayment], decimals: int) -> str:
-    counts = Counter(map(attrgetter("amount"), payments))
-    return journal.as_decimal(
-        sum(journal.exact(amount) * count for amount, count in counts.items()), decimals
     )
 
 

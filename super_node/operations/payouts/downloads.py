@@ -16,6 +16,7 @@ import msgspec
 
 from super_node.database.xlsx import XLSX, Cell, to_xlsx
 from super_node.ledger.money.book_replies import BookedPayout, ListedPayment, ListedTransaction
+from super_node.ledger.money.journal import sum_of
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
 from super_node.operations.books import OwnerTotals, amount_columns
@@ -36,7 +37,6 @@ from super_node.operations.payouts.payment_files import (
     check_format,
 )
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.operations.payouts.review import total
 from super_node.operations.payouts.runs import ChangedError
 from super_node.operations.payouts.statements import PayoutStatements
 from super_node.pay.period_text import period_span
@@ -103,7 +103,7 @@ def planned_files(payout: PeriodPayout) -> list[PlannedFile]:
             by_format[form].append(payment)
 
     return [
-        PlannedFile(form, payments, total([payment.amount for payment in payments]), exports[form])
+        PlannedFile(form, payments, sum_of([payment.amount for payment in payments]), exports[form])
         for form, payments in by_format.items()
         if payments
     ]

@@ -6,9 +6,9 @@ from collections.abc import Collection
 from contextlib import suppress
 from typing import NamedTuple
 
+from super_node.ledger.money.journal import sum_of
 from super_node.ledger.money.periods import PeriodState
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts.review import total
 from super_node.operations.payouts.settlement import Settlement
 from super_node.pay.compute import PayoutResult, PlanError
 from super_node.pay.currency_units import display
@@ -34,7 +34,7 @@ class PeriodTotal(NamedTuple):
 
 def earned_in(result: PayoutResult) -> str:
     """Return the pay of the period itself, without balances and back pay."""
-    return total([payment.earned for payment in result.payments])
+    return sum_of([payment.earned for payment in result.payments])
 
 
 def _expected(plan: Plan) -> str:

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-from collections import Counter
-from collections.abc import Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -131,14 +129,6 @@ def _earned_by_owner(cluster: Asker, payout: PayoutDescription) -> dict[str, str
         for payment in page.payments:
             earned[payment.owner] = payment.earned
     return earned
-
-
-def total(amounts: Sequence[str]) -> str:
-    """Return the exact sum."""
-    counts = Counter(amounts)  # a large fleet has few different amounts
-    units = sum(exact(amount) * count for amount, count in counts.items())
-    decimals = max(map(decimals_of, counts), default=0)
-    return as_decimal(units, decimals)
 
 
 def difference(before: str, after: str) -> str:

@@ -9,7 +9,7 @@ from flask import abort, redirect, request, url_for
 from werkzeug import Response
 from wtforms import HiddenField
 
-from super_node.ledger.money.journal import exact
+from super_node.ledger.money.journal import exact, sum_of
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.period_replies import ListedPeriod
 from super_node.ledger.money.periods import PeriodState
@@ -111,7 +111,7 @@ def index() -> Response:
         proposals=read_proposals(visit.cluster),
         back_pay=waiting_back_pay(visit.cluster, visit.progress),
         owed=owed_by_currency,
-        sum_of=reviews.total,
+        sum_of=sum_of,
         count_by_label=count_by_label,
         totals=work.period_totals(work.current_facts()),
     )
@@ -294,7 +294,7 @@ def mark_paid() -> Response:
         books=books,
         lacks_approval=lacks_approval,
         count=len(covered),
-        total=reviews.total(covered),
+        total=sum_of(covered),
     )
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
-from decimal import Decimal
 from typing import Any, assert_never
 
 import msgspec
@@ -24,12 +23,12 @@ from wtforms import (
 )
 from wtforms.validators import DataRequired, ValidationError
 
-from super_node.ledger.money.journal import exact
+from super_node.ledger.money.journal import exact, sum_of
 from super_node.ledger.money.periods import unit_of
 from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.money.plans import Budget, Plan, PlanKey, Step, read_plan
-from super_node.operations.payouts.review import total
 from super_node.operations.plans import PlanUpdate, differing_files, find_plan, set_plan
+from super_node.pay.currency_units import as_percent
 from super_node.pay.plan import in_words
 from super_node.runtime.formatting import capitalized
 from super_node.runtime.numbers import has_two_readings
@@ -226,8 +225,8 @@ def _preview(update: PlanUpdate) -> dict[str, Any]:
         "new_words": in_words(new, update.file.unit),
         "warnings": update.warnings,
         "effects": changed,
-        "total_before": total([each.before or "0" for each in update.effects]),
-        "total_after": total([each.after for each in update.effects]),
+        "total_before": sum_of([each.before or "0" for each in update.effects]),
+        "total_after": sum_of([each.after for each in update.effects]),
     }
 
 
@@ -280,4 +279,4 @@ def _typed_amount(amount: str | None) -> str:
 
 
 def _typed_steps(steps: Sequence[Step]) -> str:
-    return "\n".join(f"{step.uptime_percent}%: {Decimal(f'{step.factor}e2'):f}%" for step in steps)
+    return "\n".join(f"{step.uptime_percent}%: {as_percent(step.factor)}" for step in steps)

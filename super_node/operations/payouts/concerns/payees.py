@@ -9,7 +9,7 @@ from super_node.ledger.enrollment.account_syntax import OTHER
 from super_node.ledger.enrollment.requests import RequestKind
 from super_node.ledger.money.book_replies import ListedPayment
 from super_node.ledger.money.doubts import EXPLANATIONS
-from super_node.ledger.money.journal import exact, is_zero
+from super_node.ledger.money.journal import exact, is_zero, sum_of
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, HoldReason
@@ -18,7 +18,6 @@ from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import overdrawn
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.period_payout import PeriodPayout
-from super_node.operations.payouts.review import total
 from super_node.operations.requests import all_open_requests
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
@@ -133,7 +132,7 @@ def forgotten_payments(scope: Scope) -> Iterator[Concern]:
             names = abridged(owners, owner_label)
             text = f"{payout_label(name)} is still {state} {names}: send or confirm it there"
             yield Concern(
-                ConcernCode.FORGOTTEN, text, owners, amount=total([payment.amount for payment in payments])
+                ConcernCode.FORGOTTEN, text, owners, amount=sum_of([payment.amount for payment in payments])
             )
 
 

@@ -32,6 +32,7 @@ RUN = WITNESSES + 1  # peers on one host that are probed in a row: at least so m
 QUEUE_SHARE = 0.2  # of the time in which probes can start: reserved for those that wait for their hosts
 PER_SPAN = 10  # services, on average at most
 STRICT_WITHIN_MS = 500  # a check with a lower limit keeps its own moment: others would add to its time
+_GOLDEN_STEP = (math.sqrt(5) - 1) / 2
 
 
 def wait_s(check: Endpoint, length_s: float) -> float:
@@ -88,6 +89,15 @@ def in_tail(tests: Round) -> Iterator[tuple[float, list[str]]]:
         batch = [tests.upcoming[name] for name in names]
         if moment_s >= (first_s := body_s(batch, length_s)):
             yield _shared(tests, batch, moment_s, first_s, length_s), names
+
+
+def rank(names: list[str], turn: int) -> float:
+    """Return the place of a batch among those that wait to start in this turn, from 0 to below 1.
+
+    A node that cannot keep up leaves out the highest ranks. All nodes compute the same ranks, so they probe
+    the same services, and those have a majority. Steps of the golden ratio spread a service's ranks evenly
+    over any number of turns, so the shortfall rotates whatever its size."""
+    return (_draw(b"", min(names)) + turn * _GOLDEN_STEP) % 1
 
 
 def _shared(tests: Round, batch: list[Check], moment_s: float, first_s: float, last_s: float) -> float:

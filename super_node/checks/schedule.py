@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import math
 import time
-from collections import Counter, OrderedDict
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from heapq import heappop, heappush
@@ -30,12 +30,14 @@ from super_node.checks.moments import (
     in_body,
     in_tail,
     leading,
+    rank,
     slack_s,
     wait_s,
 )
 from super_node.checks.probe import Prober, probe_of
 from super_node.checks.result import Result, combine
 from super_node.checks.rounds import Order, Round, RoundReport, Trial, Tried, back_by_s
+from super_node.checks.start_queue import StartQueue
 from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.findings import PASSED, FindingCode, pack
 
@@ -66,7 +68,8 @@ _DELAYED = "its probe was delayed: this machine is short of CPU time, or many na
 class _Job:
     """The probes of one service for one turn or trial. Times are monotonic. ends: its windows must fit in
     before. unsettled: the number of its probes whose windows are not over. defer_s: how long it waits for
-    its batch if it is a suspect (checks/fresh.py). batch: the name of that batch's first service."""
+    its batch if it is a suspect (checks/fresh.py). batch: the name of that batch's first service.
+    rank: see moments.rank."""
 
     name: str
     check: Check
@@ -81,6 +84,7 @@ class _Job:
     unsettled: int = 0
     defer_s: float = 0.0
     batch: str = ""
+    rank: float = 0.0
     result: Result | None = None
 
 
@@ -118,7 +122,7 @@ class Schedule:
         # The stages of a job and its probes:
         self._planning: Iterator[None] = iter(())
         self._planned: list[tuple[float, int, _Job]] = []  # a heap, by moment
-        self._queued: OrderedDict[str, list[tuple[int, int, _Job]]] = OrderedDict()  # a heap for each host
+        self._queued = StartQueue[_Job](self._hosts)
         self._following: list[_Probe] = []  # their jobs have begun, and they wait for their hosts
         self._to_try: list[_Probe] = []  # the same for trials
         self._running: dict[_Probe, asyncio.Task[None]] = {}
@@ -186,7 +190,7 @@ class Schedule:
             self._cancel(job, note)
         if self._report.findings:
             self._flush()
-        self._queued.clear()
+        self._queued = StartQueue(self._hosts)
         self._hosts.forget_idle(now)
 
     def _set_pace(self, length_s: float, checks: Iterable[Check]) -> None:
@@ -224,7 +228,9 @@ class Schedule:
         rules = self._order.tests.rules
         jobs = [_Job(name, checks[name], interval, self._length_s, moment, ends, rules) for name in names]
         defer_s = self._run_s(jobs) if len(jobs) > 1 else 0.0
+        batch_rank = rank(names, interval // self._order.tests.turn_every)
         for job in jobs:
+            job.rank = batch_rank
             job.defer_s = defer_s
             job.batch = names[0]
             heappush(self._planned, (moment, next(self._serial), job))
@@ -264,7 +270,7 @@ class Schedule:
         if self._lacks_slots or self._following or self._to_try:
             return earliest
         due = self._planned[0][0] if self._planned else math.inf
-        due = min([due, *map(self._hosts.free_at, self._queued)])
+        due = min(due, self._queued.next_release())
         if self._queued or self._running or self._held or self._report.findings:
             round_ends = self._order.opened + back_by_s(self._length_s)
             is_awaited = self._trials or (self._unreported and now + self._watch_s >= round_ends)
@@ -280,35 +286,39 @@ class Schedule:
             heappush(self._planned, (min(job.moment + job.defer_s, latest), next(self._serial), job))
             job.defer_s = 0.0
         else:
-            queue = self._queued.setdefault(self._hosts.of(first), [])
-            heappush(queue, (job.interval, next(self._serial), job))
+            self._queued.add(job, self._hosts.of(first), job.interval + job.rank)
 
     def _start_queued(self, now: float) -> bool:
-        """Start the jobs that hosts and slots allow, taking the hosts in turns. Return whether more could."""
+        """Start the jobs that hosts and slots allow, in the order of rank. Return whether more could."""
         batches: set[str] = set()
         most = BACKLOG_STARTS if self._has_backlog else MOST_STARTS
-        self._lacks_slots, refused = False, 0
-        while refused < len(self._queued):
-            host, queue = next(iter(self._queued.items()))
-            job = queue[0][2]
+        self._lacks_slots = False
+        self._queued.release(now)
+        while first := self._queued.first():
+            host, job = first
             if job.result is not None or now + wait_s(job.check, job.length_s) > job.ends:
-                self._cancel(heappop(queue)[2], _TOO_LATE)
+                self._queued.remove_first()
+                self._cancel(job, _TOO_LATE)
             elif len(batches) >= most and job.batch not in batches:
                 return True
-            # A job takes all its slots at once, or its silent endpoints could keep the others from starting.
-            elif self._with_slot and len(self._with_slot) + len(job.check.endpoints) > self._slots:
+            elif not self._has_slots_for(job, host):
                 self._lacks_slots = True
                 break
+            elif self._hosts.admit(host, now):
+                self._queued.remove_first()
+                batches.add(job.batch)
+                self._start_job(job, now)
             else:
-                self._queued.move_to_end(host)
-                refused += 1
-                if self._hosts.admit(host, now):
-                    refused = 0
-                    batches.add(job.batch)
-                    self._start_job(heappop(queue)[2], now)
-            if not queue:
-                del self._queued[host]
+                self._queued.park_first()
         return False
+
+    def _has_slots_for(self, job: _Job, host: str) -> bool:
+        """A job takes all its slots at once, or its silent endpoints could keep the others from starting.
+
+        Some slots are reserved for parked jobs, or the services of a crowded host would seldom get one."""
+        reserved = min(self._queued.parked_elsewhere(host), self._slots // 2)
+        needed = len(self._with_slot) + reserved + len(job.check.endpoints)
+        return needed <= self._slots or not self._with_slot
 
     def _start_job(self, job: _Job, now: float) -> None:
         first, *others = probes = _open(job, now)

@@ -463,6 +463,66 @@ def test_an_overloaded_node_measures_as_much_as_its_cpu_allows(world: World) -> 
     assert saws([*found.values()]).count(FindingCode.STATUS) > 100  # of at most 200
 
 
+def measured_turns(
+    world: World, checks: dict[str, Check], share: float, turn_every: int = 1
+) -> list[set[str]]:
+    """Return the services that a new node measures in each of 13 turns, with CPU time for this share."""
+
+    async def costly(*_: object) -> Result:
+        world.now += 10 / (share * len(checks))
+        return Result(FindingCode.STATUS, 200)
+
+    world.run(Round(0, 1000, 0, {}), seconds=1)
+    world.probe = costly
+    world.start()
+    turns = []
+    for interval in range(14 * turn_every):
+        tests = replace(steady(interval, checks, 10), turn_every=turn_every)
+        findings = world.run(tests, seconds=10)
+        turns.append({name for name, finding in findings.items() if finding.saw == FindingCode.STATUS})
+    return turns[turn_every::turn_every]  # the first turn has no probes in a tail
+
+
+def half_on_one_host() -> dict[str, Check]:
+    return named([taking(0), taking(0, connect="crowded")] * 300)
+
+
+def assert_rotation(checks: dict[str, Check], turns: list[set[str]], within_turns: int) -> None:
+    """Assert that every turn leaves services out, and that all services are measured equally often."""
+    assert all(len(measured) < len(checks) for measured in turns)
+    for first in range(len(turns) - within_turns + 1):
+        assert set().union(*turns[first : first + within_turns]) == checks.keys()
+    counts = Counter(name for measured in turns for name in measured)
+    mean = counts.total() / len(checks)
+    assert mean - 2 < min(counts.values()) and max(counts.values()) < mean + 2
+
+
+@pytest.mark.parametrize(("share", "turn_every", "within_turns"), [(0.8, 1, 2), (0.3, 1, 5), (0.7, 2, 2)])
+def test_the_shortfall_of_an_overloaded_node_rotates(
+    world: World, share: float, turn_every: int, within_turns: int
+) -> None:
+    checks = half_on_one_host()
+    assert_rotation(checks, measured_turns(world, checks, share, turn_every), within_turns)
+
+
+def test_overloaded_nodes_probe_the_same_services_so_that_those_have_a_majority(world: World) -> None:
+    checks = half_on_one_host()
+    slow, middle, fast = (measured_turns(world, checks, share) for share in (0.3, 0.5, 0.7))
+    majorities = [a & b | a & c | b & c for a, b, c in zip(slow, middle, fast, strict=True)]
+    assert majorities == middle
+    assert_rotation(checks, majorities, within_turns=3)
+
+
+def test_a_shortage_of_slots_rotates_too(world: World) -> None:
+    world.start(slots=25)
+    checks = named([taking(4), taking(4, connect="crowded")] * 300)
+    turns = []
+    for interval in range(14):
+        findings = world.run(steady(interval, checks))
+        turns.append({name for name, finding in findings.items() if finding.saw == FindingCode.STATUS})
+    assert_rotation(checks, turns[1:], within_turns=3)
+
+
 def test_a_noisy_machine_measures_short_intervals(world: World) -> None:
     world.late_s, checks = 0.025, named([taking(0.001, connect="one"), taking(99, connect="one")] * 3)
     for interval in range(20):

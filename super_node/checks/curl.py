@@ -12,6 +12,7 @@ import socket
 import string
 import time
 from contextlib import suppress
+from functools import lru_cache
 from typing import Self
 from urllib.parse import quote, unquote_to_bytes
 
@@ -20,10 +21,10 @@ import pycurl
 from super_node.checks.content import MOST_BYTES
 from super_node.checks.dial import Attempt, DialedConnection
 from super_node.checks.guard import MOST_CACHED
+from super_node.checks.multi import Multi
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
 from super_node.checks.trust import Trust, fingerprint
-from super_node.checks.tunnels import Tunnels
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
 from super_node.ledger.measurement.findings import CERTIFICATE_NOTICE_DAYS, PASSED, Fault, FindingCode
 from super_node.runtime.program import VERSION
@@ -48,9 +49,7 @@ class Client:
         self.judging = asyncio.Lock()
         self.unread: dict[object, int] = {}  # by the origins of the URL and of CONNECT
         self.trust = Trust(setup.ca)
-        self.tunnels = Tunnels()
-        self.multi = pycurl.AsyncCurlMulti()
-        self.multi.setopt(pycurl.M_PIPELINING, pycurl.PIPE_NOTHING)
+        self.multi = Multi()
         self.options: Options = {
             # libcurl never dials this address. It only keeps libcurl from resolving the host.
             pycurl.CONNECT_TO: ["::127.0.0.1:"],
@@ -85,6 +84,14 @@ def _is_own_tls(target: Target, attempt: Attempt) -> bool:
     return TYPES[target.scheme].tls and target.host == attempt.target.host
 
 
+@lru_cache(MOST_CACHED)
+def _url(protocol: str, target: Target) -> str:
+    """Return the URL for libcurl. protocol: its scheme without TLS."""
+    scheme = f"{protocol}s" if TYPES[target.scheme].tls else protocol
+    host = f"[{target.host}]" if ":" in target.host else target.host
+    return f"{scheme}://{host}:{target.port}{quote(target.path, safe=string.punctuation)}"
+
+
 def header_lines(check: Endpoint, defaults: dict[str, str], *, with_secrets: bool = True) -> list[bytes]:
     """Return a request's headers. An empty default removes libcurl's own header."""
     headers = list(check.headers) if with_secrets else []
@@ -116,7 +123,6 @@ class CurlTransfer:
             check.pin or check.certificate_days or (self._verifies and self._is_chain_due())
         )
         self._header_lines = self._progress_calls = 0
-        self._done: asyncio.Future[pycurl.Curl] | None = None
 
     def _is_chain_due(self) -> bool:
         if left := self.client.unread.pop(self._origins, 0):
@@ -134,19 +140,16 @@ class CurlTransfer:
         with self.line, suppress(OSError):  # libcurl would keep its duplicate open until the service closes
             self.line.shutdown(socket.SHUT_RDWR)
 
-    def start(self, options: Options) -> asyncio.Future[pycurl.Curl]:
-        """Start the transfer. The future raises pycurl.error."""
-        self.configure(options)
-        self._done = self.client.multi.add_handle(self.curl)
-        return self._done
+    def start(self, options: Options) -> asyncio.Future[None]:
+        """Start the transfer. The future raises pycurl.error or ProbeError."""
+        self._configure(options)
+        return self.client.multi.add(self.curl)
 
-    def configure(self, options: Options) -> None:
+    def _configure(self, options: Options) -> None:
         """Set these options, and those that all transfers have."""
-        _, host, port, path = self.target
-        origin = f"{self.protocol}{'s' * self._has_tls}://{f'[{host}]' if ':' in host else host}:{port}"
         options = self.client.options | options
         options |= {
-            pycurl.URL: origin + quote(path, safe=string.punctuation),
+            pycurl.URL: _url(self.protocol, self.target),
             pycurl.OPT_CERTINFO: self._reads_chain,
             pycurl.OPENSOCKETFUNCTION: self._on_open,
             pycurl.HEADERFUNCTION: self._on_header,
@@ -162,11 +165,7 @@ class CurlTransfer:
 
     def stop(self) -> None:
         """End the transfer, if it has not ended."""
-        if self._done is not None and self._done.done() and not self._done.cancelled():
-            self._done.exception()  # or asyncio logs that nobody has seen it
-            return
-        with suppress(RuntimeError):  # a cancellation has removed the handle already
-            self.client.multi.remove_handle(self.curl)
+        self.client.multi.remove(self.curl)
 
     def on_header(self, _line: bytes, /) -> int | None:
         """Take a header or trailer line in lower case. Return 0 to end the transfer."""
@@ -199,6 +198,8 @@ class CurlTransfer:
 
     def setup_failure(self, error: BaseException | None) -> ProbeError | None:
         """Return the result for libcurl's error if it has occurred before the request."""
+        if isinstance(error, ProbeError):
+            return error
         code = error.args[0] if error else None
         if code == pycurl.E_SSL_CACERT_BADFILE:
             note = "this node has no usable CA certificates; install the system's, or set checks.ca"

@@ -11,6 +11,7 @@ import asyncio
 import errno
 import math
 import os
+import select
 import socket
 import struct
 import time
@@ -23,6 +24,7 @@ from typing import Any, TypeVar
 from super_node.checks.guard import MOST_CACHED, Address, Guard, address_of
 from super_node.checks.names import NO_SUCH_NAME, Names
 from super_node.checks.result import ProbeError, Result
+from super_node.checks.watcher import watcher_of
 from super_node.ledger.measurement.check_types import Target
 from super_node.ledger.measurement.findings import FindingCode
 
@@ -57,14 +59,19 @@ Dial = Callable[
 
 async def readable(sock: socket.socket, until: float | None = None) -> None:
     """Wait until the socket has data or an error, or until that time by time.monotonic()."""
+    await _ready(sock.fileno(), select.EPOLLIN, until)
+
+
+async def _ready(descriptor: int, events: int, until: float | None = None) -> None:
     loop = asyncio.get_running_loop()
+    watcher = watcher_of(loop)
     ready = loop.create_future()
-    loop.add_reader(sock.fileno(), _wake, ready)
+    watcher.watch(descriptor, events, lambda _: _wake(ready))
     timer = None if until is None else loop.call_later(until - time.monotonic(), _wake, ready)
     try:
         await ready
     finally:
-        loop.remove_reader(sock.fileno())
+        watcher.forget(descriptor)
         if timer is not None:
             timer.cancel()
 
@@ -87,13 +94,7 @@ class DialedConnection(socket.socket):
 
     async def established(self) -> None:
         """Wait for the handshake. Raises OSError."""
-        loop = asyncio.get_running_loop()
-        writable = loop.create_future()
-        loop.add_writer(self.fileno(), _wake, writable)
-        try:
-            await writable
-        finally:
-            loop.remove_writer(self.fileno())
+        await _ready(self.fileno(), select.EPOLLOUT)
         if code := self.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
         self.round_trip_s = self._info()[1] / 1e6

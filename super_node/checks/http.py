@@ -36,6 +36,7 @@ _STREAM_HEADER = re.compile(
     rb"icy-|content-type:\s*(audio/|video/|text/event-stream|multipart/x-mixed-replace"
     rb"|application/(ogg|x-ndjson|json-seq|stream\+json))"
 )
+_RELEVANT_LINES = (b"http/", b"ice/", b"icy", b"content-", b"transfer-encoding:", b"\r", b"\n")
 _INTERIM = re.compile(rb"http/\S+ 1")
 _FAULTS = {
     pycurl.E_GOT_NOTHING: Fault.NO_RESPONSE,
@@ -240,6 +241,8 @@ class _Exchange(CurlTransfer):
 
     def on_header(self, line: bytes) -> int | None:
         """End the transfer at nested compression, which can take minutes of CPU time without any output."""
+        if not line.startswith(_RELEVANT_LINES):
+            return None
         if not self._has_head:
             self._read_head(line)
         if line.startswith((b"http/2", b"content-length:", b"transfer-encoding:")):

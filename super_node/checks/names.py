@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import lru_cache
 
 from super_node.ledger.enrollment.terms import MAX_CHECKS
 
@@ -23,6 +24,7 @@ _HOST = re.compile(r"(?:[a-z0-9_-]{1,63}\.)*[a-z0-9_-]{1,63}\.?|[0-9a-f:.]{2,45}
 _DOTTED_QUAD = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}")
 
 
+@lru_cache(MAX_CHECKS)
 def ascii_host(host: str) -> str:
     """Convert a host as browsers do (UTS 46), which accept more names than IDNA 2008. Raises ValueError."""
     if not host.isascii():

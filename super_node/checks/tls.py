@@ -37,12 +37,8 @@ async def probe(check: Endpoint, target: Target, attempt: Attempt, client: Clien
 class Tunnel(Handshake):
     """A TLS connection that stays open after perform(), as a tcp.ProbeStream."""
 
-    def start(self, options: Options) -> asyncio.Future[pycurl.Curl]:
-        self.configure(options | {pycurl.FORBID_REUSE: 0})  # or libcurl closes it after the handshake
-        return self.client.tunnels.add(self.curl, self.line)
-
-    def stop(self) -> None:
-        self.client.tunnels.remove(self.curl)
+    def start(self, options: Options) -> asyncio.Future[None]:
+        return super().start(options | {pycurl.FORBID_REUSE: 0})  # or libcurl closes it after the handshake
 
     async def transmit(self, data: bytes) -> None:
         """See DialedConnection.transmit."""

@@ -12,14 +12,12 @@ import hashlib
 import os
 import re
 import ssl
-import warnings
 from contextlib import suppress
 from functools import cached_property, lru_cache
+from operator import attrgetter
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from cryptography.x509 import Certificate, Name
+from super_node.checks.certificates import ChainLink, Name, chain_link, der_of, public_key
 
 MOST_CHAIN = 10  # certificates of a service that CERT considers
 MOST_PINS = 200_000  # more than a cluster can have at once
@@ -29,7 +27,7 @@ _BUNDLES = (
     *("/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"),
 )
 _CERTIFICATE = re.compile(rb"-----BEGIN (?:TRUSTED )?CERTIFICATE-----[^-]+-----END [A-Z ]+-----")
-
+_EXPIRES = attrgetter("expires")
 
 Served = dict[bytes, bytes]  # a certificate, as libcurl describes it
 
@@ -61,8 +59,8 @@ class Trust:
 
     def matches(self, pin: str, served: Served) -> bool:
         """Whether a PIN is the SHA-256 digest of a certificate or of its public key."""
-        der = ssl.PEM_cert_to_DER_cert(served[b"Cert"].decode())
-        key = hashlib.sha256(_public_key(der))
+        der = der_of(served[b"Cert"])
+        key = hashlib.sha256(public_key(der))
         if pin not in (hashlib.sha256(der).hexdigest(), key.hexdigest()):
             return False
         self.pinned_keys[pin] = "sha256//" + base64.b64encode(key.digest()).decode()
@@ -77,23 +75,24 @@ class Trust:
         expiry, *later = (_seconds(each[b"Expire date"]) for each in chain[:MOST_CHAIN])
         if min(later, default=expiry) >= expiry:
             return expiry
-        current, *others = (_parsed(each[b"Cert"]) for each in chain[:MOST_CHAIN])
+        current, *others = (_link(served[b"Cert"]) for served in chain[:MOST_CHAIN])
         while current is not None and current.issuer not in self._anchors:
-            issuers = [each for each in others if each and each.subject == current.issuer]
-            if current := max(issuers, key=_end, default=None):
+            issuers = [other for other in others if other and other.subject == current.issuer]
+            if current := max(issuers, key=_EXPIRES, default=None):
                 others.remove(current)
-                expiry = min(expiry, _end(current))
+                expiry = min(expiry, current.expires)
         return min(expiry, self._anchors[current.issuer]) if current else expiry
 
     @cached_property
     def _anchors(self) -> dict[Name, float]:
         """When the last trusted CA with each name expires."""
-        return {each.subject: _end(each) for each in sorted(filter(None, map(_parsed, self._cas)), key=_end)}
+        cas = sorted(filter(None, map(_link, self._cas)), key=_EXPIRES)
+        return {ca.subject: ca.expires for ca in cas}
 
 
 def fingerprint(served: Served) -> str:
     """Return a certificate's SHA-256 fingerprint as OpenSSL prints it."""
-    return hashlib.sha256(ssl.PEM_cert_to_DER_cert(served[b"Cert"].decode())).digest().hex(":").upper()
+    return hashlib.sha256(der_of(served[b"Cert"])).digest().hex(":").upper()
 
 
 @lru_cache(maxsize=1000)
@@ -105,36 +104,11 @@ def _seconds(date: bytes) -> float:
         return 0
 
 
-def _end(certificate: Certificate) -> float:
-    return certificate.not_valid_after_utc.timestamp()
-
-
-def _parsed(pem: bytes) -> Certificate | None:
-    """Return a certificate, or None if `cryptography`, which is stricter than OpenSSL, rejects it."""
-    from cryptography import x509  # here, because few chains need it
-
-    with suppress(Exception), warnings.catch_warnings(action="ignore"):
-        certificate = x509.load_pem_x509_certificate(pem)
-        _ = certificate.subject, certificate.issuer, _end(certificate)  # parsed only when they are read
-        return certificate
-    return None
-
-
-def _public_key(der: bytes) -> bytes:
-    """Return a certificate's SubjectPublicKeyInfo (RFC 5280, 4.1).
-
-    `cryptography` would reject the nonconforming certificates of many devices, for which PIN exists."""
-
-    def element(at: int) -> tuple[int, int]:
-        """Return where the content of the DER element at this offset begins and ends."""
-        size = int.from_bytes(der[at + 1 : at + 2])
-        begin = at + 2 + max(size - 0x80, 0)
-        return begin, begin + (size if size < 0x80 else int.from_bytes(der[at + 2 : begin]))
-
-    at = element(element(0)[0])[0]
-    for _ in range(5 + der.startswith(b"\xa0", at)):  # the fields before it; the version is optional
-        at = element(at)[1]
-    return der[at : element(at)[1]]
+def _link(pem: bytes) -> ChainLink | None:
+    try:
+        return chain_link(der_of(pem))
+    except ValueError:
+        return None
 
 
 def _system_cas() -> list[bytes]:

@@ -7,7 +7,14 @@ import shlex
 import socket
 import time
 from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from functools import cache
 from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.hazmat.primitives.serialization import Encoding
 
 from super_node.checks.dial import DialedConnection
 from super_node.checks.probe import Prober
@@ -21,6 +28,22 @@ from super_node.settings import CheckSettings
 from tests.support.services import Answer
 
 CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
+key_of = cache(lambda _name: ec.generate_private_key(ec.SECP256R1()))
+
+
+def certificate(subject: str, issuer: str, days: int) -> bytes:
+    """Return a PEM certificate with this many whole days left. A subject without a dot is a CA."""
+    now, names = datetime.now(UTC), [x509.Name.from_rfc4514_string(f"CN={it}") for it in (issuer, subject)]
+    times = now - timedelta(900), now + timedelta(days + 0.5)
+    builder = x509.CertificateBuilder(
+        *names, key_of(subject).public_key(), x509.random_serial_number(), *times
+    )
+    use = (
+        x509.SubjectAlternativeName([x509.DNSName(subject)])
+        if "." in subject
+        else x509.BasicConstraints(True, None)
+    )
+    return builder.add_extension(use, False).sign(key_of(issuer), hashes.SHA256()).public_bytes(Encoding.PEM)
 
 
 def setup(networks: tuple[str, ...] = ("127.0.0.1",), ca: str = "", reference: tuple[str, ...] = ()) -> Setup:

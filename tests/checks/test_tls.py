@@ -8,14 +8,11 @@ import hashlib
 import socket
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from datetime import UTC, datetime, timedelta
-from functools import cache
 from pathlib import Path
 
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from super_node.checks.probe import Prober
@@ -23,28 +20,12 @@ from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import TYPES
 from super_node.ledger.measurement.findings import PASSED, Fault, FindingCode
 from super_node.security.tls import Files
-from tests.checks.support import parsed, results, saw, seen, setup
+from tests.checks.support import certificate, key_of, parsed, results, saw, seen, setup
 from tests.conftest import require_tool
 from tests.support import servers
 from tests.support.services import page, service, silence
 
 WITH_TLS = [scheme for scheme, each in TYPES.items() if each.tls]
-key_of = cache(lambda _name: ec.generate_private_key(ec.SECP256R1()))
-
-
-def certificate(subject: str, issuer: str, days: int) -> bytes:
-    """Return a PEM certificate with this many whole days left. A subject without a dot is a CA."""
-    now, names = datetime.now(UTC), [x509.Name.from_rfc4514_string(f"CN={it}") for it in (issuer, subject)]
-    times = now - timedelta(900), now + timedelta(days + 0.5)
-    builder = x509.CertificateBuilder(
-        *names, key_of(subject).public_key(), x509.random_serial_number(), *times
-    )
-    use = (
-        x509.SubjectAlternativeName([x509.DNSName(subject)])
-        if "." in subject
-        else x509.BasicConstraints(True, None)
-    )
-    return builder.add_extension(use, False).sign(key_of(issuer), hashes.SHA256()).public_bytes(Encoding.PEM)
 
 
 def shop(directory: Path, days: int = 90, issuer: str = "root", *chain: tuple[str, str, int]) -> Files:

@@ -1,7 +1,13 @@
-"""The arguments of a health check, and the replies that its conditions read."""
+"""The arguments of a health check, and the replies and certificates that its conditions read."""
 
 from __future__ import annotations
 
+import re
+from pathlib import Path
+
+import certifi
+
+from super_node.checks.certificates import chain_link, der_of, public_key
 from super_node.checks.content import Body, Conditions
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.roster import parse_settings
@@ -58,7 +64,18 @@ def replies(data: bytes) -> None:
     check(0 <= conditions.result().number < 1 << 12, "a number that leaves no room for a position")
 
 
+def served_certificate(data: bytes) -> None:
+    check(public_key(data) in data, "a key that is not in the certificate")
+    chain_link(data)
+
+
+def _public_cas() -> list[bytes]:
+    pems = re.findall(rb"-----BEGIN[^#]+", Path(certifi.where()).read_bytes())
+    return [der_of(pem) for pem in pems[:5]]
+
+
 TARGETS = (
+    Target("check-certificate", served_certificate, (ValueError,), _public_cas),
     Target("check-arguments", arguments, (RefusedError,), lambda: _CHECKS, max_bytes=1024),
     Target("check-spelling", spelling, (RefusedError,), lambda: _CHECKS + _MISSPELLED, max_bytes=1024),
     Target("check-replies", replies, (), lambda: _REPLIES, max_bytes=1024, bytes_per_byte=2000),

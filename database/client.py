@@ -16,16 +16,16 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from ssl import SSLError
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl, unquote_plus
 
-from pymongo import MongoClient
-from pymongo.errors import PyMongoError
-from pymongo.uri_parser import parse_uri, split_options
-
+from super_node.database import driver
 from super_node.security.tls import reason as why
 from super_node.security.tls import stamp
 from super_node.settings import is_loopback_uri, redact_uri
+
+if TYPE_CHECKING:
+    from pymongo import MongoClient
 
 logger = logging.getLogger(__name__)
 
@@ -83,8 +83,8 @@ def new_client(
         options |= dict.fromkeys(names, timeout_ms)
     options |= {"tz_aware": True, "connect": False, "event_listeners": list(event_listeners)}
     try:
-        return MongoClient(uri, **options)
-    except (PyMongoError, ValueError, TypeError, OSError) as problem:
+        return driver.MongoClient(uri, **options)
+    except (driver.errors.PyMongoError, ValueError, TypeError, OSError) as problem:
         raise DatabaseConfigError(_explain(uri, problem, _secrets(uri, given))) from None
 
 
@@ -104,10 +104,10 @@ def _options(uri: str) -> dict[str, str]:
     query = uri.partition("?")[2]
     try:
         if not uri.startswith("mongodb+srv://"):
-            parse_uri(uri)
+            driver.uri_parser.parse_uri(uri)
         if query:  # pymongo would only warn about a wrong option and go on without it
-            split_options(query, validate=True, warn=False)
-    except (PyMongoError, ValueError, TypeError, OSError) as problem:
+            driver.uri_parser.split_options(query, validate=True, warn=False)
+    except (driver.errors.PyMongoError, ValueError, TypeError, OSError) as problem:
         raise DatabaseConfigError(_explain(uri, problem)) from None
     return {name.lower(): value for name, value in parse_qsl(query, keep_blank_values=True)}
 

@@ -13,14 +13,13 @@ from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from functools import cache
-from typing import Any, overload
+from typing import TYPE_CHECKING, Any, overload
 
 import msgspec
 from bson import Binary, Int64
-from pymongo import ASCENDING, DESCENDING
-from pymongo.database import Database
-from pymongo.errors import OperationFailure
 
+from super_node.database import driver
+from super_node.database.driver import ASCENDING, DESCENDING
 from super_node.ledger import versioned
 from super_node.ledger.enrollment.audit import AuditEntry
 from super_node.ledger.enrollment.owners import Owner
@@ -49,6 +48,9 @@ from super_node.ledger.points.claims import (
     PayoutRow,
 )
 from super_node.runtime.rules import Rules
+
+if TYPE_CHECKING:
+    from pymongo.database import Database
 
 Document = dict[str, Any]
 
@@ -365,11 +367,11 @@ def retention_days(database: Database[dict[str, Any]]) -> int:
 def _change_ttl(database: Database[dict[str, Any]], collection: str, name: str, expire_s: int) -> None:
     try:
         database.command("collMod", collection, index={"name": name, "expireAfterSeconds": expire_s})
-    except OperationFailure:
+    except driver.errors.OperationFailure:
         # Without collMod, or before MongoDB 5.1 when the index had no TTL at all: build it anew.
         try:
             database[collection].drop_index(name)
-        except OperationFailure as problem:
+        except driver.errors.OperationFailure as problem:
             if problem.code != _INDEX_NOT_FOUND:
                 raise
         database[collection].create_index(TTL_KEY, expireAfterSeconds=expire_s)

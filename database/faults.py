@@ -8,14 +8,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from pymongo import MongoClient
-from pymongo.errors import (
-    ConfigurationError,
-    ConnectionFailure,
-    OperationFailure,
-    ServerSelectionTimeoutError,
-)
-
+from super_node.database import driver
 from super_node.database.client import DatabaseConfigError
 
 DUPLICATE_KEY = 11000
@@ -57,19 +50,19 @@ class DatabaseFault(NamedTuple):
     fix: str
 
 
-def fault_of(problem: Exception, client: MongoClient[dict[str, Any]] | None = None) -> DatabaseFault:
+def fault_of(problem: Exception, client: driver.MongoClient[dict[str, Any]] | None = None) -> DatabaseFault:
     """What an error of pymongo, or a RefusedDocumentError, means. client: whose error it is."""
-    if isinstance(problem, ServerSelectionTimeoutError) and client is not None:
+    if isinstance(problem, driver.errors.ServerSelectionTimeoutError) and client is not None:
         # After a refused login pymongo takes the server for lost, and says no more than that.
         servers = client.topology_description.server_descriptions().values()
-        refusals = (each.error for each in servers if isinstance(each.error, OperationFailure))
+        refusals = (each.error for each in servers if isinstance(each.error, driver.errors.OperationFailure))
         problem = next(refusals, problem)
     reason, code = brief(problem), getattr(problem, "code", None) or 0
-    if isinstance(problem, (ConfigurationError, DatabaseConfigError)):
+    if isinstance(problem, (driver.errors.ConfigurationError, DatabaseConfigError)):
         return DatabaseFault(
             "refused", f"cannot be used: {reason}", "correct database.uri, or its name server"
         )
-    if isinstance(problem, ConnectionFailure):
+    if isinstance(problem, driver.errors.ConnectionFailure):
         if "SSL handshake failed" in reason:
             fix = "correct the tls options in database.uri, or the files that they name"
             return DatabaseFault("refused", f"failed the TLS handshake: {reason}", fix)

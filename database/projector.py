@@ -17,9 +17,7 @@ import time
 from collections.abc import Callable
 from typing import Protocol
 
-from pymongo import MongoClient
-from pymongo.errors import PyMongoError
-
+from super_node.database import driver
 from super_node.database.client import Connection, DatabaseConfigError
 from super_node.database.documents import Document
 from super_node.database.faults import fault_of
@@ -81,7 +79,7 @@ class Projector:
     def __init__(
         self,
         source: ProjectionSource,
-        client_factory: Callable[[], MongoClient[Document]],
+        client_factory: Callable[[], driver.MongoClient[Document]],
         database_name: str,
         cluster_name: str,
         node_id: int,
@@ -131,7 +129,7 @@ class Projector:
         self._thread: threading.Thread | None = None
 
         # Only the projector thread touches what follows.
-        self._client: MongoClient[Document] | None = None
+        self._client: driver.MongoClient[Document] | None = None
         self._writer: LedgerWriter | None = None
         self._in_contact = False
         self._known_pauses: tuple[Pause, ...] = ()
@@ -207,6 +205,12 @@ class Projector:
     def _round(self) -> float:
         """Do the next piece of work; returns how long to pause, in seconds."""
         try:
+            driver.load()  # also on a Raft follower, so that a new leader writes at once
+        except (ImportError, OSError) as problem:  # such as during an upgrade, which must not stop the node
+            self._report("refused", f"pymongo cannot be loaded: {problem} – if this lasts, restart the node")
+            return self._back_off()
+
+        try:
             if self._source.applied_index() is None:
                 self._reset()
                 self._source.pull(None, self._poll_s)
@@ -234,7 +238,7 @@ class Projector:
             )
             self._report("newer", f"MongoDB at {self._address}: {told} – {fix}")
             return self._back_off()
-        except (PyMongoError, RefusedDocumentError, DatabaseConfigError) as problem:
+        except (driver.errors.PyMongoError, RefusedDocumentError, DatabaseConfigError) as problem:
             return self._failed(problem)
         self._succeeded()
         return IDLE_PAUSE_S if batch is None else 0.0

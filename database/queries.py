@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from operator import itemgetter
-from typing import NamedTuple
-
-from pymongo import ASCENDING, DESCENDING
-from pymongo.database import Database
+from typing import TYPE_CHECKING, NamedTuple
 
 from super_node.database.client import Document
+from super_node.database.driver import ASCENDING, DESCENDING
+
+if TYPE_CHECKING:
+    from pymongo.database import Database
 
 _WHOLE_BATCH = 2**31 - 1  # MongoDB ends a batch at 16 MiB; by default the first has only 101 documents
 # A pipeline may have 1,000 stages, but only 200 in a debug build and 50 on Atlas's free clusters. The first

@@ -17,11 +17,10 @@ from datetime import UTC, datetime, timedelta
 from itertools import chain, pairwise, takewhile
 from typing import Any, NamedTuple
 
-from pymongo import ASCENDING, DESCENDING, MongoClient
-from pymongo.errors import PyMongoError
-
+from super_node.database import driver
 from super_node.database.client import Connection, DatabaseConfigError, Document, new_client
 from super_node.database.documents import plain, spans_of, to_date, totals_of
+from super_node.database.driver import ASCENDING, DESCENDING
 from super_node.database.faults import brief, fault_of
 from super_node.database.queries import Query, run_together
 from super_node.ledger.enrollment.followers import TurnOutcome
@@ -374,7 +373,7 @@ class Records:
         for at in range(0, len(names), _CHUNK):
             yield from self._ask(Query(collection, {"node": {"$in": names[at : at + _CHUNK]}, **query}))[0]
 
-    def _client(self) -> MongoClient[Document]:
+    def _client(self) -> driver.MongoClient[Document]:
         with self._lock:
             return self._connection.client()
 
@@ -394,7 +393,7 @@ class Records:
             checkpoints, *found = run_together(database, [Query("projection", {}), *queries])
         except DatabaseConfigError as problem:
             raise ReportError(str(problem)) from problem
-        except PyMongoError as problem:
+        except driver.errors.PyMongoError as problem:
             who = f"MongoDB at {redact_uri(self._settings.uri)}"
             fault = fault_of(problem, self._client())
             if fault.state == "refused":

@@ -22,17 +22,13 @@ from datetime import datetime
 from functools import cached_property
 from itertools import groupby, islice
 from operator import itemgetter
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 from bson import Int64
 from bson.errors import BSONError
-from pymongo import MongoClient, ReadPreference, UpdateMany, UpdateOne
-from pymongo.collection import Collection
-from pymongo.errors import BulkWriteError, DuplicateKeyError, PyMongoError, WriteError
-from pymongo.read_concern import ReadConcern
-from pymongo.write_concern import WriteConcern
 
+from super_node.database import driver
 from super_node.database.documents import (
     FORMAT,
     Document,
@@ -55,6 +51,9 @@ from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.money.tally import FiguresRow
 from super_node.ledger.outbox import IntervalRow, OutageRow, Pause, Row
+
+if TYPE_CHECKING:
+    from pymongo.collection import Collection
 
 _Row = TypeVar("_Row")
 _IGNORED_TTL = "ignored_ttl_days"  # a field of the checkpoint
@@ -102,7 +101,7 @@ class LedgerWriter:
 
     def __init__(
         self,
-        client: MongoClient[Document],
+        client: driver.MongoClient[Document],
         database_name: str,
         cluster_name: str,
         node_id: int,
@@ -114,7 +113,9 @@ class LedgerWriter:
         # A secondary may be behind, and so may what a majority is known to have, just after an election: both
         # would look like a database that was set back.
         self._database = client.get_database(
-            database_name, read_preference=ReadPreference.PRIMARY, read_concern=ReadConcern("local")
+            database_name,
+            read_preference=driver.ReadPreference.PRIMARY,
+            read_concern=driver.read_concern.ReadConcern("local"),
         )
         self._rewards = self._database["rewards"]
         self._intervals = self._database["intervals"]
@@ -232,7 +233,7 @@ class LedgerWriter:
             }
             is_earlier = entry["applied_index"] <= erased[entry["owner"] or services[entry["follower"]]]
             if is_earlier and entry | values != entry:
-                updates.append(UpdateOne({"_id": entry["_id"]}, {"$set": values}))
+                updates.append(driver.UpdateOne({"_id": entry["_id"]}, {"$set": values}))
         for some in self._chunks(updates):
             audit.bulk_write(list(some), ordered=False)
 
@@ -311,7 +312,7 @@ class LedgerWriter:
                 result = self._journaled_projection().update_one(
                     query, {"$set": _fields(document)}, upsert=expected is None
                 )
-            except DuplicateKeyError:
+            except driver.errors.DuplicateKeyError:
                 return False
         return bool(result.matched_count) or result.upserted_id is not None
 
@@ -325,7 +326,7 @@ class LedgerWriter:
         The journal is in order: a checkpoint that is in it comes after all that it vouches for."""
         concern = self._projection.write_concern.document if self._has_server("Standalone") else {}
         if concern.get("w") == "majority":
-            return self._projection.with_options(write_concern=WriteConcern(**{**concern, "w": 1}))
+            return self._projection.with_options(write_concern=driver.WriteConcern(**{**concern, "w": 1}))
         return self._projection
 
     @cached_property
@@ -365,7 +366,7 @@ class LedgerWriter:
         ]
         try:
             changed = collection.bulk_write(updates, ordered=False).matched_count
-        except PyMongoError as problem:
+        except driver.errors.PyMongoError as problem:
             if problem.timeout:
                 raise
             # pymongo retries only updates of single documents, and only their errors name the document.
@@ -395,7 +396,7 @@ class LedgerWriter:
         """Insert each document; returns those whose _id was there already."""
         try:
             collection.insert_many(documents, ordered=False)
-        except BulkWriteError as problem:
+        except driver.errors.BulkWriteError as problem:
             return _already_there(collection.name, documents, problem)
         return []
 
@@ -415,10 +416,12 @@ class LedgerWriter:
         self, collection: Collection[Document], documents: list[Document], upsert: bool
     ) -> tuple[int, list[Document]]:
         """How many documents there were to replace, and those that could not be made."""
-        updates = [UpdateOne(_fence(each), {"$set": _fields(each)}, upsert=upsert) for each in documents]
+        updates = [
+            driver.UpdateOne(_fence(each), {"$set": _fields(each)}, upsert=upsert) for each in documents
+        ]
         try:
             return collection.bulk_write(updates, ordered=False).matched_count, []
-        except BulkWriteError as problem:
+        except driver.errors.BulkWriteError as problem:
             refused = _already_there(collection.name, documents, problem)
             if not upsert:
                 raise
@@ -456,10 +459,10 @@ def _fence(document: Document) -> Document:
     return {**keys, "applied_index": {"$not": {"$gte": document["applied_index"]}}}
 
 
-def _update_many(documents: SimilarDocuments, part: slice, node_path: str, oldest: int) -> UpdateMany:
+def _update_many(documents: SimilarDocuments, part: slice, node_path: str, oldest: int) -> driver.UpdateMany:
     place = {"$indexOfArray": [{"$literal": documents.nodes[part]}, node_path]}
     own = {"$arrayElemAt": [{"$literal": documents.own[part]}, place]}
-    return UpdateMany(
+    return driver.UpdateMany(
         _fence({"_id": {"$in": documents.ids[part]}, "applied_index": oldest}),
         [{"$replaceWith": {"$mergeObjects": ["$$ROOT", {"$literal": documents.shared}, own]}}],
     )
@@ -476,7 +479,9 @@ def _sample(documents: list[Document]) -> list[Document]:
     return [documents[0], documents[len(documents) // 2], documents[-1]]
 
 
-def _already_there(collection: str, documents: list[Document], problem: BulkWriteError) -> list[Document]:
+def _already_there(
+    collection: str, documents: list[Document], problem: driver.errors.BulkWriteError
+) -> list[Document]:
     """The documents that were refused because their _id exists; raises for every other kind of refusal."""
     details: dict[str, Any] = dict(problem.details or {})
     for failure in details.get("writeErrors", ()):
@@ -497,7 +502,7 @@ def _encoding(collection: str) -> Iterator[None]:
         yield
     except (BSONError, OverflowError, UnicodeError) as problem:
         raise RefusedDocumentError(f"a document of {collection} cannot be encoded: {problem}") from problem
-    except WriteError as problem:
+    except driver.errors.WriteError as problem:
         raise RefusedDocumentError(f"{collection}: {problem}", problem.code) from problem
 
 

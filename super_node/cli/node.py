@@ -37,7 +37,14 @@ from super_node.runtime.sockets import end_with_parent, try_port
 from super_node.security.pem import UnfitFileError
 from super_node.security.quiet_log import QuietLog
 from super_node.security.users import UsersError
-from super_node.settings import ConfigError, Settings, ambiguities, load_settings, meant_path
+from super_node.settings import (
+    ConfigError,
+    DatabaseSettings,
+    Settings,
+    ambiguities,
+    load_settings,
+    meant_path,
+)
 
 # A full collection pauses all threads, so Python starts one only very rarely. RaftNode.refresh runs one each
 # minute, unless the state is large.
@@ -72,7 +79,9 @@ def run(options: argparse.Namespace) -> int:
     settings = load_settings(options.config, find_files=True)
     settings.member(node_id, source)
     try:
-        check_uri(settings.database.uri)
+        # The check imports pymongo. The default URI is valid.
+        if settings.database.enabled or settings.database.uri != DatabaseSettings().uri:
+            check_uri(settings.database.uri)
     except DatabaseConfigError as error:
         variable = "SUPER_NODE_DATABASE__URI"
         given_by = f"environment variable {variable}" if variable in os.environ else source

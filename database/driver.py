@@ -1,0 +1,53 @@
+"""pymongo, imported on its first use: it is large, and a cluster without MongoDB never needs it.
+
+Write `driver.NAME` inside functions. Importing one of pymongo's names from here would import pymongo.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from importlib import import_module
+from types import ModuleType
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from pymongo import (
+        MongoClient,
+        ReadPreference,
+        UpdateMany,
+        UpdateOne,
+        WriteConcern,
+        errors,
+        read_concern,
+        uri_parser,
+    )
+
+__all__ = [
+    "MongoClient",
+    "ReadPreference",
+    "UpdateMany",
+    "UpdateOne",
+    "WriteConcern",
+    "errors",
+    "read_concern",
+    "uri_parser",
+]
+
+ASCENDING = 1
+DESCENDING = -1
+_SUBMODULES = ("errors", "read_concern", "uri_parser")
+
+
+@cache
+def load() -> ModuleType:
+    """Import pymongo. Thread-safe. Raises ImportError or OSError, and can then be called again."""
+    pymongo = import_module("pymongo")
+    for name in _SUBMODULES:  # Python does not bind a submodule again that a failed attempt has imported
+        setattr(pymongo, name, import_module(f"pymongo.{name}"))
+    return pymongo
+
+
+def __getattr__(name: str) -> object:
+    if name not in __all__:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(load(), name)

@@ -21,6 +21,8 @@ from super_node.operations.unmeasured import explain_unmeasured, parse_unmeasure
 from super_node.runtime.formatting import capitalized, duration, utc_minute
 from super_node.runtime.node_names import Sites, node_label, node_labels
 from super_node.runtime.program import PROGRAM
+from super_node.security.expiry import expiring_files
+from super_node.security.renewal import ADMIN_FILE
 from super_node.settings import Member, Settings
 from super_node.settings.managed import ManagedMachine, managed_machine
 from super_node.status import ENDS_SOON_DAYS, LOW_DISK_BYTES
@@ -164,9 +166,6 @@ def disk_full(sites: Sites, node: int) -> Problem:
 
 def expiring_certificates(settings: Settings, now_s: float) -> list[Problem]:
     """Return the problems of the CA and the client certificates that are renewed by hand."""
-    from super_node.security.expiry import expiring_files  # here, because cryptography loads slowly
-    from super_node.security.renewal import ADMIN_FILE
-
     ca = settings.security.tls.ca
     if not ca:
         return []

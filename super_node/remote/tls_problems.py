@@ -5,11 +5,10 @@ from __future__ import annotations
 import ssl
 from pathlib import Path
 
-from cryptography import x509
-
 from super_node.remote.connection import ClosedError, client_files, shown_at
 from super_node.security.authority import has_signed
-from super_node.security.pem import read_certificates, read_key
+from super_node.security.certificate_fields import parse_certificate
+from super_node.security.pem import read_certificates, read_fields, read_key
 from super_node.security.tls import Holder, holders, out_of_date
 from super_node.settings import SecuritySettings
 
@@ -45,10 +44,11 @@ def wrong_certificate(
     file, ca = files["ssl_certfile"], files["ssl_ca_certs"]
     try:
         chain, cas = read_certificates(file), read_certificates(ca)
+        fields = read_fields(file)[0]
     except OSError as error:
         return str(error)
-    wanted, named = Holder(node.cluster, "client", security.login.user or ""), holders(chain[0])
-    problem = out_of_date(chain[0])
+    wanted, named = Holder(node.cluster, "client", security.login.user or ""), holders(fields)
+    problem = out_of_date(fields)
     if wanted not in named:
         problem = f"is for {named[0] if named else 'another program'}, not for {wanted}"
     elif not trusted and not any(has_signed(each, chain[-1]) for each in cas):
@@ -59,8 +59,8 @@ def wrong_certificate(
 def _node(address: tuple[str, int], timeout_s: float) -> Holder | None:
     """Who the node says it is. Nothing proves it: for the text of errors alone."""
     try:
-        return holders(x509.load_der_x509_certificate(shown_at(address, timeout_s)))[0]
-    except (ValueError, IndexError, x509.InvalidVersion):
+        return holders(parse_certificate(shown_at(address, timeout_s)))[0]
+    except (ValueError, IndexError):
         return None
 
 

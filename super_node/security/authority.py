@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import pkcs12
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from super_node.security.pem import UnfitFileError, read_certificates, read_key
+from super_node.security.pem import UnfitFileError, read_certificates, read_fields, read_key
 
 CA_DAYS = 3650
 DAYS = 825  # of the certificates that a CA signs
@@ -71,10 +71,8 @@ def make_certificate(
 
 def is_for_host(path: Path, host: str) -> bool:
     """Whether the certificate in this file names the host, and has not ended. Raises OSError."""
-    certificate = read_certificates(path)[0]
-    names = (each.value for each in certificate.extensions)
-    named = any(isinstance(each, x509.SubjectAlternativeName) and _host(host) in each for each in names)
-    return named and certificate.not_valid_after_utc > datetime.now(UTC)
+    certificate = read_fields(path)[0]
+    return certificate.has_host(host) and certificate.not_after > datetime.now(UTC)
 
 
 def has_signed(ca: x509.Certificate, certificate: x509.Certificate) -> bool:

@@ -7,7 +7,7 @@ from datetime import datetime
 from functools import lru_cache
 from pathlib import Path
 
-from super_node.security.pem import read_certificates
+from super_node.security.pem import read_fields
 from super_node.security.tls import Holder, stamp
 
 
@@ -29,4 +29,4 @@ def expiring_files(ca: Path, now_s: float, days: int) -> Iterator[tuple[Path, da
 
 @lru_cache(maxsize=4096)
 def _ends(file: Path, _stamp: object) -> list[datetime]:
-    return [each.not_valid_after_utc for each in read_certificates(file)]
+    return [certificate.not_after for certificate in read_fields(file)]

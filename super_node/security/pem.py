@@ -9,14 +9,16 @@ import errno
 import functools
 import os
 import re
+from base64 import b64decode
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from super_node.security.certificate_fields import CertificateFields, parse_certificate
 from super_node.settings import read_limited
 
-# The functions import cryptography themselves: it is large, and neither a client with PEM files nor a node
-# without TLS needs it.
+# The functions import cryptography themselves: it is large, and with PEM files, a node needs it only to issue
+# a certificate.
 if TYPE_CHECKING:
     from cryptography import x509
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
@@ -29,6 +31,7 @@ _SPACES = bytes.maketrans(b"\r\xa0", b"\n ")
 _BLOCK = re.compile(
     rb'(?:^|(?<=-----))[ \t"]*-----BEGIN ([A-Z0-9 ]+)-----(?:([^-]*)-----END \1-----)?', re.MULTILINE
 )
+_CERTIFICATE_LABELS = (b"CERTIFICATE", b"X509 CERTIFICATE")
 _LOCKED = re.compile(rb"BEGIN ENCRYPTED|Proc-Type: *4,ENCRYPTED")
 _PKCS12 = re.compile(rb"\x30(\x82..|\x80)\x02\x01\x03", re.DOTALL)
 _DER_SEQUENCE = b"\x30"
@@ -47,14 +50,38 @@ def read_certificates(path: Path) -> list[x509.Certificate]:
     try:
         return x509.load_pem_x509_certificates(pem)
     except (ValueError, x509.InvalidVersion):
-        raise UnfitFileError(f"{path} contains no valid certificate: copy the file again") from None
+        raise _no_certificate(path) from None
+
+
+def read_fields(path: Path) -> list[CertificateFields]:
+    """Return the fields of all certificates in the file, at least one. Raises OSError."""
+    return [fields for _, fields in _certificates(path)]
+
+
+def read_der(path: Path) -> list[bytes]:
+    """Return all certificates in the file in DER, at least one. Raises OSError."""
+    return [der for der, _ in _certificates(path)]
 
 
 def first_in_der(path: Path) -> bytes:
     """Return the file's first certificate in DER. Raises OSError."""
-    from cryptography.hazmat.primitives.serialization import Encoding
+    return read_der(path)[0]
 
-    return read_certificates(path)[0].public_bytes(Encoding.DER)
+
+def _certificates(path: Path) -> list[tuple[bytes, CertificateFields]]:
+    blocks = _BLOCK.findall(_as_pem(path, _read(path), "certificate"))
+    bodies = [body.replace(b"\n", b"") for label, body in blocks if label in _CERTIFICATE_LABELS]
+    if not bodies:
+        raise _no_certificate(path)
+    try:
+        certificates = [b64decode(body, validate=True) for body in bodies]
+        return [(der, parse_certificate(der)) for der in certificates]
+    except ValueError:
+        raise _no_certificate(path) from None
+
+
+def _no_certificate(path: Path) -> UnfitFileError:
+    return UnfitFileError(f"{path} contains no valid certificate: copy the file again")
 
 
 def read_key(path: Path) -> PrivateKeyTypes:

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from super_node.runtime.private_files import write_private
-from super_node.security.pem import read_certificates
+from super_node.security.pem import read_certificates, read_fields
 
 ADMIN_FILE = "client-admin.pem"
 RENEWAL_DAYS = 365  # before a certificate expires: the time that is left to fix a failing renewal
@@ -29,21 +29,23 @@ def renew(file: Path, ca: Path, hosts: Sequence[str] = (), *, days: int = RENEWA
     """Renew the certificate if it expires within `days`, is not valid yet, or lacks one of the hosts.
 
     Returns whether it was renewed. Raises RenewalError."""
-    from super_node.security.authority import is_for_host, signed_again  # here: see security/pem.py
-
     now = datetime.now(UTC)
     try:
-        old, cas = read_certificates(file)[0], read_certificates(ca)
-        has_hosts = all(is_for_host(file, each) for each in hosts)
+        old, cas = read_fields(file)[0], read_fields(ca)
     except OSError:  # whoever uses the files reports that
         return False
-    if has_hosts and old.not_valid_before_utc <= now < old.not_valid_after_utc - timedelta(days=days):
+    has_hosts = all(map(old.has_host, hosts))
+    if has_hosts and old.not_before <= now < old.not_after - timedelta(days=days):
         return False
     failure = f"{file} cannot be renewed"
-    if not any(each.not_valid_before_utc <= now < each.not_valid_after_utc for each in cas):
+    if not any(issuer.not_before <= now < issuer.not_after for issuer in cas):
         raise RenewalError(f"{failure}: {ca} is not valid on {now:%Y-%m-%d}", "Correct this machine's clock")
     try:
-        renewed = signed_again(ca.parent, old, hosts, now)
+        from super_node.security.authority import signed_again  # here: see security/pem.py
+    except (ImportError, OSError) as error:  # such as during an upgrade, which must not stop the node
+        raise RenewalError(f"{failure}: {error}", "If this lasts, restart the node") from None
+    try:
+        renewed = signed_again(ca.parent, read_certificates(file)[0], hosts, now)
     except (OSError, ValueError) as error:
         fix = (
             f"Copy ca.pem and ca.key from another machine of the cluster to {ca.parent}, and restart the "

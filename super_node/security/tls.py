@@ -16,16 +16,14 @@ import time
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.sockets import Buffer, receive, send
-from super_node.security.pem import UnfitFileError, for_openssl, read_certificates
+from super_node.security.certificate_fields import CertificateFields
+from super_node.security.pem import UnfitFileError, for_openssl, read_fields
 from super_node.settings import TlsSettings
-
-if TYPE_CHECKING:
-    from cryptography import x509
 
 FIRST_BYTE = b"\x16"  # of every TLS connection
 RECORD_BYTES = 17 * 1024  # the largest piece that TLS encrypts in one, with what it adds
@@ -294,25 +292,20 @@ class Holder(NamedTuple):
         )
 
 
-def holders(certificate: x509.Certificate) -> list[Holder]:
+def holders(certificate: CertificateFields) -> list[Holder]:
     """Whom the certificate names; nobody if it was not made for super node."""
-    from cryptography import x509  # here: see security/pem.py
-
-    try:
-        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (x509.ExtensionNotFound, ValueError):
-        return []
-    uris = names.get_values_for_type(x509.UniformResourceIdentifier)
-    return [Holder(*map(unquote, found.groups())) for uri in uris if (found := _NAME.fullmatch(uri))]
+    return [
+        Holder(*map(unquote, name.groups())) for uri in certificate.uris if (name := _NAME.fullmatch(uri))
+    ]
 
 
 class OutOfDateError(OSError):
     """A node's certificate has expired, or is not valid yet."""
 
 
-def out_of_date(certificate: x509.Certificate) -> str | None:
+def out_of_date(certificate: CertificateFields) -> str | None:
     """When the certificate is valid, in words, unless that is now."""
-    begin, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+    begin, end = certificate.not_before, certificate.not_after
     return None if begin <= datetime.now(UTC) <= end else f"is valid from {begin} until {end}, not now"
 
 
@@ -402,7 +395,7 @@ def certificates_of(settings: TlsSettings, node_id: int, cluster: str | None = N
 def load(files: Files, holder: Holder | None = None) -> Contexts:
     """holder: whom the certificate has to be for. Raises OSError: a file cannot be used, and why;
     UnfitFileError unless it is missing or the clock may be wrong."""
-    certificate = read_certificates(files.cert)[0]
+    certificate = read_fields(files.cert)[0]
     if problem := out_of_date(certificate):
         raise OutOfDateError(f"{files.cert} {problem}: {holder.fix if holder else 'make a new certificate'}")
     cert, key, ca = map(for_openssl, files, ("certificate", "key", "certificate"))
@@ -431,7 +424,7 @@ def load(files: Files, holder: Holder | None = None) -> Contexts:
         peers=context(True, newest, ssl.CERT_REQUIRED),
         clients=context(True, usual, ssl.CERT_OPTIONAL),
         anybody=context(True, usual, ssl.CERT_NONE),
-        expires=certificate.not_valid_after_utc,
+        expires=certificate.not_after,
     )
     # A node without peers may show its clients a certificate from elsewhere, which names nobody.
     if holder is not None and (named := holders(certificate)):

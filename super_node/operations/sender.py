@@ -7,15 +7,18 @@ call these functions.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from super_node.ledger.notification.notices import PLACE_MARK
 from super_node.ledger.settings import FROM_SET
-from super_node.ledger.state import Ledger
 from super_node.runtime.program import PROGRAM
 from super_node.settings import Settings
 from super_node.status.problems import Code, Problem
+
+if TYPE_CHECKING:  # the notifier imports this module, and has no ledger
+    from super_node.ledger.state import Ledger
 
 SENDER_MARK = "sender"
 MISSING_AFTER_MS = 20_000  # after the end of the lease: enough for a restart, or for a standby to take over

@@ -7,19 +7,9 @@ file or the variable, the key, what it wants and what it got. No value that may 
 A key's type decides what its value means, and not YAML: 07101 is the port 7101, 1.10 the version "1.10".
 """
 
-from super_node.settings.amounts import ambiguities, budgets_of, exact_amount, iso_currency, steps_of
-from super_node.settings.conflicts import is_loopback, is_loopback_uri
-from super_node.settings.files import (
-    NOT_UTF_8,
-    SERVICE_CONFIG,
-    decode_text,
-    is_misread,
-    parse_yaml,
-    read_limited,
-    read_yaml,
-    shipped_file,
-    yaml_problem,
-)
+from importlib import import_module
+from typing import TYPE_CHECKING
+
 from super_node.settings.keys import (
     DEMO_CLUSTER,
     PUBLIC,
@@ -49,8 +39,23 @@ from super_node.settings.keys import (
     WebSettings,
     redact_uri,
 )
-from super_node.settings.loading import PREFIX, load_settings, settings_from
-from super_node.settings.values import meant_path
+
+if TYPE_CHECKING:
+    from super_node.settings.amounts import ambiguities, budgets_of, exact_amount, iso_currency, steps_of
+    from super_node.settings.conflicts import is_loopback, is_loopback_uri
+    from super_node.settings.files import (
+        NOT_UTF_8,
+        SERVICE_CONFIG,
+        decode_text,
+        is_misread,
+        parse_yaml,
+        read_limited,
+        read_yaml,
+        shipped_file,
+        yaml_problem,
+    )
+    from super_node.settings.loading import PREFIX, load_settings, settings_from
+    from super_node.settings.values import meant_path
 
 __all__ = [
     "DEMO_CLUSTER",
@@ -101,3 +106,33 @@ __all__ = [
     "steps_of",
     "yaml_problem",
 ]
+
+_MODULES = {
+    "NOT_UTF_8": "files",
+    "PREFIX": "loading",
+    "SERVICE_CONFIG": "files",
+    "ambiguities": "amounts",
+    "budgets_of": "amounts",
+    "decode_text": "files",
+    "exact_amount": "amounts",
+    "is_loopback": "conflicts",
+    "is_loopback_uri": "conflicts",
+    "is_misread": "files",
+    "iso_currency": "amounts",
+    "load_settings": "loading",
+    "meant_path": "values",
+    "parse_yaml": "files",
+    "read_limited": "files",
+    "read_yaml": "files",
+    "settings_from": "loading",
+    "shipped_file": "files",
+    "steps_of": "amounts",
+    "yaml_problem": "files",
+}
+
+
+def __getattr__(name: str) -> object:
+    """Import a name on its first use, because the probing process needs only the types, and no YAML."""
+    if name not in _MODULES:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(import_module(f"super_node.settings.{_MODULES[name]}"), name)

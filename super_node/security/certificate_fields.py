@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Iterator
+from contextlib import suppress
 from datetime import UTC, datetime
 from ipaddress import ip_address
 from typing import NamedTuple
@@ -73,8 +74,9 @@ def _alternative_names(der: bytes) -> list[_Element]:
     for extension in _elements(extensions.content):
         identifier, *_critical, value = _elements(extension.content)
         if identifier.content == _SUBJECT_ALT_NAME:
-            (names,) = _elements(value.content)
-            return list(_elements(names.content))
+            with suppress(ValueError):  # a malformed extension names nobody
+                (names,) = _elements(value.content)
+                return list(_elements(names.content))
     return []
 
 

@@ -164,7 +164,9 @@ def test_a_ca_that_cannot_be_read_is_refused_at_the_start(tmp_path: Path) -> Non
     ("modules", "libraries"),
     [
         ("super_node.cli.node, super_node.raft.node", {"pycurl", "cryptography.x509", "flask", "werkzeug"}),
-        ("super_node.checks.child", {"dns", "wsproto", "cryptography"}),
+        ("super_node.cli.node, super_node.raft.node, super_node.web.app", {"pymongo", "cryptography"}),
+        ("super_node.checks.child", {"dns", "wsproto", "cryptography", "yaml"}),
+        ("super_node.notify.embedded", {"pymongo", "cryptography", "super_node.ledger.state"}),
     ],
 )
 def test_a_process_starts_without_the_libraries_that_it_may_not_need(

@@ -7,6 +7,7 @@ import threading
 import time
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 from pymongo import monitoring
@@ -61,6 +62,16 @@ def _log(caplog: pytest.LogCaptureFixture) -> None:
 
 
 # --- the plain way ---
+
+
+def test_a_failed_import_of_pymongo_is_repeated(server: Any, name: str, projectors: Projectors) -> None:
+    model = Model()
+    model.close_interval()
+    projector = projectors(NodeSource(model), server.uri, name)
+    with mock.patch("super_node.database.driver.load", side_effect=ImportError):
+        projector.start()
+        eventually(lambda: projector.state == "refused", "the failure is reported")
+    eventually(lambda: caught_up(model) and projector.state == "ok", "everything is projected")
 
 
 def test_mongodb_follows_the_ledger(client: Any, server: Any, name: str, projectors: Projectors) -> None:

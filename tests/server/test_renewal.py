@@ -5,6 +5,8 @@ from __future__ import annotations
 import errno
 import os
 import shutil
+import subprocess
+import sys
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from unittest import mock
@@ -14,6 +16,7 @@ import time_machine
 
 from super_node.raft import RaftNode
 from super_node.remote.link import client_settings
+from super_node.runtime.program import ROOT
 from super_node.security.authority import DAYS, is_for_host, make_ca, make_certificate
 from super_node.security.pem import read_certificates
 from super_node.security.renewal import RENEWAL_DAYS
@@ -85,6 +88,29 @@ def test_a_running_node_renews_a_year_ahead_and_changes_nothing_else(files: Inst
 def test_a_node_renews_before_it_loads(files: Installation, age_days: int) -> None:
     files.issue(age_days)
     assert files.watch().problems() == []
+    assert files.changed() == RENEWED
+
+
+def test_a_node_loads_no_cryptography_until_a_renewal_is_due(files: Installation) -> None:
+    files.issue(0)
+    code = """
+import sys
+from super_node import RaftNode, load_settings
+from super_node.server.reload import CertificateWatch
+CertificateWatch(RaftNode(1, settings=load_settings(sys.argv[1]))).refresh()
+assert "cryptography" not in sys.modules
+"""
+    subprocess.run([sys.executable, "-c", code, files.config], cwd=ROOT, check=True)
+
+
+def test_a_renewal_is_repeated_after_a_failed_import(files: Installation) -> None:
+    files.issue(DUE + 1)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setitem(sys.modules, "super_node.security.authority", None)
+        watch = files.watch()
+    assert [problem.code for problem in watch.problems()] == [Code.RENEWAL_FAILED]
+    watch.refresh()
+    assert watch.problems() == []
     assert files.changed() == RENEWED
 
 

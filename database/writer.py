@@ -417,7 +417,8 @@ class LedgerWriter:
     ) -> tuple[int, list[Document]]:
         """How many documents there were to replace, and those that could not be made."""
         updates = [
-            driver.UpdateOne(_fence(each), {"$set": _fields(each)}, upsert=upsert) for each in documents
+            driver.UpdateOne(_fence(document), {"$set": _fields(document)}, upsert=upsert)
+            for document in documents
         ]
         try:
             return collection.bulk_write(updates, ordered=False).matched_count, []

@@ -6,7 +6,6 @@ keep another copy of OpenSSL in the node's memory.
 
 from __future__ import annotations
 
-import ssl
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -52,11 +51,6 @@ class CertificateFields(NamedTuple):
 
 def parse_certificate(der: bytes) -> CertificateFields:
     """Return the fields of a certificate in DER. Raises ValueError."""
-    try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=der)  # validates the structure
-    except ssl.SSLError as error:
-        raise ValueError(f"not a certificate: {error}") from None
-
     (certificate,) = _elements(der)
     signed, _algorithm, _signature = _elements(certificate.content)
     fields = [field for field in _elements(signed.content) if field.tag != _VERSION]

@@ -9,6 +9,7 @@ import errno
 import functools
 import os
 import re
+import ssl
 from base64 import b64decode
 from contextlib import suppress
 from pathlib import Path
@@ -17,8 +18,8 @@ from typing import TYPE_CHECKING
 from super_node.security.certificate_fields import CertificateFields, parse_certificate
 from super_node.settings import read_limited
 
-# The functions import cryptography themselves: it is large, and with PEM files, a node needs it only to issue
-# a certificate.
+# The functions import cryptography themselves: it is large, and most nodes need it only to renew a
+# certificate.
 if TYPE_CHECKING:
     from cryptography import x509
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
@@ -55,12 +56,23 @@ def read_certificates(path: Path) -> list[x509.Certificate]:
 
 def read_fields(path: Path) -> list[CertificateFields]:
     """Return the fields of all certificates in the file, at least one. Raises OSError."""
-    return [fields for _, fields in _certificates(path)]
+    try:
+        return [parse_certificate(der) for der in _decoded(path)]
+    except ValueError:
+        raise _no_certificate(path) from None
 
 
 def read_der(path: Path) -> list[bytes]:
-    """Return all certificates in the file in DER, at least one. Raises OSError."""
-    return [der for der, _ in _certificates(path)]
+    """Return all certificates in the file in DER, if OpenSSL can parse them. Raises OSError."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    try:
+        certificates = _decoded(path)
+        for der in certificates:
+            parse_certificate(der)  # OpenSSL does not parse the dates
+            context.load_verify_locations(cadata=der)
+    except (ValueError, ssl.SSLError):
+        raise _no_certificate(path) from None
+    return certificates
 
 
 def first_in_der(path: Path) -> bytes:
@@ -68,16 +80,13 @@ def first_in_der(path: Path) -> bytes:
     return read_der(path)[0]
 
 
-def _certificates(path: Path) -> list[tuple[bytes, CertificateFields]]:
+def _decoded(path: Path) -> list[bytes]:
+    """Return the content of the file's certificate blocks, at least one. Raises OSError and ValueError."""
     blocks = _BLOCK.findall(_as_pem(path, _read(path), "certificate"))
     bodies = [body.replace(b"\n", b"") for label, body in blocks if label in _CERTIFICATE_LABELS]
     if not bodies:
         raise _no_certificate(path)
-    try:
-        certificates = [b64decode(body, validate=True) for body in bodies]
-        return [(der, parse_certificate(der)) for der in certificates]
-    except ValueError:
-        raise _no_certificate(path) from None
+    return [b64decode(body, validate=True) for body in bodies]
 
 
 def _no_certificate(path: Path) -> UnfitFileError:

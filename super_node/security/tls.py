@@ -21,8 +21,8 @@ from urllib.parse import quote, unquote
 
 from super_node.runtime.program import PROGRAM
 from super_node.runtime.sockets import Buffer, receive, send
-from super_node.security.certificate_fields import CertificateFields
-from super_node.security.pem import UnfitFileError, for_openssl, read_fields
+from super_node.security.certificate_fields import CertificateFields, parse_certificate
+from super_node.security.pem import UnfitFileError, first_in_der, for_openssl
 from super_node.settings import TlsSettings
 
 FIRST_BYTE = b"\x16"  # of every TLS connection
@@ -395,7 +395,7 @@ def certificates_of(settings: TlsSettings, node_id: int, cluster: str | None = N
 def load(files: Files, holder: Holder | None = None) -> Contexts:
     """holder: whom the certificate has to be for. Raises OSError: a file cannot be used, and why;
     UnfitFileError unless it is missing or the clock may be wrong."""
-    certificate = read_fields(files.cert)[0]
+    certificate = parse_certificate(first_in_der(files.cert))
     if problem := out_of_date(certificate):
         raise OutOfDateError(f"{files.cert} {problem}: {holder.fix if holder else 'make a new certificate'}")
     cert, key, ca = map(for_openssl, files, ("certificate", "key", "certificate"))

@@ -49,6 +49,13 @@ def test_a_truncated_certificate_is_refused(certificate: Path) -> None:
         read_fields(certificate)
 
 
+def test_openssl_finds_damage_outside_the_fields(certificate: Path) -> None:
+    damaged = first_in_der(certificate).replace(b"\x06node-1", b"\x07node-1")  # the length of the subject
+    certificate.write_text(ssl.DER_cert_to_PEM_cert(damaged))
+    with pytest.raises(UnfitFileError, match=certificate.name):
+        first_in_der(certificate)
+
+
 def test_a_damaged_byte_raises_only_value_error(certificate: Path) -> None:
     der = first_in_der(certificate)
     for position in range(len(der)):

@@ -133,12 +133,14 @@ $(INSTALLED): dist
 	$(PYTHON) -m venv --clear .venv-installed
 	.venv-installed/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock dist/*.whl
 
-# The previous release, 0.10.0, which the benchmarks run beside this one.
-PREVIOUS := .venv-previous/bin/super-node
+# The previous release, 0.11.0, which the benchmarks run beside this one.
+PREVIOUS_COMMIT ?= 6b3d6bf1
+PREVIOUS_VENV := .venv-previous/$(PREVIOUS_COMMIT)
+PREVIOUS := $(PREVIOUS_VENV)/bin/super-node
 $(PREVIOUS):
-	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && git archive f283046f | tar -x -C "$$directory" && \
-	$(PYTHON) -m venv --clear .venv-previous && \
-	.venv-previous/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock "$$directory"
+	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && git archive $(PREVIOUS_COMMIT) | tar -x -C "$$directory" && \
+	$(PYTHON) -m venv --clear $(PREVIOUS_VENV) && \
+	$(PREVIOUS_VENV)/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock "$$directory"
 
 BENCH ?=
 bench: bench-peers installed $(PREVIOUS)  ## run all benchmarks, and write docs/benchmarks.md; to select one: BENCH="--only million"

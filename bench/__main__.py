@@ -52,7 +52,7 @@ RESULTS, PAGE = ROOT / "bench/results.yaml", ROOT / "docs/benchmarks.md"
 IN_MEMORY = ("tmpfs", "ramfs")
 # Each with its share of --minutes. What a case leaves of it goes to the next ones.
 CASES: dict[str, tuple[Callable[[Run], Any], int]] = {
-    "cost": (cost.beside_prometheus, 1200),
+    "cost": (cost.beside_prometheus, 1600),
     "speed": (loads.speed, 240),
     "etcd": (loads.beside_etcd, 40),
     "sizes": (loads.sizes, 80),

@@ -23,6 +23,12 @@ COSTS = {
         "status_ms": "`super-node status`, ms",
     },
 }
+_PERIODS = {
+    "close_s": "closing a period, s",
+    "before_cpu_ms": "longest step before a period ends, CPU ms",
+    "closing_cpu_ms": "longest step while closing a period, CPU ms",
+    "paying_cpu_ms": "longest step while paying a period, CPU ms",
+}
 
 
 def section(results: Mapping[str, Any]) -> str:
@@ -37,9 +43,9 @@ def _rows(cases: Mapping[str, Any]) -> Iterator[list[str]]:
         for key, label in COSTS[case].items():
             yield _row(label, both[case][OURS][key], both[case][OTHER][key])
     for found in cases.get("periods", {}).get("sizes", ()):
-        for phase in ("closing", "paying") if OTHER in found else ():
-            key = f"{phase}_cpu_ms"
-            yield _row(f"longest step while {phase} a period, CPU ms", [found[key]], [found[OTHER][key]])
+        if OTHER in found:
+            for key, label in _PERIODS.items():
+                yield _row(label, [found[key]], [found[OTHER][key]])
     if found := both.get("million"):
         label = f"longest step with {found['followers']:,} followers, CPU ms"
         yield _row(label, [found["step_cpu_ms"]], [found[OTHER]["step_cpu_ms"]])

@@ -14,15 +14,16 @@ from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from functools import partial
-from ipaddress import ip_network
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 from pymongo import MongoClient
 
 from bench.figures import rounded
 from bench.run import SOURCES, Run
 from bench.servers import HOST, cluster, running
+from bench.web_services import NETWORK, SYSTEM_CAS, WebServices
 from super_node.demo.mongodb import EmbeddedServer
 from tests.proof.deploy import steps
 from tests.proof.deploy.internet import TOOLS, Internet, new_namespace
@@ -31,9 +32,8 @@ from tests.support.usage import cpu_s_of
 
 NODE, PEER, MONGOD, CADDY = "node", "Prometheus and blackbox_exporter", "mongod", "Caddy"
 WARM_UP, INTERVALS = 2.2, 3  # the first is in intervals too
-NETWORK, PORT = ip_network("10.71.0.0/16"), 8080  # of the services
 _EXPORTER = f"{HOST}:9115"
-_TOOLS = (*TOOLS, "nginx", "mongod", "prometheus", "prometheus-blackbox-exporter")
+_TOOLS = (*TOOLS, "nginx", "openssl", "mongod", "prometheus", "prometheus-blackbox-exporter")
 
 
 @dataclass(frozen=True)
@@ -69,22 +69,26 @@ def beside_prometheus(run: Run) -> dict[str, Any]:
         return {"skipped": f"not installed: {', '.join(missing)}"}
     count = run.amounts.cost_services
     installations = {
-        f"{count:,} services": partial(_with_defaults, count=count),
-        f"{10 * count:,} services": partial(_with_defaults, count=10 * count),
-        f"{count:,} services, from `setup`": partial(_from_setup, count=count),
+        f"{count:,} HTTPS services": (_with_defaults, count, "https"),
+        f"{10 * count:,} HTTPS services": (_with_defaults, 10 * count, "https"),
+        f"{count:,} HTTPS services, from `setup`": (_from_setup, count, "https"),
+        f"{count:,} HTTP services": (_with_defaults, count, "http"),
     }
     found = {}
-    for number, (name, measure) in enumerate(installations.items()):
+    for number, (name, (measure, size, scheme)) in enumerate(installations.items()):
         run.tell(name, number, len(installations))
         directory = run.directory / str(number)
         directory.mkdir()
         with ExitStack() as stack:
-            found[name] = measure(run, directory, stack)
+            found[name] = measure(run, WebServices(size, scheme, directory), stack)
     return found
 
 
-def _with_defaults(run: Run, directory: Path, stack: ExitStack, count: int) -> dict[str, Any]:
+def _with_defaults(run: Run, services: WebServices, stack: ExitStack) -> dict[str, Any]:
+    directory = services.directory
     stack.enter_context(new_namespace())
+    stack.enter_context(services.served())
+    stack.enter_context(mock.patch.dict(os.environ, SSL_CERT_FILE=str(services.trusted)))
     mongo = stack.enter_context(EmbeddedServer(directory / "mongodb", HOST, free_port()))
     client = stack.enter_context(MongoClient[Any](mongo.uri))
     settings: dict[str, Any] = {
@@ -93,14 +97,14 @@ def _with_defaults(run: Run, directory: Path, stack: ExitStack, count: int) -> d
         "database": {"uri": mongo.uri, "name": "bench"},
     }
     nodes = stack.enter_context(cluster(directory / "node", run.program, 1, **settings))
-    peer = _start_peer(run, directory, stack, count)
-    (directory / "fleet.csv").write_text(_sheet(count))
+    peer = _start_peer(run, services, stack)
+    (directory / "fleet.csv").write_text(_sheet(services))
     command = [*run.program, "fleet", "apply", "fleet.csv", "--config", str(nodes.config)]
     subprocess.run(command, cwd=directory, stdout=subprocess.DEVNULL, check=True)
     assert mongo.pid is not None
     node = _System(nodes.server().pids, partial(_used_bytes, nodes.directory))
     mongod = _System((mongo.pid,), lambda: client["bench"].command("dbStats")["dataSize"])
-    found = _measure(run, directory, count, {NODE: node, PEER: peer, MONGOD: mongod})
+    found = _measure(run, services, {NODE: node, PEER: peer, MONGOD: mongod})
     for path in ("/", "/api/v1/fleet"):
         url = f"http://{HOST}:{nodes.addresses[1]['http_port']}{path}"
         subprocess.run(["curl", "--noproxy", "*", "-fsS", "--output", os.devnull, url], check=True)
@@ -108,45 +112,41 @@ def _with_defaults(run: Run, directory: Path, stack: ExitStack, count: int) -> d
     return found
 
 
-def _from_setup(run: Run, directory: Path, stack: ExitStack, count: int) -> dict[str, Any]:
+def _from_setup(run: Run, services: WebServices, stack: ExitStack) -> dict[str, Any]:
+    directory = services.directory
     internet = Internet(directory, stack)
+    stack.enter_context(services.served())
     host = internet.machine("fleet")
+    host.write("/root/trusted.pem", services.trusted.read_text())
+    host.type(f"cat /root/trusted.pem >> {SYSTEM_CAS}")
     if run.program != SOURCES:
         host.install(Path(run.program[0]).parent.parent)
     internet.point(steps.DOMAIN, host.address)
     host.type(steps.as_anna(steps.SETUP, run.amounts.cost_interval_s, str(NETWORK)))
     with steps.logged_in_by_mail(internet):
-        peer = _start_peer(run, directory, stack, count)
-        host.write("/root/fleet.csv", _sheet(count))
+        peer = _start_peer(run, services, stack)
+        host.write("/root/fleet.csv", _sheet(services))
         host.type("super-node fleet apply fleet.csv")
     node = _System((host.pid_of("super-node@1"),), partial(_used_bytes, host.root / "var/lib/super-node"))
-    found = _measure(run, directory, count, {NODE: node, PEER: peer, CADDY: _System((host.pid_of("caddy"),))})
+    found = _measure(run, services, {NODE: node, PEER: peer, CADDY: _System((host.pid_of("caddy"),))})
     found[NODE]["with_pages_mib"] = found[NODE]["memory_mib"]
     return found
 
 
-def _urls(count: int, path: str) -> list[str]:
-    return [f"http://{NETWORK[number + 1]}:{PORT}/{path}" for number in range(count)]
-
-
-def _sheet(count: int) -> str:
-    rows = (f"web-{number},{url},owner-{number // 3}\n" for number, url in enumerate(_urls(count, "ours")))
+def _sheet(services: WebServices) -> str:
+    rows = (f"web-{number},{url},owner-{number // 3}\n" for number, url in enumerate(services.urls("ours")))
     return "name,url,owner\n" + "".join(rows)
 
 
-def _start_peer(run: Run, directory: Path, stack: ExitStack, count: int) -> _System:
-    """Start the services, and Prometheus with its exporter."""
-    subprocess.run(["ip", "route", "add", "local", str(NETWORK), "dev", "lo"], check=True)
-    (directory / "nginx.conf").write_text(
-        "daemon off; master_process off; pid nginx.pid; error_log stderr; events {}\n"
-        f"http {{ access_log hits; server {{ listen {PORT}; return 200 ok; }} }}\n"
-    )
+def _start_peer(run: Run, services: WebServices, stack: ExitStack) -> _System:
+    """Start Prometheus with its exporter."""
+    directory = services.directory
     (directory / "blackbox.yml").write_text("modules: {http_2xx: {prober: http}}")
     job = {
         "job_name": "fleet",
         "scrape_interval": f"{run.amounts.cost_interval_s}s",
         "metrics_path": "/probe",
-        "static_configs": [{"targets": _urls(count, "peer")}],
+        "static_configs": [{"targets": services.urls("peer")}],
         "relabel_configs": [
             {"source_labels": ["__address__"], "target_label": "__param_target"},
             {"source_labels": ["__address__"], "target_label": "instance"},
@@ -156,9 +156,9 @@ def _start_peer(run: Run, directory: Path, stack: ExitStack, count: int) -> _Sys
     (directory / "prometheus.yml").write_text(json.dumps({"scrape_configs": [job]}))
 
     def start(*command: str) -> int:
-        return stack.enter_context(running(command, directory / f"{command[0]}.log"))
+        with mock.patch.dict(os.environ, SSL_CERT_FILE=str(services.trusted)):
+            return stack.enter_context(running(command, directory / f"{command[0]}.log"))
 
-    start("nginx", "-p", str(directory), "-c", "nginx.conf")
     exporter = start(
         "prometheus-blackbox-exporter",
         f"--config.file={directory}/blackbox.yml",
@@ -176,9 +176,10 @@ def _used_bytes(directory: Path) -> int:
     return sum(len(each.read_bytes().rstrip(b"\0")) for each in files)
 
 
-def _measure(run: Run, directory: Path, count: int, systems: dict[str, _System]) -> dict[str, Any]:
+def _measure(run: Run, services: WebServices, systems: dict[str, _System]) -> dict[str, Any]:
     """Raises RuntimeError unless both sides have done the work."""
-    interval_s, log = run.amounts.cost_interval_s, directory / "hits"
+    interval_s = run.amounts.cost_interval_s
+    log = services.access_log
     time.sleep(WARM_UP * interval_s)
     before = {name: each.counters() for name, each in systems.items()}
     logged = log.stat().st_size
@@ -195,6 +196,6 @@ def _measure(run: Run, directory: Path, count: int, systems: dict[str, _System])
             "stored_mb": rounded(stored * 1440 / 1e6),
         }
     for path in ("/ours", "/peer"):
-        if (probes := hits.count(path.encode())) < 0.9 * count * INTERVALS:
-            raise RuntimeError(f"{path} got only {probes} of {count * INTERVALS} probes")
+        if (probes := hits.count(path.encode())) < 0.9 * services.count * INTERVALS:
+            raise RuntimeError(f"{path} got only {probes} of {services.count * INTERVALS} probes")
     return found

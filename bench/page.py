@@ -54,7 +54,7 @@ make bench                                          # run everything and rewrite
 make bench-quick                                    # only the five ratios to redis-server: 2 minutes
 make bench-quick BENCH="--against ../old/.venv-installed/bin/super-node --rounds 30"  # compare two builds
 make bench BENCH="--only million --million 200000"  # selected cases with other sizes; see --help
-sudo make bench BENCH="--only cost"                 # beside Prometheus: 17 minutes
+sudo make bench BENCH="--only cost"                 # beside Prometheus: 23 minutes
 make bench BENCH="--only clients"                   # client failover: 4 minutes
 sudo make bench BENCH="--only probes --record"      # repeat one case, and rewrite its section
 sudo make bench BENCH="--only distance"             # three continents, beside etcd: 10 minutes
@@ -325,7 +325,7 @@ def _periods(found: Found, amounts: Found) -> list[str]:
         return [f"longest step {label}, ms of CPU / elapsed", *cells]
 
     rows = [
-        ["services paid", *(f"{each['paid']:,}" for each in sizes)],
+        ["services paid, in the worst run", *(f"{each['paid']:,}" for each in sizes)],
         row("closing, s", "close_s"),
         row("`payout --sepa --json`, s", "pay_s"),
         ["both, s", *map(number, total_s)],
@@ -341,8 +341,7 @@ def _periods(found: Found, amounts: Found) -> list[str]:
         "elapsed time includes waiting for a core.",
         table(["services", *(f"{each['services']:,}" for each in sizes)], rows),
         f"Each node probes 10,000 services in {amounts['checks_interval_s']:g} s, and the period has only "
-        "a few turns. If the machine cannot keep up, some services are never measured. The payout flags "
-        "them, and they do not count as paid.",
+        "a few turns. A service that is measured in none of them is not paid, and the payout flags it.",
     ]
 
 

@@ -36,6 +36,8 @@ def repeated(run: Run, measure: Callable[[Run], dict[str, Any]]) -> dict[str, An
 def _combined(values: Sequence[Any], key: str = "") -> Any:
     if key in TOTALS:
         return sum(values)
+    if key == "paid":  # a median would hide the unpaid services of one run
+        return min(values)
     if key == "errors":
         return dict(sum(map(Counter, values), Counter[str]()))
     if isinstance(values[0], dict):

@@ -114,6 +114,11 @@ def test_repeated_runs_alternate_and_hide_no_loss(tmp_path: Path) -> None:
     assert found == {"phase": {"step_ms": 20}, "lost": 1, OTHER: {"phase": {"step_ms": 2}, "lost": 0}}
 
 
+def test_repeated_runs_hide_no_unpaid_service(tmp_path: Path) -> None:
+    paid = [100, 99, 100]
+    assert repeated(Run(Amounts(), tmp_path, print), lambda _: {"paid": paid.pop()}) == {"paid": 99}
+
+
 def test_a_lost_turn_is_noticed() -> None:
     acknowledged = {"paid": 2, "short": 2, "absent": 1, "overpaid": 1}
     assert unpaid(acknowledged, {"paid": 20, "short": 10, "overpaid": 50}) == 2

@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.process, pytest.mark.timeout(300)]
 SMALL = Amounts(
     rounds=1, seconds=0.05, keys=1000, kills=1, followers=40, interval_s=1.5, million=500,
     million_interval_s=1.0, checks_interval_s=2.0, intervals=2, services=100, runs=1, cost_interval_s=5,
-    cost_services=100,
+    cost_services=25,
 )  # fmt: skip
 
 
@@ -97,7 +97,7 @@ def test_the_whole_job_is_measured_beside_prometheus(tmp_path: Path) -> None:
     found, section = measured("cost", tmp_path)
     if "skipped" in found:
         pytest.skip(found["skipped"])
-    assert section.count("| node ÷ that pair |") == 3
+    assert section.count("| node ÷ that pair |") == 4
     assert all(min(systems["node"].values()) > 0 for systems in found.values())
 
 

@@ -48,7 +48,7 @@ from super_node.settings import Member, Settings
 from super_node.status.problems import Problem
 from super_node.web.former_url_watch import FormerUrlWatch
 from super_node.web.ingress_watch import IngressWatch
-from super_node.web.metrics import Metrics
+from super_node.web.pages import Page
 from super_node.web.reader import WorkerAsker
 from super_node.web.server import HttpServer
 from super_node.web.site import Site
@@ -269,19 +269,11 @@ class Assembly:
 
     def _new_http_server(self, records: Records) -> HttpServer:
         node = self._node
-        metrics = Metrics(
-            node.status,
-            node.meter,
-            node.users,
-            lambda: node.parts.machine.ledger,
-            self._traffic,
-            lambda: node.fleet.board.latest,
-        )
         site = Site(
             node.status,
             node.meter,
             node.users,
-            metrics.page,
+            self._metrics_page,
             records,
             node.current_settings,
             node.submit,
@@ -299,6 +291,20 @@ class Assembly:
         self.former_url_watch = FormerUrlWatch(site, lambda: node.parts.machine.ledger.pushes)
         port = node.member.http_port
         return HttpServer(site, self._host, port, node.on_fatal, certificates=self._client_certificates)
+
+    def _metrics_page(self) -> Page:
+        from super_node.web.metrics import Metrics  # here, because it is loaded with the views
+
+        node = self._node
+        metrics = Metrics(
+            node.status,
+            node.meter,
+            node.users,
+            lambda: node.parts.machine.ledger,
+            self._traffic,
+            lambda: node.fleet.board.latest,
+        )
+        return metrics.page()
 
     def _traffic(self) -> dict[int, tuple[int, int]]:
         statistics = self.network.peers.statistics()

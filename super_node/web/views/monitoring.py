@@ -10,6 +10,7 @@ from flask import request
 
 from super_node.commands import RefusedError
 from super_node.operations.lineage import PROOF_PATH, introduce
+from super_node.web import metrics as _metrics  # noqa: F401  # an upgrade may replace it before a scrape
 from super_node.web.cluster_page import ClusterView
 from super_node.web.pages import JSON, NOT_FOUND, Page, answer, refusal
 from super_node.web.routes import PUBLIC, WHOLE_FLEET, Needs, Routes

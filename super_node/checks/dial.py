@@ -22,7 +22,8 @@ from itertools import chain, zip_longest
 from typing import Any, TypeVar
 
 from super_node.checks.guard import MOST_CACHED, Address, Guard, address_of
-from super_node.checks.names import NO_SUCH_NAME, Names
+from super_node.checks.host_names import NO_SUCH_NAME
+from super_node.checks.names import Names
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.watcher import watcher_of
 from super_node.ledger.measurement.check_types import Target

@@ -19,7 +19,7 @@ from super_node.checks.curl import Client
 from super_node.checks.datagrams import TRIES, Reply, exchange
 from super_node.checks.dial import Attempt, failure
 from super_node.checks.guard import Address
-from super_node.checks.names import ascii_host
+from super_node.checks.host_names import ascii_host
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import Endpoint, Target
 from super_node.ledger.measurement.findings import Fault, FindingCode, join_condition

@@ -21,7 +21,7 @@ import pycurl
 from super_node.checks.content import MOST_BYTES, Body, judge, take_turn
 from super_node.checks.curl import Client, CurlTransfer, Options, header_lines, judge_expiry
 from super_node.checks.dial import Attempt, DialedConnection
-from super_node.checks.names import ascii_host
+from super_node.checks.host_names import ascii_host
 from super_node.checks.result import ProbeError, Result
 from super_node.ledger.measurement.check_types import TYPES, Endpoint, Target
 from super_node.ledger.measurement.findings import Fault, FindingCode

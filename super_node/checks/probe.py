@@ -16,10 +16,11 @@ from typing import Any
 from super_node.checks.curl import Client
 from super_node.checks.dial import NO_ROUTE_HERE, Attempt, DialedConnection
 from super_node.checks.guard import Guard
+from super_node.checks.host_names import ascii_host, resolve
 from super_node.checks.hosts import dialed_target
 from super_node.checks.jsonpath import compile_path
 from super_node.checks.last_addresses import LastAddresses
-from super_node.checks.names import Names, ascii_host, resolve
+from super_node.checks.names import Names
 from super_node.checks.result import ProbeError, Result
 from super_node.checks.rounds import Setup
 from super_node.ledger.measurement.check_parser import parse_check

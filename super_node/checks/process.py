@@ -7,6 +7,7 @@ import math
 import os
 import select
 import socket
+import ssl
 import subprocess
 import sys
 import time
@@ -19,7 +20,7 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
-from super_node.checks.names import ascii_host
+from super_node.checks.host_names import ascii_host
 from super_node.checks.rounds import (
     LENGTH,
     MOST_TRIALS,
@@ -35,7 +36,7 @@ from super_node.checks.rounds import (
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.check_parser import parse_check
 from super_node.runtime.sockets import Poller, send_waiting
-from super_node.security.pem import UnfitFileError, read_certificates
+from super_node.security.pem import UnfitFileError, read_der
 from super_node.security.quiet_log import QuietLog
 from super_node.settings import CheckSettings, ConfigError
 
@@ -257,10 +258,8 @@ def read_ca(file: str | None) -> str:
     """Return the certificates of checks.ca as PEM. Raises UnfitFileError."""
     if not file:
         return ""
-    from cryptography.hazmat.primitives.serialization import Encoding  # here: see security/pem.py
-
     try:
-        certificates = read_certificates(Path(file))
+        certificates = read_der(Path(file))
     except OSError as error:
         raise UnfitFileError(f"checks.ca must be a PEM file with certificates, or null: {error}") from None
-    return "".join(each.public_bytes(Encoding.PEM).decode() for each in certificates)
+    return "".join(map(ssl.DER_cert_to_PEM_cert, certificates))

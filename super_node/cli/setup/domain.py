@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from super_node.checks.names import ascii_host, resolve
+from super_node.checks.host_names import ascii_host, resolve
 from super_node.cli.init.answers import in_url
 from super_node.cli.setup.errors import SetupError
 from super_node.runtime.sockets import is_own_address

@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 
 from super_node.checks.guard import Address, Guard, address_of, has_route
-from super_node.checks.names import NO_SUCH_NAME, ascii_host, resolve
+from super_node.checks.host_names import NO_SUCH_NAME, ascii_host, resolve
 from super_node.ledger.measurement.check_types import Check
 from super_node.runtime.wording import worded
 

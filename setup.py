@@ -34,6 +34,7 @@ COMPILED = (
     "database/turn_documents.py", "ledger/points/scoring.py", "ledger/measurement/explainer.py",
     "ledger/measurement/health.py", "ledger/measurement/observations.py",
     "ledger/measurement/response_times.py", "ledger/turns/pipeline.py", "ledger/handlers.py",
+    "ledger/measurement/next_turn.py",
     "fleet/fleet.py", "fleet/intervals.py", "raft/node.py", "raft/worker/parts.py",
     "raft/housekeeping.py", "raft/inbox.py",
     "raft/core/core.py", "raft/core/election.py", "raft/core/log.py", "raft/core/reads.py",

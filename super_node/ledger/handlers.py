@@ -140,7 +140,9 @@ class BoundHandler:
         parsers = self._parsers or self._find_parsers()
         position = self._name_length
         values = []
-        for parser in parsers.positional[: len(words) - position]:
+        for parser in parsers.positional:
+            if position == len(words):
+                break
             values.append(_parse(parser, ledger, context, words[position]))
             position += 1
 

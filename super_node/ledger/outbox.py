@@ -281,8 +281,8 @@ class Outbox:
         began to drop something now."""
         if self._skip(row.applied_index):
             return False
-        accepted = isinstance(row, _AlwaysKept) or (isinstance(row, Claim) and row.accepted)
-        if accepted or len(self.rows) < MAX_ROWS:
+        has_room = len(self.rows) < MAX_ROWS  # tested first, because isinstance is slow to reject a Struct
+        if has_room or isinstance(row, _AlwaysKept) or (isinstance(row, Claim) and row.accepted):
             self.rows.append(row)
             return False
         return self._dropped(1)

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from super_node.fleet.calendar import PLANNED, due_plan, period_at
+from super_node.ledger.measurement.intervals import PIECE
 from super_node.ledger.money.period_commands import due_closing
 from super_node.ledger.settings import SettingsFile
 from super_node.raft.peers.messages import Configured
@@ -111,6 +112,21 @@ def test_a_period_is_due_to_close_once_every_follower_has_had_a_turn(book: Drive
     assert due == [False] * 4 + [True]
     book.ok("~FINISH", 0)
     assert [each["up_ms"] for each in shares(book, 0)] == [5000] * 3
+
+
+def test_closing_waits_while_turns_are_scored_but_not_while_they_are_assigned(book: Driver) -> None:
+    book.take_office()
+    book.join(*(f"w{number}" for number in range(PIECE + 1)))
+    plan(book)
+    for _ in range(3):  # the period ends in the third interval
+        book.round()
+        book.ok("~PIECE", book.interval)
+
+    book.open()
+    assert book.ledger.intervals.undealt
+    assert due_closing(book.ledger, book.at_ms) is not None
+    book.close()
+    assert due_closing(book.ledger, book.at_ms) is None
 
 
 def test_the_leader_plans_the_majoritys_calendar_once_in_each_period_and_closes_what_has_ended() -> None:

@@ -8,9 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from super_node.ledger import timekeeping
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.measurement import observations
 from super_node.ledger.measurement.findings import FINDING, FindingCode
+from super_node.ledger.measurement.intervals import PIECE
 from super_node.ledger.measurement.why import Why
 from tests.ledger.findings_support import allow_maintenance, check, close
 from tests.ledger.ledger_driver import Driver
@@ -57,6 +59,31 @@ def test_the_shortcuts_change_no_state(seed: int, monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(AllTerms, "last_window_end", lambda _terms, at_ms: at_ms)
     monkeypatch.setattr(observations, "all_passed", lambda _found: False)
     assert eventful_history(seed)[1] == digests
+
+
+def close_slowly(book: Driver) -> None:
+    """Close an interval whose last turn is scored so late that the ledger notes a gap."""
+    book.round(*book.ledger.followers.by_id)
+    book.at_ms += 3000
+    book.ok("~PIECE", book.interval)
+    assert book.ledger.timeline.gaps
+
+
+def test_a_slow_close_keeps_the_shortcut_for_its_own_turns(monkeypatch: pytest.MonkeyPatch) -> None:
+    names = [f"w{number}" for number in range(PIECE + 1)]
+    quick, general = Driver(), Driver()
+    for book in (quick, general):
+        book.take_office()
+        book.join(*names)
+        book.round(*names)
+        book.ok("~PIECE", book.interval)
+
+    with monkeypatch.context() as patch:
+        patch.delattr(timekeeping, "count_until")
+        close_slowly(quick)
+    monkeypatch.setattr(AllTerms, "last_window_end", lambda _terms, at_ms: at_ms)
+    close_slowly(general)
+    assert quick.digest() == general.digest()
 
 
 @given(st.integers(0, 999), st.integers(-(2**31), 2**31 - 1), st.integers(0, 0xFFFF))

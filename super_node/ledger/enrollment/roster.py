@@ -28,7 +28,7 @@ from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.edits import EditSubject
 from super_node.ledger.enrollment.fleet_replies import FleetListPage, ListedFollower
 from super_node.ledger.enrollment.followers import OUTSIDE, Follower
-from super_node.ledger.enrollment.term_changes import put_terms, set_terms
+from super_node.ledger.enrollment.term_changes import put_first_terms, put_terms, set_terms
 from super_node.ledger.enrollment.terms import FormerOwner, Terms, audited
 from super_node.ledger.handlers import handler
 from super_node.ledger.measurement import push_commands
@@ -110,7 +110,7 @@ def change_follower(ledger: Ledger, context: Context, follower_id: ServiceId, *r
         raise RefusedError(f"ERR {follower_id} has been transferred {MAX_TRANSFERS} times: enroll a new id")
 
     if enroll and follower_id not in ledger.followers.by_id:
-        put_terms(ledger, context, admission.admit_checked(ledger, context, follower_id), **changes)
+        put_first_terms(ledger, context, admission.admit_checked(ledger, context, follower_id), **changes)
         shown = {field: audited(value) for field, value in changes.items() if value}
         ledger.audit(context, AuditAction.ADD, None, shown, follower=follower_id)
         return OK

@@ -9,7 +9,7 @@ import msgspec
 from super_node.ledger import timekeeping
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import Follower
-from super_node.ledger.enrollment.terms import audited
+from super_node.ledger.enrollment.terms import Terms, audited
 from super_node.ledger.money import cuts
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -29,13 +29,20 @@ def set_terms(ledger: Ledger, context: Context, follower: Follower, **changes: A
     put_terms(ledger, context, follower, **changes)
 
 
+def put_first_terms(ledger: Ledger, context: Context, follower: Follower, **fields: Any) -> None:
+    """Do what put_terms does, for a follower that has just been added and so has no time to cut."""
+    terms = _changed_terms(ledger, context, follower, fields)
+    if terms is not None:
+        _store(ledger, terms)
+
+
 def put_terms(ledger: Ledger, context: Context, follower: Follower, **changes: Any) -> None:
     """Change these fields of the follower's terms, from the next interval on. The caller records that."""
-    before = ledger.terms.of(follower.id)
-    if all(getattr(before, field) == value for field, value in changes.items()):
+    terms = _changed_terms(ledger, context, follower, changes)
+    if terms is None:
         return
 
-    terms = msgspec.structs.replace(before, node=follower.id, applied_index=context.index, **changes)
+    before = ledger.terms.of(follower.id)
     is_regrouped = terms.group != before.group and context.rules >= Rules.BOOKS
     affects_pay = is_regrouped or terms.owner != before.owner or terms.weight != before.weight
     if affects_pay and ledger.periods.in_order:
@@ -45,5 +52,19 @@ def put_terms(ledger: Ledger, context: Context, follower: Follower, **changes: A
         if terms.weight != before.weight:
             cuts.end_corrected_weight(ledger, context, follower)
 
+    _store(ledger, terms)
+
+
+def _changed_terms(
+    ledger: Ledger, context: Context, follower: Follower, changes: dict[str, Any]
+) -> Terms | None:
+    """Return the follower's terms with these changes, or None if no field differs."""
+    before = ledger.terms.of(follower.id)
+    if all(getattr(before, field) == value for field, value in changes.items()):
+        return None
+    return msgspec.structs.replace(before, node=follower.id, applied_index=context.index, **changes)
+
+
+def _store(ledger: Ledger, terms: Terms) -> None:
     ledger.terms.put(terms)
     ledger.outbox.add_terms(terms)

@@ -187,6 +187,8 @@ class AllTerms:
     def touch(self, start: int, stop: int) -> None:
         """Read what ~CLOSE reads of these probed services. A read changes reference counts, so after a fork
         the kernel copies the memory pages now. Otherwise ~CLOSE would wait for all of them in one step."""
+        if start >= len(self.checked):
+            return
         for name in islice(self.checked, start, stop):
             terms = self.latest[name]
             _ = terms.node, terms.away, terms.check

@@ -336,6 +336,8 @@ class Check(Endpoint, frozen=True):
 
     def keeping_secrets(self, before: Check | None, positions: Sequence[int]) -> Check:
         """Return this check with the secrets of `before` in some endpoints. Raises RefusedError."""
+        if not positions:
+            return self
         if not self._all_secrets().keys().isdisjoint(positions):
             raise RefusedError(
                 "ERR KEEPSECRETS keeps all headers and credentials: give none, or leave it out"

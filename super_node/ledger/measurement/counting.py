@@ -73,7 +73,8 @@ def note_gap(ledger: Ledger, context: Context) -> None:
     else:
         due_at = timeline.began
 
-    if context.at_ms - due_at > max(MIN_GAP_MS, policy.interval_ms // 10):
+    delay_ms = context.at_ms - due_at
+    if delay_ms > MIN_GAP_MS and delay_ms > policy.interval_ms // 10:
         timeline.add_gap(due_at, context.at_ms)
         ledger.pushes.interrupt(context.at_ms)
 
@@ -87,16 +88,16 @@ def count_span(
     measured: Measured | None,
 ) -> None:
     """Extend a timesheet up to `until`. measured: a turn's result; without one, the health continues."""
-    terms = ledger.terms.in_force(follower.id) if measured else ledger.terms.of(follower.id)
-    windows = ledger.terms.away_of(follower.id, terms, timesheet.until, until)
     absence = None if follower.state == ACTIVE else absence_of(ledger, follower)
     health, reason, probed = absence or measured or Measured(timesheet.health, timesheet.reason)
 
     if probed:
         timesheet.passed = True
-    if timesheet.retired:
+    if timesheet.retired or timesheet.until >= until:
         return
 
+    terms = ledger.terms.in_force(follower.id) if measured else ledger.terms.of(follower.id)
+    windows = ledger.terms.away_of(follower.id, terms, timesheet.until, until)
     if health == MAINTENANCE:  # only a window is maintenance
         health = UNKNOWN
     for span_end, span_health in ledger.timeline.spans(timesheet.until, until, health, windows):

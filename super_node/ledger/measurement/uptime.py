@@ -375,6 +375,10 @@ class Timeline(msgspec.Struct, array_like=True):
         self.gaps.append((begin, end))
         del self.gaps[:-MAX_GAPS]
 
+    def last_gap_end(self, at_ms: int) -> int:
+        """Return the end of the latest gap that began before `at_ms`, or 0."""
+        return next((end for begin, end in reversed(self.gaps) if begin < at_ms), 0)
+
     def spans(self, begin: int, end: int, health: int, away: Sequence[Away]) -> Iterator[tuple[int, int]]:
         """Split the time from begin to end, which was measured as `health`, at maintenance windows and gaps.
         Yield the end and the health of each part."""

@@ -113,7 +113,7 @@ def due_closing(ledger: Ledger, at_ms: int) -> Period | None:
     """Return the period to close: it has ended, and every follower has had a turn since."""
     period = ledger.periods.closing(at_ms)
     intervals = ledger.intervals
-    if period is None or ledger.policy is None or not intervals.closed or intervals.unfinished:
+    if period is None or ledger.policy is None or not intervals.closed or intervals.verdict is not None:
         return None
 
     oldest = next(iter(intervals.closed))
@@ -152,10 +152,12 @@ def _finish_follower(ledger: Ledger, context: Context, follower: Follower, perio
 
     A full register cannot give away the place of an idle follower whose row waits for MongoDB. Such a
     follower has never earned anything, so it is left alone."""
-    followers = ledger.followers
-    is_spare = len(followers.in_order) >= MAX_FOLLOWERS and follower.ordinal in followers.idle
-    if follower.updated_at >= period.until or is_spare:
+    if follower.updated_at >= period.until:
         return False
+    followers = ledger.followers
+    if len(followers.in_order) >= MAX_FOLLOWERS and follower.ordinal in followers.idle:
+        return False
+
     if not ledger.timesheet_of(follower).retired:
         timekeeping.note_change(ledger, context, follower)
     elif follower.updated_at >= period.begins_at:

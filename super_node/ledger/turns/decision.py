@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Mapping
 from itertools import compress
 from typing import NamedTuple
@@ -215,8 +214,9 @@ def _count_turns(ledger: Ledger, interval: OpenInterval, decided: Mapping[str, i
     counted = len(interval.turns)
     gone = ledger.intervals.silent_and_gone
     if not passed and not gone:  # as in a fleet that is only probed
-        by_outcome = Counter(decided.values())
-        return _TurnCounts(by_outcome[HIT], counted - by_outcome[EXCUSED] - by_outcome[HIT], 0)
+        outcomes = bytes(decided.values())
+        passed = outcomes.count(HIT)
+        return _TurnCounts(passed, counted - outcomes.count(EXCUSED) - passed, 0)
 
     followers = ledger.followers.by_id
     for name, outcome in decided.items():

@@ -53,10 +53,9 @@ class TurnPipeline:
 
         self._boundary = max(day_of(context.at_ms), ledger.periods.last_boundary(context.at_ms))
         # No period boundary, gap or admin's window lies between this moment and the close.
-        gaps = ledger.timeline.gaps
         self._undivided_from = max(
             ledger.periods.last_boundary(self._closed_at),
-            gaps[-1][1] if gaps else 0,
+            ledger.timeline.last_gap_end(self._closed_at),
             ledger.terms.last_window_end(self._closed_at),
         )
 

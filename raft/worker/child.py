@@ -34,6 +34,7 @@ from super_node.runtime.sockets import end_with_parent, give_way
 
 TIMEOUT_S = 1800.0
 NICE = 19
+TOUCHED_PER_POLL = 1000  # services whose memory pages are copied each time the worker polls a child
 # The child rests after each chunk (256 KiB) for as long as the chunk took, which is long when others want the
 # CPU or the disk, and a bit: so it never takes more than half a core, nor more than 40 MB/s of the disk.
 REST_S = 0.006

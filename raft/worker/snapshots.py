@@ -19,7 +19,7 @@ from super_node.commands import NODE, OK, Error, Reach, Reply, command
 from super_node.machine.machine import Machine
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, take_snapshot
+from super_node.raft.worker.child import TOUCHED_PER_POLL, ChildResult, ChildSnapshot, Outcome, take_snapshot
 from super_node.raft.worker.interfaces import Log
 from super_node.raft.worker.snapshot_sender import SnapshotSender
 from super_node.raft.worker.writes import Applier
@@ -32,7 +32,6 @@ REST = 10  # after a snapshot, the time limit is higher for this multiple of the
 RESTING_FACTOR = 3  # by which it is higher: a slow snapshot must not make a restart slow
 LOG_BYTES = 64 << 20  # the size that those entries may have, unless the last snapshot is larger
 POLL_MS = 20.0  # how often a running child is looked at
-TOUCHED_PER_POLL = 1000  # services whose memory pages are copied each time
 COMPACT_EVERY_MS = 20.0  # one log file at a time: each takes an fsync of the directory
 RETRY_MS = 60_000.0  # after a failure that the node outlives; a client that asks need not wait for it
 
@@ -190,10 +189,8 @@ class Snapshots:
     def _poll(self, child: ChildSnapshot, now: float) -> None:
         outcome = child.poll()
         if outcome is None:
-            terms = self._machine.ledger.terms
-            if self._touched < len(terms.checked):
-                terms.touch(self._touched, self._touched + TOUCHED_PER_POLL)
-                self._touched += TOUCHED_PER_POLL
+            self._machine.ledger.terms.touch(self._touched, self._touched + TOUCHED_PER_POLL)
+            self._touched += TOUCHED_PER_POLL
             self._poll_at = now + POLL_MS
             return
         self._child = None

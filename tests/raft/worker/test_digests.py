@@ -603,6 +603,23 @@ def test_one_child_at_a_time(forks: Forks, caplog: pytest.LogCaptureFixture) -> 
     assert (taken_by(digesting) or Taken(0, "", 0)).index == 1
 
 
+def test_after_each_fork_the_probed_services_are_touched_in_batches(monkeypatch: pytest.MonkeyPatch) -> None:
+    machine = machine_of(INLINE_WEIGHT)
+    touched: list[tuple[int, int]] = []
+    monkeypatch.setattr(machine.ledger.terms, "touch", lambda start, stop: touched.append((start, stop)))
+    monkeypatch.setattr(digesting_module, "TOUCHED_PER_POLL", 2)
+    monkeypatch.setattr(digesting_module, "_LOOK_EVERY_S", 0)
+    running_child: Any = SimpleNamespace(poll=lambda: None, cancel=lambda: None)
+    digesting = Digesting(machine, lambda _compute: running_child)
+
+    for _ in range(2):
+        digesting.begin()
+        digesting.poll()
+        digesting.poll()
+        digesting.close()
+    assert touched == [(0, 2), (2, 4)] * 2
+
+
 def test_no_child_no_digest(caplog: pytest.LogCaptureFixture) -> None:
     def refuse(_compute: Callable[[], bytes]) -> ChildSnapshot:
         raise OSError("cannot allocate memory")

@@ -420,12 +420,12 @@ class RaftNode:
             self.send_heartbeat()
 
         # Send, write and sync; then apply what is committed, and reply.
-        parts.applier.ledger_work = 0
+        parts.applier.ledger_work = COMMANDS_PER_TURN if self._postponed else 0
         self._execute_effects()
         self._unfinished = parts.applier.advance()
         self._notice_role()  # a leader that has removed itself has lost its lease
-        # Reads and housekeeping can take long too, so they wait for one iteration after a large batch.
-        self._postponed = not self._postponed and parts.applier.ledger_work >= COMMANDS_PER_TURN
+        # Reads and housekeeping can take long too, so they get their own iteration after a large batch.
+        self._postponed = not self._postponed and parts.applier.ledger_work >= COMMANDS_PER_TURN // 2
         if self._postponed or (router.reads.confirmed and router.reads.serve(self._stamp())):
             self._unfinished = True
         if self.mailbox.outgoing or self.mailbox.delivered:

@@ -169,7 +169,8 @@ class Applier:
     spent_ms, applied_bytes: how long this process has spent applying entries, and their size. Both measure
     what a replay of those entries would cost.
 
-    ledger_work: the cost of this iteration's work on followers, in commands. The node resets it.
+    ledger_work: the cost of this iteration's work on followers, in commands. The node resets it, or sets it
+    to COMMANDS_PER_TURN for an iteration that must apply nothing.
     """
 
     def __init__(

@@ -56,6 +56,8 @@ class HealthChecks:
         self._tester = tester
         self._ping = ping
         self._own = _Interval()
+        self._seen_interval = 0  # the latest whose turns were all assigned
+        self._awaited_index = 0  # the commit index at that time
         self._sent_to: tuple[int | None, int] = (None, 0)  # the leader and its term
         self._received: dict[int, tuple[int, dict[str, bytes]]] = {}  # by node: an interval, and its findings
         self._awaits = False  # the last result of awaits_findings()
@@ -90,11 +92,17 @@ class HealthChecks:
 
     def _new_interval(self) -> OpenInterval | None:
         """Return the open interval if it is new and all its turns are assigned. A node that is still applying
-        old entries does not probe for past intervals."""
+        old entries does not probe for past intervals.
+
+        The node waits only for the entries that were committed when it first saw the interval, because under
+        a steady load it may never reach the latest entry."""
         machine, intervals = self._machine, self._machine.ledger.intervals
         if intervals.last == self._own.number or intervals.unfinished:
             return None
-        return intervals.open if machine.applied_index >= self._state.commit_index else None
+        if intervals.last != self._seen_interval:
+            self._seen_interval = intervals.last
+            self._awaited_index = self._state.commit_index
+        return intervals.open if machine.applied_index >= self._awaited_index else None
 
     def _begin(self, interval: OpenInterval, now: float, at_ms: int) -> None:
         state, length_ms = self._state, interval.policy.interval_ms

@@ -76,6 +76,21 @@ def test_many_checks_reach_the_tester_one_iteration_later(monkeypatch: pytest.Mo
         assert [list(each.checks) for each in rounds.begun] == [["web"]]
 
 
+def test_a_node_that_stays_behind_the_commit_index_still_probes() -> None:
+    rounds = Rounds()
+    bench = follower(rounds)
+    large_batch = [[b"FOLLOWER", b"JOIN", b"w", b"1.0"]] * 300
+    opening = [b"~OPEN", b"2", b"%d" % (bench.at_ms + INTERVAL_MS), b"2", bench.policy.encode()]
+    bench.replicate([b"~CLOSE", b"1", b"2", b"0"], opening, *large_batch)
+    bench.replicate(*large_batch)
+    assert [begun.interval for begun in rounds.begun] == [1]
+
+    for _ in range(2):
+        bench.replicate(*large_batch)
+        assert bench.machine.applied_index < bench.state.commit_index
+    assert [begun.interval for begun in rounds.begun] == [1, 2]
+
+
 def test_a_node_tests_once_in_an_interval_and_tells_the_leader_once() -> None:
     rounds = Rounds()
     bench = follower(rounds)

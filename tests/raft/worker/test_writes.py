@@ -44,16 +44,19 @@ def test_all_that_arrives_in_a_turn_is_one_entry_and_one_sync() -> None:
     )
 
 
-def test_a_node_that_is_behind_applies_one_piece_of_an_interval_in_a_turn() -> None:
+def test_a_node_that_is_behind_alternates_between_one_piece_of_an_interval_and_housekeeping() -> None:
     bench = following(newest_rules=5)
     joins = [[b"FOLLOWER", b"JOIN", b"w%d" % n, b"1.0"] for n in range(3 * PIECE)]
     bench.replicate([b"~TERM", b"2", policy_json(), members_json()], [b"~RULES", b"5"], *joins)
+    bench.turn()
     piece, first = [b"~PIECE", b"1"], bench.machine.applied_index + 1
     commands = [b"~OPEN", b"1", b"9", b"2", policy_json()], piece, piece, [b"~CLOSE", b"1", b"2", b"0"], piece
     entries = [bench.entry(index, each, term=bench.state.term) for index, each in enumerate(commands, first)]
     bench.turn((2, bench.heartbeat(2, None, *entries)))
     for index in range(first, first + len(commands)):
-        assert bench.machine.applied_index == index
+        assert (bench.machine.applied_index, bench.node.status().applied_index) == (index, index - 1)
+        bench.turn()
+        assert (bench.machine.applied_index, bench.node.status().applied_index) == (index, index)
         bench.turn()
 
 

@@ -19,7 +19,7 @@ from collections import deque
 from collections.abc import Callable
 from functools import partial
 
-from super_node.clients.request import BUSY, NEVER, Request
+from super_node.clients.request import BUSY, NEVER, Request, weight_of
 from super_node.commands import (
     INTERNAL,
     LEADER,
@@ -161,11 +161,11 @@ class Forwarding:
             return [self.alone.popleft()]
         queue = self.queue
         first = queue.popleft()
-        taken, count, size = [first], first.count, 0
+        taken, weight, size = [first], first.weight(), 0
         while queue and queue[0].protocol == first.protocol:
             size += sum([len(word) for args in taken[-1].commands for word in args])
-            count += queue[0].count
-            if size >= MAX_JOINED_BYTES or count > MAX_ENTRY_COMMANDS:
+            weight += queue[0].weight()
+            if size >= MAX_JOINED_BYTES or weight > MAX_ENTRY_COMMANDS:
                 break
             taken.append(queue.popleft())
         return taken
@@ -346,8 +346,12 @@ class ForwardedRequest(Request):
             commands = [[b"~ONCE", message.session, b"%d" % message.number, encode_commands(commands)]]
         super().__init__(commands, writes, message.protocol, self._send)
         self.count = len(message.commands)
+        self._weight = weight_of(message.commands)
         self._request_id = message.request_id
         self._reply = reply
+
+    def weight(self) -> int:
+        return self._weight
 
     def answer(self, replies: list[Reply]) -> None:
         """~ONCE answers with the replies to all its commands, or with why the session is of no use."""

@@ -27,7 +27,7 @@ from super_node.security.users import Users
 
 log = logging.getLogger(__name__)
 
-MAX_ENTRY_COMMANDS = 1024  # a node applies an entry in one step
+MAX_ENTRY_COMMANDS = 1024  # by Request.weight(); a node applies an entry in one step
 MAX_ENTRY_BYTES = 512 * 1024  # encoded; a request that is larger has an entry to itself
 GATHER_MS = 2.0  # where the peers are far away their answers are not waited for
 COME_BACK = 0.9  # the share of the clients that is waited for
@@ -101,13 +101,13 @@ class Proposals:
         self._gather_until, self._expected, self._urgent = NEVER, 0.0, False
         while self.gathered:
             commands: list[Words] = []
-            taken = count = size = 0
+            taken = weight = size = 0
             for request in self.gathered:
-                count += request.count
+                weight += request.weight()
                 for words in request.commands:
                     for word in words:
                         size += len(word) + WORD_BYTES
-                if taken and (size > MAX_ENTRY_BYTES or count > MAX_ENTRY_COMMANDS):
+                if taken and (size > MAX_ENTRY_BYTES or weight > MAX_ENTRY_COMMANDS):
                     break
                 taken += 1
                 commands += request.commands

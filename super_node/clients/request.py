@@ -20,6 +20,7 @@ _TOO_MUCH: Final = encode_reply(
     Error("ERR the command was carried out, but the answers before it are too large: ask for less at a time"),
     2,
 )
+FOLLOWER_WEIGHT: Final = 4  # a follower's command takes much longer to apply than a key's
 BUSY = Error("BUSY too many requests are pending on this node; the command was not executed, try again")
 UNKNOWN = Error(
     "INDETERMINATE the leader was lost after it took the command; it may or may not have been executed"
@@ -34,6 +35,13 @@ class ExpiryBy(Enum):
 
     LOG = 1
     CLOCK = 2
+
+
+def weight_of(commands: list[Words]) -> int:
+    """Return for how many commands these count in a log entry. The first command stands for all of them."""
+    if commands and commands[0][0] in (b"FOLLOWER", b"follower"):
+        return FOLLOWER_WEIGHT * len(commands)
+    return len(commands)
 
 
 class Request:
@@ -59,6 +67,10 @@ class Request:
         self.lacking_rules = 0
         self.deadline = NEVER
         self.expiry_by: ExpiryBy | None = None
+
+    def weight(self) -> int:
+        """Return for how many commands the request counts in a log entry."""
+        return weight_of(self.commands)
 
     def answer(self, replies: list[Reply]) -> None:
         """Ends the request with one reply for each command. Raises TypeError for what is no Reply."""

@@ -6,6 +6,7 @@ import random
 
 import pytest
 
+from super_node.clients.request import FOLLOWER_WEIGHT, Request
 from super_node.ledger.measurement.intervals import PIECE
 from super_node.machine.machine import Machine
 from super_node.machine.sessions import BatchFormatError, encode_batch
@@ -67,6 +68,23 @@ def test_a_turn_applies_fewer_commands_of_followers_than_of_keys() -> None:
     entries = [bench.entry(index, *joins, term=bench.state.term) for index in range(first, first + 10)]
     bench.turn((2, bench.heartbeat(2, None, *entries)))
     assert first <= bench.machine.applied_index < first + 5
+
+
+def test_an_entry_or_a_forward_gathers_fewer_commands_of_followers_than_of_keys() -> None:
+    limit = MAX_ENTRY_COMMANDS // FOLLOWER_WEIGHT
+    joins = [[b"FOLLOWER", b"JOIN", b"w", b"1.0"]] * (limit // 2)
+    leader, peer = leading(max_pending=4 * limit), following()
+    first = leader.state.log.last_index + 1
+    for bench in (leader, peer):
+        for _ in range(4):
+            assert bench.router.requests.submit(Request(joins, True, 2, lambda _answers: None))
+        bench.turn()
+
+    forwards = peer.network.take(Forward, 2)
+    assert [len(forward.commands) for forward in forwards] == [limit] * 2
+    leader.turn(*((2, forward) for forward in forwards))
+    leader.turn(after_ms=GATHER_MS)
+    assert [len(commands) for commands in leader.written(first)] == [limit] * 4
 
 
 def test_an_entry_is_applied_with_the_term_it_was_proposed_in() -> None:

@@ -22,6 +22,7 @@ from super_node.checks.probe import Prober
 from super_node.checks.rounds import LENGTH, MOST_TRIALS, Order, Setup, Trial, framed
 from super_node.checks.schedule import Schedule
 from super_node.ledger.measurement.check_parser import MAX_ENDPOINTS
+from super_node.runtime.heap import release_free_pages
 from super_node.runtime.sockets import end_with_parent, give_way
 
 NICE = 3  # half the weight of the node. With much less, a busy machine leaves turns unmeasured
@@ -61,6 +62,7 @@ async def serve(node: socket.socket) -> None:
             if isinstance(order, Trial):
                 schedule.probe_now(order).add_done_callback(lambda task: writer.write(framed(task.result())))
                 continue
+            release_free_pages()  # a burst of TLS connections leaves many
             schedule.begin(order)
     os._exit(0)  # without waiting for the resolver's threads
 

@@ -20,6 +20,6 @@ def share_one_heap() -> None:
 def release_free_pages() -> None:
     """Return the heap's free pages to the kernel.
 
-    Not for a running node: with a fragmented heap, it blocks all threads for longer than a heartbeat."""
+    Not for the process of a running worker: a fragmented heap blocks it for longer than a heartbeat."""
     with suppress(OSError, AttributeError):  # another C library
         ctypes.CDLL(None).malloc_trim(ctypes.c_size_t(0))

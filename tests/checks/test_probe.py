@@ -11,6 +11,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+import pycurl
 import pytest
 
 from super_node.checks import http, trust
@@ -328,6 +329,17 @@ def test_no_tls_session_is_resumed(tls: Files) -> None:
             FindingCode.STATUS
         }
     assert resumed == [False] * 3
+
+
+@pytest.mark.parametrize("scheme", ["http", "ws", "grpc", "tls"])
+def test_a_failure_of_libcurl_itself_is_no_miss(monkeypatch: pytest.MonkeyPatch, scheme: str) -> None:
+    class OutOfMemory(pycurl.CurlMulti):
+        def socket_action(self, *_: int) -> None:
+            raise pycurl.error(pycurl.E_MULTI_OUT_OF_MEMORY, "")
+
+    monkeypatch.setattr(pycurl, "CurlMulti", OutOfMemory)
+    with service() as healthy:
+        assert seen(Check(healthy.url(scheme))) == (FindingCode.BUSY, 0)
 
 
 def test_the_system_s_cas_are_trusted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path, tls: Files) -> None:

@@ -133,13 +133,14 @@ $(INSTALLED): dist
 	$(PYTHON) -m venv --clear .venv-installed
 	.venv-installed/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock dist/*.whl
 
-# The previous release, 0.11.0, which the benchmarks run beside this one.
+# The previous release, 0.11.0, which the benchmarks run beside this one. It compiles only once its libraries are installed.
 PREVIOUS_COMMIT ?= 6b3d6bf1
 PREVIOUS_VENV := .venv-previous/$(PREVIOUS_COMMIT)
 PREVIOUS := $(PREVIOUS_VENV)/bin/super-node
 $(PREVIOUS):
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && git archive $(PREVIOUS_COMMIT) | tar -x -C "$$directory" && \
 	$(PYTHON) -m venv --clear $(PREVIOUS_VENV) && \
+	$(PREVIOUS_VENV)/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock -r "$$directory/requirements.txt" && \
 	$(PREVIOUS_VENV)/bin/pip install --quiet --disable-pip-version-check --constraint requirements.lock "$$directory"
 
 BENCH ?=

@@ -203,6 +203,8 @@ class Storm:
             if is_error(waiter.answers[slot], "CLUSTERDOWN"):
                 refused += 1
                 assert key not in self.executed, f"{key!r} was refused and executed"
+            elif is_error(waiter.answers[slot], "BUSY"):
+                assert key not in self.executed, f"{key!r} was refused and executed"
             elif not is_error(waiter.answers[slot], "INDETERMINATE"):
                 assert waiter.answers[slot] == b"+OK\r\n"
                 assert key in self.executed

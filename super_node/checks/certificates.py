@@ -16,7 +16,8 @@ from super_node.security.der import Element, elements, time_of
 MOST_ELEMENTS = 32  # that are read of one sequence or set, because a service controls its certificates
 _VERSION_TAG = 0xA0
 
-Name = tuple[bytes, ...]  # the types and values of its attributes, without their string types
+# The types and values of its attributes. String types, case and spacing do not count (RFC 5280, 7.1).
+Name = tuple[bytes, ...]
 
 
 class ChainLink(NamedTuple):
@@ -62,7 +63,7 @@ def _name(name: Element) -> Name:
     for group in _children(name):
         for attribute in _children(group):
             kind, value = _children(attribute)
-            parts += [kind.content, value.content]
+            parts += [kind.content, b" ".join(value.content.lower().split())]
     return tuple(parts)
 
 

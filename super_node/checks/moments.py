@@ -16,7 +16,7 @@ from __future__ import annotations
 import hashlib
 import math
 import os
-from collections.abc import Container, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 
 from super_node.checks.fresh import WITNESSES, Peers, peers_of
 from super_node.checks.hosts import STEP_S, longest_gap_s, name_of
@@ -32,6 +32,7 @@ RUN = WITNESSES + 1  # peers on one host that are probed in a row: at least so m
 QUEUE_SHARE = 0.2  # of the time in which probes can start: reserved for those that wait for their hosts
 PER_SPAN = 10  # services, on average at most
 STRICT_WITHIN_MS = 500  # a check with a lower limit keeps its own moment: others would add to its time
+SHUFFLE_EVERY = 21  # turns; after a Fibonacci number of golden steps, the ranks are spread most evenly
 _GOLDEN_STEP = (math.sqrt(5) - 1) / 2
 
 
@@ -91,13 +92,18 @@ def in_tail(tests: Round) -> Iterator[tuple[float, list[str]]]:
             yield _shared(tests, batch, moment_s, first_s, length_s), names
 
 
-def rank(names: list[str], turn: int) -> float:
-    """Return the place of a batch among those that wait to start in this turn, from 0 to below 1.
+def ranks(names: Iterable[str], turn: int) -> dict[str, float]:
+    """Return the place of each service among those that wait to start in this turn, from 0 to below 1.
 
     A node that cannot keep up leaves out the highest ranks. All nodes compute the same ranks, so they probe
-    the same services, and those have a majority. Steps of the golden ratio spread a service's ranks evenly
-    over any number of turns, so the shortfall rotates whatever its size."""
-    return (_draw(b"", min(names)) + turn * _GOLDEN_STEP) % 1
+    the same services, and those have a majority.
+
+    The services are evenly spaced on a circle that rotates by the golden ratio in each turn, which shares out
+    a shortfall of any size evenly. They are shuffled regularly, so that none stays behind a slow neighbor."""
+    seed = b"%d" % (turn // SHUFFLE_EVERY)
+    circle = sorted(names, key=lambda name: _draw(seed, name))
+    rotation = turn * _GOLDEN_STEP
+    return {name: (place / len(circle) + rotation) % 1 for place, name in enumerate(circle)}
 
 
 def _shared(tests: Round, batch: list[Check], moment_s: float, first_s: float, last_s: float) -> float:

@@ -30,7 +30,7 @@ from super_node.checks.moments import (
     in_body,
     in_tail,
     leading,
-    rank,
+    ranks,
     slack_s,
     wait_s,
 )
@@ -69,7 +69,7 @@ class _Job:
     """The probes of one service for one turn or trial. Times are monotonic. ends: its windows must fit in
     before. unsettled: the number of its probes whose windows are not over. defer_s: how long it waits for
     its batch if it is a suspect (checks/fresh.py). batch: the name of that batch's first service.
-    rank: see moments.rank."""
+    rank: see moments.ranks."""
 
     name: str
     check: Check
@@ -119,6 +119,7 @@ class Schedule:
         self._trials: set[asyncio.Task[Tried]] = set()  # the loop has only weak references to its tasks
         self._with_slot: set[_Probe] = set()
         self._lacks_slots = self._has_backlog = False
+        self._ranks: dict[int, dict[str, float]] = {}  # by interval and service
         # The stages of a job and its probes:
         self._planning: Iterator[None] = iter(())
         self._planned: list[tuple[float, int, _Job]] = []  # a heap, by moment
@@ -210,6 +211,10 @@ class Schedule:
             _prepare(check)
             yield
         self._hosts.begin(tests)
+        self._ranks = {}
+        for interval, checks in ((tests.interval, tests.checks), (tests.interval + 1, tests.upcoming)):
+            yield
+            self._ranks[interval] = ranks(checks, interval // tests.turn_every)
         # The child may have started, or read the order, long after the node sent it.
         now = replace(tests, passed_ms=round(1000 * (time.monotonic() - order.opened)))
         for batch in in_body(now, carried):
@@ -228,7 +233,7 @@ class Schedule:
         rules = self._order.tests.rules
         jobs = [_Job(name, checks[name], interval, self._length_s, moment, ends, rules) for name in names]
         defer_s = self._run_s(jobs) if len(jobs) > 1 else 0.0
-        batch_rank = rank(names, interval // self._order.tests.turn_every)
+        batch_rank = self._ranks[interval][min(names)]
         for job in jobs:
             job.rank = batch_rank
             job.defer_s = defer_s

@@ -44,7 +44,8 @@ _UNMEASURED = {
     unmeasured.OVERLOADED: (
         "nodes are overloaded, or their results do not reach the leader",
         "After restarts or a restore, this ends within three turns. Otherwise check their load and their "
-        "logs. Raising rewards.turn_every reduces the load",
+        "logs. Raising rewards.turn_every reduces the load. If the services respond slowly, raise "
+        "checks.at_once. A service that is measured for less than payouts.min_measured_percent earns nothing",
     ),
     unmeasured.SPLIT: (
         "the nodes disagree, and there is no majority",

@@ -22,7 +22,8 @@ def test_the_public_cas_are_read_correctly() -> None:
         expected = x509.load_pem_x509_certificate(pem)
         link = chain_link(der_of(pem))
         assert link.expires == expected.not_valid_after_utc.timestamp()
-        assert [value.decode() for value in link.subject[1::2]] == [part.value for part in expected.subject]
+        words = [str(part.value).encode().lower().split() for part in expected.subject]
+        assert [value.split() for value in link.subject[1::2]] == words
         key = expected.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
         assert public_key(der_of(pem)) == key
 
@@ -38,6 +39,11 @@ def test_a_name_does_not_depend_on_its_string_type() -> None:
     printable = utf_8.replace(b"\x0c\x04root", b"\x13\x04root")
     assert printable != utf_8
     assert chain_link(printable).issuer == chain_link(der_of(certificate("root", "other", 9))).subject
+
+
+def test_a_name_does_not_depend_on_case_and_spacing() -> None:
+    leaf = chain_link(der_of(certificate("shop.test", "issuing ca", 9)))
+    assert leaf.issuer == chain_link(der_of(certificate("Issuing  CA", "root", 9))).subject
 
 
 def test_a_truncated_certificate_has_no_key() -> None:

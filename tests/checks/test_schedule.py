@@ -523,6 +523,26 @@ def test_a_shortage_of_slots_rotates_too(world: World) -> None:
     assert_rotation(checks, turns[1:], within_turns=3)
 
 
+def measured_counts(world: World, checks: dict[str, Check], turns: int) -> list[int]:
+    """Return how often a node with one slot measures each service."""
+    world.start(slots=1)
+    counts = Counter[str]()
+    for interval in range(turns):
+        findings = world.run(steady(interval, checks, 4), seconds=4)
+        counts.update(name for name, finding in findings.items() if finding.saw == FindingCode.STATUS)
+    return [counts[name] for name in checks]
+
+
+def test_the_names_of_a_small_fleet_do_not_decide_how_often_they_are_measured(world: World) -> None:
+    counts = measured_counts(world, named([taking(0.65)] * 10), turns=105)
+    assert max(counts) < 1.2 * min(counts) < 105
+
+
+def test_no_service_waits_behind_the_same_slow_one_forever(world: World) -> None:
+    _slow, *counts = measured_counts(world, named([taking(1.9)] + [taking(0.5)] * 9), turns=630)
+    assert max(counts) < 1.2 * min(counts) < 630
+
+
 def test_a_noisy_machine_measures_short_intervals(world: World) -> None:
     world.late_s, checks = 0.025, named([taking(0.001, connect="one"), taking(99, connect="one")] * 3)
     for interval in range(20):

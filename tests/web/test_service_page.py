@@ -115,7 +115,7 @@ def test_an_owner_reads_what_each_node_saw(page: Page) -> None:
     expect(page.locator("#rules")).to_contain_text(
         "weight 3. An answered turn earns 30 points, and a missed turn costs 15."
     )
-    picture = page.get_by_role("img", name="4 checks, 1 failed; mean 84 ms")
+    picture = page.get_by_role("img", name="4 checks due, 1 failed; mean 84 ms")
     assert [picture.locator(part).count() for part in (".missed", ".away", ".limit")] == [1, 1, 1]
     expect(page.locator(".scale span")).to_have_text(["200 ms", "100 ms", "0 ms"])
     assert float(picture.locator(".limit").get_attribute("y1") or 0) == 25
@@ -181,7 +181,7 @@ def test_a_banned_service_waits_for_a_probe_after_its_cooldown(page: Page) -> No
     expect(page.locator("#seen")).to_contain_text("Banned, because it missed too many turns in a row")
     expect(page.locator("#next")).to_have_text("No points until a probe passes")
     expect(page.locator("#reasons li").first).to_contain_text("1 turn excused: banned")
-    expect(page.locator("#times-caption")).to_contain_text("4 checks, 4 failed")
+    expect(page.locator("#times-caption")).to_contain_text("4 checks due, 4 failed")
 
 
 def test_a_reason_that_names_one_of_several_checks_is_readable_on_a_phone(page: Page) -> None:
@@ -346,7 +346,7 @@ def test_response_times_have_three_ranges_without_mongodb(page: Page) -> None:
     for link, caption in (
         ("Month", "30 days (UTC) measured: mean 20 ms"),
         ("90 days", "40 days (UTC) measured: mean 30 ms, slowest day 100 ms"),
-        ("Day", "2 checks, 0 failed; mean 20 ms"),
+        ("Day", "2 checks due, 0 failed; mean 20 ms"),
     ):
         page.get_by_role("link", name=link, exact=True).click()
         expect(page.get_by_role("img", name=caption)).to_be_visible()

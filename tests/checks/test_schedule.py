@@ -762,10 +762,9 @@ def test_slow_names_make_no_miss_of_others_and_then_keep_out_of_their_way(
 
     async def rounds(url: Callable[[str, str], str]) -> list[FindingCode]:
         prober, found = Prober(setup(), resolve), []
-        # Tests that are due together begin with the first name.
-        checks = {
-            name: Check(url("tcp", host)) for name, host in zip("abc", ["slow", "slow", "quick"], strict=True)
-        }
+        ranks = moments.ranks("abc", turn=1)
+        last = max(ranks, key=ranks.__getitem__)  # of the probes that are due together
+        checks = {name: Check(url("tcp", "quick" if name == last else "slow")) for name in ranks}
         reports: list[RoundReport] = []
         schedule = Schedule(prober, 9, reports.append)
         for _ in range(2):
@@ -773,7 +772,7 @@ def test_slow_names_make_no_miss_of_others_and_then_keep_out_of_their_way(
             schedule.begin(Order(Round(1, 1000, 0, checks), time.monotonic()))
             while not any(each.last for each in reports):
                 await asyncio.sleep(0.01)
-            found += [each.findings["c"][0] for each in reports if "c" in each.findings]
+            found += [each.findings[last][0] for each in reports if last in each.findings]
             gives_up.release()
             await asyncio.sleep(0.1)
         return found

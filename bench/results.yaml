@@ -478,22 +478,22 @@ cases:
     turns: {answered: 15018, excused: 0, missed: 0}
   periods:
     sizes:
-    - {services: 5000, paid: 5000, owners: 2000, close_s: 0.9316, pay_s: 2.9, statements_s: 3.838, before_clock_ms: 64.3, before_cpu_ms: 53.4, closing_clock_ms: 57.5, closing_cpu_ms: 41.6, paying_clock_ms: 54.9,
-      paying_cpu_ms: 20.0}
+    - {services: 5000, paid: 5000, owners: 2000, close_s: 0.8532, pay_s: 3.668, statements_s: 5.072, before_clock_ms: 89.1, before_cpu_ms: 53.2, closing_clock_ms: 74.6, closing_cpu_ms: 27.4, paying_clock_ms: 86.4,
+      paying_cpu_ms: 30.4}
     - services: 20000
-      paid: 19881
+      paid: 20000
       owners: 8000
-      close_s: 4.202
-      pay_s: 9.768
-      statements_s: 16.02
-      before_clock_ms: 219.0
-      before_cpu_ms: 55.0
-      closing_clock_ms: 126.2
-      closing_cpu_ms: 58.8
-      paying_clock_ms: 128.0
-      paying_cpu_ms: 45.0
-      the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 1.783, pay_s: 7.263, statements_s: 12.45, before_clock_ms: 117.1, before_cpu_ms: 66.9, closing_clock_ms: 80.9, closing_cpu_ms: 34.6,
-        paying_clock_ms: 82.4, paying_cpu_ms: 31.9}
+      close_s: 3.731
+      pay_s: 8.924
+      statements_s: 16.91
+      before_clock_ms: 116.8
+      before_cpu_ms: 54.6
+      closing_clock_ms: 138.3
+      closing_cpu_ms: 44.2
+      paying_clock_ms: 137.5
+      paying_cpu_ms: 46.9
+      the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 1.921, pay_s: 7.731, statements_s: 15.9, before_clock_ms: 132.8, before_cpu_ms: 78.9, closing_clock_ms: 84.5, closing_cpu_ms: 44.5,
+        paying_clock_ms: 116.8, paying_cpu_ms: 37.4}
   backups: {backups: 12, megabytes: 38.1, delay_s: 34.1, step_ms: 57.05, elections: 0}
   memory: {peak_mb: 339, programs_mb: 73, oom_kills: 0}
   dashboards:
@@ -601,3 +601,6 @@ cases:
       errors: {NOTURN: 49032, LOST: 299}
       step_ms: 113.4
       step_cpu_ms: 55.6
+repeated:
+  periods: {started: '2027-01-02 14:27 UTC', commit: 5f80c8a4, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.11.0,
+      compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.6, against: 'super-node 0.10.0, compiled', minutes: 15.3}

@@ -4,18 +4,22 @@ amounts: {rounds: 15, runs: 3, cost_services: 300, cost_interval_s: 60, seconds:
   services: 20000, intervals: 4, distance_s: 60.0, distance_failures: 10, distance_mb: 50.0}
 cases:
   cost:
-    300 services:
-      node: {cpu_s: 0.5624, memory_mib: 80.23, stored_mb: 7.891, with_pages_mib: 91.24}
-      Prometheus and blackbox_exporter: {cpu_s: 1.137, memory_mib: 98.79, stored_mb: 82.65}
-      mongod: {cpu_s: 0.8387, memory_mib: 252.0, stored_mb: 152.4}
-    3,000 services:
-      node: {cpu_s: 3.298, memory_mib: 100.7, stored_mb: 78.84, with_pages_mib: 109.7}
-      Prometheus and blackbox_exporter: {cpu_s: 10.51, memory_mib: 405.4, stored_mb: 826.9}
-      mongod: {cpu_s: 1.676, memory_mib: 280.7, stored_mb: 1527}
-    300 services, from `setup`:
-      node: {cpu_s: 0.7759, memory_mib: 133.5, stored_mb: 11.47, with_pages_mib: 133.5}
-      Prometheus and blackbox_exporter: {cpu_s: 1.217, memory_mib: 101.1, stored_mb: 82.62}
-      Caddy: {cpu_s: 0.02996, memory_mib: 37.9, stored_mb: 0.0}
+    300 HTTPS services:
+      node: {cpu_s: 1.279, memory_mib: 83.27, stored_mb: 7.891, with_pages_mib: 98.34}
+      Prometheus and blackbox_exporter: {cpu_s: 1.826, memory_mib: 103.7, stored_mb: 93.88}
+      mongod: {cpu_s: 0.8915, memory_mib: 251.4, stored_mb: 152.5}
+    3,000 HTTPS services:
+      node: {cpu_s: 9.777, memory_mib: 107.7, stored_mb: 78.84, with_pages_mib: 120.3}
+      Prometheus and blackbox_exporter: {cpu_s: 16.62, memory_mib: 434.4, stored_mb: 943.8}
+      mongod: {cpu_s: 1.683, memory_mib: 281.4, stored_mb: 1528}
+    300 HTTPS services, from `setup`:
+      node: {cpu_s: 1.271, memory_mib: 128.3, stored_mb: 11.47, with_pages_mib: 128.3}
+      Prometheus and blackbox_exporter: {cpu_s: 1.586, memory_mib: 107.2, stored_mb: 93.28}
+      Caddy: {cpu_s: 0.02286, memory_mib: 38.78, stored_mb: 0.0}
+    300 HTTP services:
+      node: {cpu_s: 0.5832, memory_mib: 79.16, stored_mb: 7.891, with_pages_mib: 94.18}
+      Prometheus and blackbox_exporter: {cpu_s: 1.123, memory_mib: 101.5, stored_mb: 82.69}
+      mongod: {cpu_s: 0.8511, memory_mib: 249.0, stored_mb: 152.4}
   speed:
     SET, 1 client:
       super node:
@@ -604,3 +608,5 @@ cases:
 repeated:
   periods: {started: '2027-01-02 14:27 UTC', commit: 5f80c8a4, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.11.0,
       compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.6, against: 'super-node 0.10.0, compiled', minutes: 15.3}
+  cost: {started: '2027-01-02 14:55 UTC', commit: 07713866, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.11.0, compiled',
+    redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 3.16, minutes: 21.7}

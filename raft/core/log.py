@@ -15,6 +15,7 @@ from super_node.raft.core.invariants import InvariantViolation, require
 from super_node.raft.core.messages import Entry
 
 ENTRY_OVERHEAD: Final = 120  # bytes that an entry takes besides its data: roughly in memory, at most on disk
+FORGET_BYTES: Final = 1 << 20  # of compacted entries at a time: after a fork, freeing memory copies its pages
 
 
 class LogReader(Protocol):
@@ -141,14 +142,20 @@ class RaftLog:
         return self.room is None or _size(entries) <= self.room
 
     def stable_to(self, index: int) -> None:
-        """The reader has everything up to index: of that, forget what it has compacted away, and the oldest
-        beyond cache_bytes. Those go many at a time, so that an entry costs the same on average."""
+        """Note that the reader has every entry up to index, and drop old entries from memory.
+
+        Entries beyond cache_bytes go many at a time, so that an entry costs the same on average. Compacted
+        entries go over several calls, so that no call takes long."""
         first_index = self.reader.first_index
         if self.tail_bytes <= self.cache_bytes and self.tail_first >= first_index:
             return
-        kept_bytes, gone = self.cache_bytes - self.cache_bytes // 32, 0
+
+        kept_bytes = self.cache_bytes - self.cache_bytes // 32
+        kept_if_compacted = min(kept_bytes, self.tail_bytes - FORGET_BYTES)
+        gone = 0
         for entry in self.tail:
-            if entry.index > index or (self.tail_bytes <= kept_bytes and entry.index >= first_index):
+            limit = kept_if_compacted if entry.index < first_index else kept_bytes
+            if entry.index > index or self.tail_bytes <= limit:
                 break
             self.tail_bytes -= len(entry.data) + ENTRY_OVERHEAD
             gone += 1

@@ -37,7 +37,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import astuple
 
-from super_node.commands import ANY, Kind, Reply, Simple, Words, command, name_in
+from super_node.commands import ANY, Error, Kind, Reply, Simple, Words, command, name_in
 from super_node.ledger import arguments, versioned
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import NEWEST
@@ -188,7 +188,7 @@ def _parse(parser: Any, ledger: Any, context: Context, raw: bytes) -> Any:
     return parser(raw)
 
 
-_PLAIN_TYPES: Final = frozenset({int, str, bytes, Simple, type(None)})
+_PLAIN_TYPES: Final = frozenset({int, str, bytes, Simple, Error, type(None)})
 
 
 def as_reply(value: Any) -> Any:

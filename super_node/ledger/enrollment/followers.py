@@ -148,6 +148,8 @@ class Follower(FollowerRow, array_like=True, gc=False, kw_only=True):
 
     def outcome_of(self, interval: int) -> str | None:
         """What became of its turn in that interval; None: it had none, or so long ago that it is not kept."""
+        if interval > self.judged_interval:  # an early report need not unpack the history
+            return None
         return next((each.outcome for each in self.latest_outcomes() if each.interval == interval), None)
 
     def latest_outcomes(self, count: int = KEPT_OUTCOMES) -> list[PastOutcome]:

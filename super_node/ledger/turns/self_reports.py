@@ -74,7 +74,8 @@ def _report_out_of_turn(
         raise RefusedError(f"NOTURN {name} is late: its turn in interval {number} was {outcome}")
     if number == follower.next_turn:
         wait_ms = ms_until(ledger, context, number)
-        raise RefusedError(f"NOTURN {name}: interval {number}, its next turn, opens in {wait_ms} ms")
+        # Not raised, which is slower: while scoring is behind, all followers report early and repeat it.
+        return Error(f"NOTURN {name}: interval {number}, its next turn, opens in {wait_ms} ms")
     if interval is not None and interval.number == number and follower.joined_at >= interval.opened_at:
         raise RefusedError(
             f"NOTURN {name} joined during interval {number}: its first turn is {follower.next_turn}"

@@ -7,14 +7,10 @@ also load one more copy of OpenSSL into the probing process.
 from __future__ import annotations
 
 import base64
-from collections.abc import Iterator
 from itertools import islice
 from typing import NamedTuple
 
-from super_node.security.der import Element, elements, time_of
-
-MOST_ELEMENTS = 32  # that are read of one sequence or set, because a service controls its certificates
-_VERSION_TAG = 0xA0
+from super_node.security.der import Element, children, elements, signed_fields, time_of
 
 # The types and values of its attributes. String types, case and spacing do not count (RFC 5280, 7.1).
 Name = tuple[bytes, ...]
@@ -46,26 +42,20 @@ def public_key(der: bytes) -> bytes:
 def chain_link(der: bytes) -> ChainLink:
     """Return a certificate's names and expiry. Raises ValueError."""
     issuer, validity, subject, _key = _fields(der)
-    _not_before, not_after = _children(validity)
+    _not_before, not_after = children(validity)
     return ChainLink(_name(subject), _name(issuer), time_of(not_after).timestamp())
 
 
 def _fields(der: bytes) -> list[Element]:
     """Return the issuer, the validity, the subject and the public key, as far as they exist."""
     (certificate,) = islice(elements(der), 1)  # OpenSSL's trust settings may follow
-    signed, _algorithm, _signature = _children(certificate)
-    fields = [field for field in _children(signed) if field.tag != _VERSION_TAG]
-    return fields[2:6]
+    return signed_fields(certificate)[2:6]
 
 
 def _name(name: Element) -> Name:
     parts = []
-    for group in _children(name):
-        for attribute in _children(group):
-            kind, value = _children(attribute)
+    for group in children(name):
+        for attribute in children(group):
+            kind, value = children(attribute)
             parts += [kind.content, b" ".join(value.content.lower().split())]
     return tuple(parts)
-
-
-def _children(parent: Element) -> Iterator[Element]:
-    return islice(elements(parent.content), MOST_ELEMENTS)

@@ -11,10 +11,9 @@ from datetime import datetime
 from ipaddress import ip_address
 from typing import NamedTuple
 
-from super_node.security.der import Element, elements, time_of
+from super_node.security.der import Element, elements, signed_fields, time_of
 
 # DER tags
-_VERSION = 0xA0
 _EXTENSIONS = 0xA3
 _DNS_NAME = 0x82
 _URI = 0x86
@@ -49,9 +48,7 @@ class CertificateFields(NamedTuple):
 def parse_certificate(der: bytes) -> CertificateFields:
     """Return the fields of a certificate in DER. Raises ValueError."""
     (certificate,) = elements(der)
-    signed, _algorithm, _signature = elements(certificate.content)
-    fields = [field for field in elements(signed.content) if field.tag != _VERSION]
-    _serial, _algorithm, _issuer, validity, _subject, _key, *optional = fields
+    _serial, _algorithm, _issuer, validity, _subject, _key, *optional = signed_fields(certificate)
     not_before, not_after = map(time_of, elements(validity.content))
     names = []
     for field in optional:

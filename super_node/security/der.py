@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import datetime
+from itertools import islice
 from typing import NamedTuple
 
+MOST_CHILDREN = 32  # that are read of one sequence or set, because a service controls its certificates
 _UTC_TIME_TAG = 0x17
+_VERSION_TAG = 0xA0
 _LONG_FORM = 0x80  # of a length: the other bits give the number of its bytes
 
 
@@ -32,6 +35,17 @@ def elements(der: bytes) -> Iterator[Element]:
             raise ValueError("an element is truncated")
         yield Element(tag, der[content:end], der[start:end])
         start = end
+
+
+def children(parent: Element) -> Iterator[Element]:
+    """Yield the elements of a sequence or set, up to MOST_CHILDREN. Raises ValueError."""
+    return islice(elements(parent.content), MOST_CHILDREN)
+
+
+def signed_fields(certificate: Element) -> list[Element]:
+    """Return the fields of a certificate from its serial number on (RFC 5280, 4.1). Raises ValueError."""
+    signed, _algorithm, _signature = children(certificate)
+    return [field for field in children(signed) if field.tag != _VERSION_TAG]
 
 
 def time_of(time: Element) -> datetime:

@@ -113,6 +113,23 @@ class ChildSnapshot:
         return self._outcome
 
 
+class PageCopier:
+    """After a fork, has the kernel copy the pages that ~CLOSE reads, so that no step waits for them all."""
+
+    def __init__(self, machine: Machine) -> None:
+        self._machine = machine
+        self._touched = 0  # services since the fork
+
+    def restart(self) -> None:
+        """Begin again, because a fork has shared all pages."""
+        self._touched = 0
+
+    def advance(self) -> None:
+        """Copy the pages of the next services."""
+        self._machine.ledger.terms.touch(self._touched, self._touched + TOUCHED_PER_POLL)
+        self._touched += TOUCHED_PER_POLL
+
+
 def fork_result(compute: Callable[[], bytes], *, timeout_s: float = TIMEOUT_S) -> ChildSnapshot:
     """Fork a child that calls compute(), hands back the few bytes that it returns, and ends.
 

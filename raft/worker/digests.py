@@ -26,7 +26,7 @@ from super_node.machine.machine import InvariantError, Machine
 from super_node.machine.snapshot import row_count
 from super_node.raft.core.core import RaftCore
 from super_node.raft.peers.messages import DigestReport
-from super_node.raft.worker.child import TOUCHED_PER_POLL, ChildResult, ChildSnapshot, fork_result
+from super_node.raft.worker.child import ChildResult, ChildSnapshot, PageCopier, fork_result
 from super_node.raft.worker.interfaces import Network
 from super_node.runtime.program import PROGRAM
 
@@ -219,7 +219,7 @@ class Digesting:
         self._child: ChildSnapshot | None = None
         self._index = 0
         self._look_at_s = 0.0
-        self._touched = 0  # services since the fork
+        self._page_copier = PageCopier(machine)
 
     @property
     def running(self) -> int | None:
@@ -245,7 +245,7 @@ class Digesting:
             log.warning("no digest of the state at %d: no child process: %s", machine.applied_index, error)
             return None
         self._index = machine.applied_index
-        self._touched = 0
+        self._page_copier.restart()
         return None
 
     def poll(self) -> Taken | None:
@@ -257,8 +257,7 @@ class Digesting:
         self._look_at_s = now + _LOOK_EVERY_S
         outcome = child.poll()
         if outcome is None:
-            self._machine.ledger.terms.touch(self._touched, self._touched + TOUCHED_PER_POLL)
-            self._touched += TOUCHED_PER_POLL
+            self._page_copier.advance()
             return None
         self._child = None
         if outcome.result is not ChildResult.DONE or child.result is None:

@@ -19,7 +19,7 @@ from super_node.commands import NODE, OK, Error, Reach, Reply, command
 from super_node.machine.machine import Machine
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.child import TOUCHED_PER_POLL, ChildResult, ChildSnapshot, Outcome, take_snapshot
+from super_node.raft.worker.child import ChildResult, ChildSnapshot, Outcome, PageCopier, take_snapshot
 from super_node.raft.worker.interfaces import Log
 from super_node.raft.worker.snapshot_sender import SnapshotSender
 from super_node.raft.worker.writes import Applier
@@ -77,7 +77,7 @@ class Snapshots:
         self._waiters: list[tuple[int, Request]] = []  # each with the entry that its snapshot must cover
         self._answers: list[tuple[Request, Reply]] = []
         self._poll_at = 0.0
-        self._touched = 0  # services since the fork
+        self._page_copier = PageCopier(machine)
         self._retry_at = self._rested_at = 0.0
         self._compact_to = 0  # entries up to here may go; 0: there is nothing left to do
         self._compact_at = 0.0
@@ -183,14 +183,14 @@ class Snapshots:
             return
         self._taking = (index, len(machine.kv.values))
         self._work_taking = (self._applier.spent_ms, self._applier.applied_bytes)
-        self._poll_at, self._touched = now + POLL_MS, 0
+        self._poll_at = now + POLL_MS
+        self._page_copier.restart()
         log.info("snapshot of entry %d begun: %d entries since the last one", index, index - self.index)
 
     def _poll(self, child: ChildSnapshot, now: float) -> None:
         outcome = child.poll()
         if outcome is None:
-            self._machine.ledger.terms.touch(self._touched, self._touched + TOUCHED_PER_POLL)
-            self._touched += TOUCHED_PER_POLL
+            self._page_copier.advance()
             self._poll_at = now + POLL_MS
             return
         self._child = None

@@ -607,7 +607,7 @@ def test_after_each_fork_the_probed_services_are_touched_in_batches(monkeypatch:
     machine = machine_of(INLINE_WEIGHT)
     touched: list[tuple[int, int]] = []
     monkeypatch.setattr(machine.ledger.terms, "touch", lambda start, stop: touched.append((start, stop)))
-    monkeypatch.setattr(digesting_module, "TOUCHED_PER_POLL", 2)
+    monkeypatch.setattr("super_node.raft.worker.child.TOUCHED_PER_POLL", 2)
     monkeypatch.setattr(digesting_module, "_LOOK_EVERY_S", 0)
     running_child: Any = SimpleNamespace(poll=lambda: None, cancel=lambda: None)
     digesting = Digesting(machine, lambda _compute: running_child)

@@ -136,7 +136,7 @@ DONE = Outcome(ChildResult.DONE, "", 0.1)
 def test_after_each_fork_the_probed_services_are_touched_once_in_batches(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(snapshots_module, "TOUCHED_PER_POLL", 2)
+    monkeypatch.setattr("super_node.raft.worker.child.TOUCHED_PER_POLL", 2)
     script, read = Script(), list[str]()
     bench = leading(tmp_path, fork=script, newest_rules=NEWEST)
     until(bench, lambda: bench.machine.rules == NEWEST, after_ms=POLL_MS)

@@ -55,9 +55,12 @@ def fault_of(problem: Exception, client: driver.MongoClient[dict[str, Any]] | No
     if isinstance(problem, driver.errors.ServerSelectionTimeoutError) and client is not None:
         # After a refused login pymongo takes the server for lost, and says no more than that.
         servers = client.topology_description.server_descriptions().values()
-        refusals = (each.error for each in servers if isinstance(each.error, driver.errors.OperationFailure))
-        problem = next(refusals, problem)
-    reason, code = brief(problem), getattr(problem, "code", None) or 0
+        for server in servers:
+            if isinstance(server.error, driver.errors.OperationFailure):
+                problem = server.error
+                break
+    reason = brief(problem)
+    code = getattr(problem, "code", None) or 0
     if isinstance(problem, (driver.errors.ConfigurationError, DatabaseConfigError)):
         return DatabaseFault(
             "refused", f"cannot be used: {reason}", "correct database.uri, or its name server"

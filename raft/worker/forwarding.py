@@ -161,7 +161,9 @@ class Forwarding:
             return [self.alone.popleft()]
         queue = self.queue
         first = queue.popleft()
-        taken, weight, size = [first], first.weight(), 0
+        taken = [first]
+        weight = first.weight()
+        size = 0
         while queue and queue[0].protocol == first.protocol:
             size += sum([len(word) for args in taken[-1].commands for word in args])
             weight += queue[0].weight()

@@ -47,7 +47,8 @@ def wrong_certificate(
         fields = read_fields(file)[0]
     except OSError as error:
         return str(error)
-    wanted, named = Holder(node.cluster, "client", security.login.user or ""), holders(fields)
+    wanted = Holder(node.cluster, "client", security.login.user or "")
+    named = holders(fields)
     problem = out_of_date(fields)
     if wanted not in named:
         problem = f"is for {named[0] if named else 'another program'}, not for {wanted}"

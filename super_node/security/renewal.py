@@ -31,7 +31,8 @@ def renew(file: Path, ca: Path, hosts: Sequence[str] = (), *, days: int = RENEWA
     Returns whether it was renewed. Raises RenewalError."""
     now = datetime.now(UTC)
     try:
-        old, cas = read_fields(file)[0], read_fields(ca)
+        old = read_fields(file)[0]
+        cas = read_fields(ca)
     except OSError:  # whoever uses the files reports that
         return False
     has_hosts = all(map(old.has_host, hosts))

@@ -305,8 +305,9 @@ class OutOfDateError(OSError):
 
 def out_of_date(certificate: CertificateFields) -> str | None:
     """When the certificate is valid, in words, unless that is now."""
-    begin, end = certificate.not_before, certificate.not_after
-    return None if begin <= datetime.now(UTC) <= end else f"is valid from {begin} until {end}, not now"
+    if certificate.not_before <= datetime.now(UTC) <= certificate.not_after:
+        return None
+    return f"is valid from {certificate.not_before} until {certificate.not_after}, not now"
 
 
 class Files(NamedTuple):

@@ -5,8 +5,8 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from contextlib import ExitStack
-from functools import partial
-from typing import Protocol
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Protocol
 
 from super_node.checks.process import ChildTester
 from super_node.checks.rounds import Tester
@@ -48,10 +48,12 @@ from super_node.settings import Member, Settings
 from super_node.status.problems import Problem
 from super_node.web.former_url_watch import FormerUrlWatch
 from super_node.web.ingress_watch import IngressWatch
-from super_node.web.pages import Page
 from super_node.web.reader import WorkerAsker
 from super_node.web.server import HttpServer
 from super_node.web.site import Site
+
+if TYPE_CHECKING:
+    from super_node.web.metrics import Metrics
 
 log = logging.getLogger(__name__)
 
@@ -273,7 +275,7 @@ class Assembly:
             node.status,
             node.meter,
             node.users,
-            self._metrics_page,
+            lambda: self._metrics.page(),
             records,
             node.current_settings,
             node.submit,
@@ -292,11 +294,12 @@ class Assembly:
         port = node.member.http_port
         return HttpServer(site, self._host, port, node.on_fatal, certificates=self._client_certificates)
 
-    def _metrics_page(self) -> Page:
+    @cached_property
+    def _metrics(self) -> Metrics:
         from super_node.web.metrics import Metrics  # here, because it is loaded with the views
 
         node = self._node
-        metrics = Metrics(
+        return Metrics(
             node.status,
             node.meter,
             node.users,
@@ -304,7 +307,6 @@ class Assembly:
             self._traffic,
             lambda: node.fleet.board.latest,
         )
-        return metrics.page()
 
     def _traffic(self) -> dict[int, tuple[int, int]]:
         statistics = self.network.peers.statistics()

@@ -341,7 +341,9 @@ def _periods(found: Found, amounts: Found) -> list[str]:
         "elapsed time includes waiting for a core.",
         table(["services", *(f"{each['services']:,}" for each in sizes)], rows),
         f"Each node probes 10,000 services in {amounts['checks_interval_s']:g} s, and the period has only "
-        "a few turns. A service that is measured in none of them is not paid, and the payout flags it.",
+        "a few turns. A service that is measured in none of them is not paid, and the payout flags it. "
+        "This load is near the capacity of two cores. If probes are still queued when the interval closes, "
+        "they compete with the scoring, and closing takes two to three times as long.",
     ]
 
 

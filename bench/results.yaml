@@ -482,22 +482,22 @@ cases:
     turns: {answered: 15018, excused: 0, missed: 0}
   periods:
     sizes:
-    - {services: 5000, paid: 5000, owners: 2000, close_s: 0.8532, pay_s: 3.668, statements_s: 5.072, before_clock_ms: 89.1, before_cpu_ms: 53.2, closing_clock_ms: 74.6, closing_cpu_ms: 27.4, paying_clock_ms: 86.4,
-      paying_cpu_ms: 30.4}
+    - {services: 5000, paid: 5000, owners: 2000, close_s: 0.5669, pay_s: 2.411, statements_s: 3.191, before_clock_ms: 45.5, before_cpu_ms: 34.6, closing_clock_ms: 32.4, closing_cpu_ms: 19.4, paying_clock_ms: 44.1,
+      paying_cpu_ms: 17.5}
     - services: 20000
       paid: 20000
       owners: 8000
-      close_s: 3.731
-      pay_s: 8.924
-      statements_s: 16.91
-      before_clock_ms: 116.8
-      before_cpu_ms: 54.6
-      closing_clock_ms: 138.3
-      closing_cpu_ms: 44.2
-      paying_clock_ms: 137.5
-      paying_cpu_ms: 46.9
-      the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 1.921, pay_s: 7.731, statements_s: 15.9, before_clock_ms: 132.8, before_cpu_ms: 78.9, closing_clock_ms: 84.5, closing_cpu_ms: 44.5,
-        paying_clock_ms: 116.8, paying_cpu_ms: 37.4}
+      close_s: 1.106
+      pay_s: 6.594
+      statements_s: 12.19
+      before_clock_ms: 60.6
+      before_cpu_ms: 40.3
+      closing_clock_ms: 59.5
+      closing_cpu_ms: 23.5
+      paying_clock_ms: 75.9
+      paying_cpu_ms: 34.6
+      the other build: {services: 20000, paid: 20000, owners: 8000, close_s: 1.525, pay_s: 7.577, statements_s: 14.29, before_clock_ms: 98.7, before_cpu_ms: 58.9, closing_clock_ms: 65.2, closing_cpu_ms: 29.5,
+        paying_clock_ms: 91.1, paying_cpu_ms: 39.6}
   backups: {backups: 12, megabytes: 38.1, delay_s: 34.1, step_ms: 57.05, elections: 0}
   memory: {peak_mb: 339, programs_mb: 73, oom_kills: 0}
   dashboards:
@@ -513,100 +513,102 @@ cases:
     followers: 999997
     phases:
       joining:
-        seconds: 86.37
-        step_ms: 148.8
-        step_cpu_ms: 79.2
-        long_steps: 911
-        cpu: 0.5325
-        report_ms: [166.4, 455.8]
+        seconds: 71.45
+        step_ms: 90.5
+        step_cpu_ms: 46.0
+        long_steps: 48
+        cpu: 0.5727
+        report_ms: [139.6, 321.1]
       turns:
-        seconds: 24.21
-        step_ms: 66.2
-        step_cpu_ms: 28.1
-        long_steps: 5
-        cpu: 0.3735
-        report_ms: [6.232, 44.46]
+        seconds: 24.2
+        step_ms: 183.0
+        step_cpu_ms: 36.8
+        long_steps: 8
+        cpu: 0.3569
+        report_ms: [6.045, 103.5]
       the leader takes a snapshot:
-        seconds: 28.49
-        step_ms: 78.5
-        step_cpu_ms: 37.3
-        long_steps: 7
-        cpu: 0.3766
-        report_ms: [6.232, 42.98]
+        seconds: 29.55
+        step_ms: 211.1
+        step_cpu_ms: 70.1
+        long_steps: 22
+        cpu: 0.3832
+        report_ms: [5.016, 120.4]
       the leader is killed and comes back:
-        seconds: 32.51
-        step_ms: 111.4
-        step_cpu_ms: 60.9
-        long_steps: 52
-        cpu: 0.3413
-        report_ms: [9.534, 416.4]
+        seconds: 29.34
+        step_ms: 68.5
+        step_cpu_ms: 44.3
+        long_steps: 27
+        cpu: 0.3409
+        report_ms: [6.302, 71.19]
       all nodes hash their data:
-        seconds: 33.51
-        step_ms: 144.8
-        step_cpu_ms: 67.6
-        long_steps: 186
-        cpu: 0.3589
-        report_ms: [6.373, 200.9]
-    memory_mib: [56.9, 715.9]
-    snapshot: {seconds: 18.89, closes: 3}
-    restart: {seconds: 21.57, closes: 2}
-    hash: {seconds: 22.37, closes: 3}
+        seconds: 32.6
+        step_ms: 100.2
+        step_cpu_ms: 57.1
+        long_steps: 90
+        cpu: 0.3382
+        report_ms: [4.649, 247.8]
+    memory_mib: [57.4, 726.4]
+    snapshot: {seconds: 15.63, closes: 2}
+    restart: {seconds: 20.24, closes: 2}
+    hash: {seconds: 21.46, closes: 3}
     elections: 2
-    acknowledged: 620097
+    acknowledged: 585485
     lost: 0
-    errors: {NOTURN: 214571, LOST: 1363}
-    step_ms: 310.8
-    step_cpu_ms: 80.7
+    errors: {NOTURN: 49711, LOST: 287}
+    step_ms: 211.1
+    step_cpu_ms: 71.5
     the other build:
       followers: 999997
       phases:
         joining:
-          seconds: 77.16
-          step_ms: 173.0
-          step_cpu_ms: 82.6
-          long_steps: 636
-          cpu: 0.5306
-          report_ms: [154.0, 499.2]
+          seconds: 95.99
+          step_ms: 172.5
+          step_cpu_ms: 75.8
+          long_steps: 1165
+          cpu: 0.5289
+          report_ms: [180.9, 456.4]
         turns:
-          seconds: 28.03
-          step_ms: 84.8
-          step_cpu_ms: 39.9
-          long_steps: 16
-          cpu: 0.3353
-          report_ms: [6.275, 78.29]
-        the leader takes a snapshot:
-          seconds: 27.94
-          step_ms: 67.6
-          step_cpu_ms: 42.2
-          long_steps: 10
-          cpu: 0.369
-          report_ms: [4.836, 26.07]
-        the leader is killed and comes back:
-          seconds: 29.25
-          step_ms: 60.8
-          step_cpu_ms: 27.2
+          seconds: 25.95
+          step_ms: 67.0
+          step_cpu_ms: 35.5
           long_steps: 11
-          cpu: 0.3206
-          report_ms: [5.981, 64.76]
+          cpu: 0.344
+          report_ms: [6.437, 53.61]
+        the leader takes a snapshot:
+          seconds: 32.59
+          step_ms: 98.9
+          step_cpu_ms: 43.3
+          long_steps: 27
+          cpu: 0.3771
+          report_ms: [6.672, 77.56]
+        the leader is killed and comes back:
+          seconds: 34.25
+          step_ms: 284.6
+          step_cpu_ms: 99.7
+          long_steps: 120
+          cpu: 0.3414
+          report_ms: [15.54, 573.1]
         all nodes hash their data:
-          seconds: 31.6
-          step_ms: 86.6
-          step_cpu_ms: 49.5
-          long_steps: 45
-          cpu: 0.3447
-          report_ms: [5.125, 56.64]
-      memory_mib: [70.9, 710.0]
-      snapshot: {seconds: 12.99, closes: 2}
-      restart: {seconds: 18.59, closes: 2}
-      hash: {seconds: 20.99, closes: 3}
+          seconds: 41.48
+          step_ms: 191.5
+          step_cpu_ms: 115.9
+          long_steps: 412
+          cpu: 0.3637
+          report_ms: [519.8, 1477]
+      memory_mib: [71.2, 711.2]
+      snapshot: {seconds: 23.76, closes: 3}
+      restart: {seconds: 27.21, closes: 3}
+      hash: {seconds: 26.34, closes: 3}
       elections: 2
-      acknowledged: 622251
+      acknowledged: 645156
       lost: 0
-      errors: {NOTURN: 49032, LOST: 299}
-      step_ms: 113.4
-      step_cpu_ms: 55.6
+      errors: {NOTURN: 632712, LOST: 467}
+      step_ms: 306.5
+      step_cpu_ms: 115.9
 repeated:
-  periods: {started: '2027-01-02 14:27 UTC', commit: 5f80c8a4, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.11.0,
-      compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 2.6, against: 'super-node 0.10.0, compiled', minutes: 15.3}
+  periods: {started: '2027-01-02 17:27 UTC', commit: cc694233, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.11.0,
+      compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.44, against: 'super-node 0.10.0, compiled', minutes: 43.1}
   cost: {started: '2027-01-02 14:55 UTC', commit: 07713866, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.11.0, compiled',
     redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 3.16, minutes: 21.7}
+  million: {started: '2027-01-02 17:27 UTC', commit: cc694233, cpu: Intel(R) Xeon(R) Processor @ 2.00GHz, cores: 2, memory_gib: 23.5, kernel: 7.3.0-fc-v793, python: 3.11.2, program: 'super-node 0.11.0,
+      compiled', redis: Redis server v=7.0.15, etcd: 'etcd Version: 3.4.23', load: 1.44, against: 'super-node 0.10.0, compiled', minutes: 43.1}

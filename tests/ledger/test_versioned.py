@@ -128,7 +128,7 @@ def output(directory: Path) -> str:
 
 
 def add_fields(directory: Path, *structs: type) -> None:
-    """Follow "Add a follower field" of the architecture page for each struct, in a copy of the package."""
+    """Follow "Add a follower field" of the page of recipes for each struct, in a copy of the package."""
     shutil.copytree(
         ROOT / "super_node", directory / "super_node", ignore=shutil.ignore_patterns("__pycache__")
     )

@@ -1,5 +1,6 @@
 # super node configuration. One file serves the whole cluster; each node finds its own entry by its id.
 # Every value below is also the default.
+# docs/reference/configuration.md has each key's type, limits and details.
 # A duration or size may have a unit: 500ms, 90s, 1h30m, 30d, 16MiB.
 # An environment variable overrides any key, which keeps passwords out of this file:
 # SUPER_NODE_DATABASE__URI=mongodb://… (two underscores between levels).
@@ -17,11 +18,8 @@ cluster:
   # `setup` and `join` set this to `true`. The node then renews its certificates with `ca.key`, admits invited
   # machines, and keeps track of the other members. As the leader, it promotes learners to an odd number of voters.
   managed: false
-  # The founding members. `id` is a unique number, from 1. `host` is the address at which peers and clients reach
-  # the node. `raft_port` carries traffic between nodes, `client_port` serves the Redis protocol, and `http_port`
-  # serves the dashboard, the HTTP API, `/status`, `/metrics`, `/health/live` and `/health/ready`. Add `priority: 1`
-  # to prefer a node as the leader. The highest priority wins, from -1000 to 1000, and the default is 0. Each node
-  # reads only its own priority. Among equals, the node nearest to a majority leads.
+  # The founding members, each with a unique `id` from 1, and the `host` at which peers and clients reach it.
+  # `raft_port` is for other nodes, `client_port` for Redis clients, and `http_port` for the pages.
   nodes:
     - {id: 1, host: 127.0.0.1, raft_port: 7101, client_port: 7201, http_port: 7301}
     - {id: 2, host: 127.0.0.1, raft_port: 7102, client_port: 7202, http_port: 7302}
@@ -40,23 +38,18 @@ raft:
   # `false`: a quorum confirms every read (ReadIndex). `true`: the leader relies on its recent heartbeats instead.
   # Lease reads are faster, but they are only safe if all clocks run at nearly the same rate.
   lease_reads: false
-  # Seconds between comparisons of the nodes' digests (hashes of all replicated data). A node whose digest differs
-  # from the majority's, for example because of faulty memory, exits. Raise this value if computing a digest takes
-  # more than 1% of it. `0` disables the comparison.
+  # Seconds between comparisons of the nodes' digests (hashes of all replicated data). `0` disables the comparison.
   digest_interval_s: 60
 
 # Each node's files on disk.
 storage:
-  # The data directory, relative to the node's working directory; `~/` is the home directory. Node N keeps its
-  # files in the subdirectory `node-N`. If a node finds no data there but finds data next to the configuration
-  # file, it reports the mismatch and does not start.
+  # The data directory, relative to the node's working directory; `~/` is the home directory. Node N keeps its files
+  # in the subdirectory `node-N`.
   data_dir: data
   # Whether the log is flushed to disk before a write is acknowledged. `false` loses data in a power failure; use
   # it only for experiments.
   fsync: true
-  # The largest number of log entries between snapshots. One entry holds all commands that arrived within a few
-  # milliseconds. A node takes a snapshot sooner if the entries are large, or would take long to replay. After a
-  # snapshot, the log is compacted up to the previous snapshot. `RAFT SNAPSHOT` takes a snapshot immediately.
+  # The largest number of log entries between snapshots.
   snapshot_every_entries: 200000
   # The size of a log segment file in bytes, from 65536 to 1073741824. Compaction deletes whole segments.
   segment_bytes: 16777216
@@ -171,17 +164,14 @@ payouts:
   own_ids: null
   # For PayPal files: whether amounts have a decimal comma, which PayPal requires from senders in some countries.
   paypal_decimal_comma: false
-  # For Safe files: the contract address of an ERC-20 token that is worth one unit of `currency`. Nothing is converted.
-  # `native` sends the chain's own coin, so it requires that coin as the currency, such as `ETH`. To pay USD on a chain
-  # whose coin is a dollar, name the coin: `native:xDAI`.
+  # For Safe files: the contract address of an ERC-20 token that is worth one unit of `currency`, or `native` for
+  # the chain's own coin. Nothing is converted.
   token: null
 
 # How a node runs the health checks set with `FOLLOWER CHECK`. Each node uses its own configuration.
 checks:
-  # The addresses that health checks may connect to. A host name is allowed if the address that it resolves to is
-  # allowed. `public` means all addresses that are routed on the internet. Add your own networks or single addresses,
-  # and quote IPv6 ones: `[public, 10.0.0.0/8, "fd12::/64"]`. Loopback, link-local and cloud metadata addresses must
-  # be listed explicitly, for example `127.0.0.1`; `0.0.0.0/0` does not include them.
+  # The addresses that health checks may connect to. `public` means all addresses that are routed on the internet.
+  # Add your own networks or single addresses, and quote IPv6: `[public, 10.0.0.0/8, 127.0.0.1, "fd12::/64"]`.
   networks: [public]
   # The maximum number of concurrent probes. Further probes wait. If a probe cannot start in time, this node reports
   # no result for it.
@@ -189,13 +179,11 @@ checks:
   # A PEM file with CA certificates that HTTPS checks trust in addition to the system's. Read at startup.
   ca: null
   # Up to 8 URLs (http, https or tcp) by which this node verifies its own network when a service does not respond.
-  # If any of them accepts a connection, the service's failure counts, even if the whole fleet is silent. If none does,
-  # this node abstains. Choose reliable hosts outside the node's and the fleet's networks. `networks` does not apply.
+  # Choose reliable hosts outside the node's and the fleet's networks.
   reference: []
 
-# TLS and authentication. Neither is required while the nodes listen only on loopback. Any other address requires
-# `tls`, `client_tls` and `users_file`, or `insecure: true`. `super-node init` sets them up for a new cluster. For an
-# existing cluster, start with `super-node certs init`, which prints the next step.
+# TLS and authentication. A node that listens on any address other than loopback requires `tls`, `client_tls` and
+# `users_file`, or else `insecure: true`.
 security:
   # `true` allows addresses other than loopback without TLS and authentication. Use it only on a network that you
   # trust completely.
@@ -209,8 +197,7 @@ security:
     # The CA that signed all certificates, such as `certs/ca.pem`. During a CA rotation the file may hold two CAs.
     ca: null
     # `true` accepts peers and clients with or without TLS, so that a running cluster can be switched to TLS. TLS
-    # gives no protection until this is `false` again, so addresses other than loopback also require
-    # `insecure: true` in the meantime.
+    # gives no protection until this is `false` again.
     migrating: false
   # `true` requires TLS on the client and HTTP ports too. The node presents the same certificate there.
   client_tls: false
@@ -222,15 +209,12 @@ security:
     # The user's name in `users_file`.
     user: null
     # The user's password. Prefer `SUPER_NODE_SECURITY__LOGIN__SECRET` to writing it into the file. `null` logs in
-    # with the client certificate `client-NAME.pem` and `client-NAME.key` from the directory of `tls.ca`.
-    # `super-node certs client NAME` creates these files.
+    # with a client certificate.
     secret: null
 
 # The pages on the HTTP port.
 web:
   # The address at which people open the pages, such as `https://fleet.example.org` or `https://example.org/fleet`.
-  # Login links, notifications and access files use it, and the nodes accept its host name in requests. With `null`,
-  # links use a node's `host` and `http_port`.
   url: null
   # `true` serves the status page `/public` and `/api/v1/public` without a login. They show each service's name, group,
   # health, uptime and outages, and no URL, owner or balance.
@@ -269,18 +253,15 @@ notify:
   # A URL that is requested every minute, but only while the cluster measures and can send mail. An outside service
   # can alert you when the requests stop.
   heartbeat_url: null
-  # The server that sends email to owners, as an Apprise URL such as
-  # `mailtos://user:password@example.org?smtp=mail.example.org`. Prefer `SUPER_NODE_NOTIFY__MAIL_SERVER` to writing a
-  # password into this file. A `(mail server)` row in the daemon's address file takes precedence.
+  # The mail server, as an Apprise URL such as `mailtos://user:password@example.org?smtp=mail.example.org`. Prefer
+  # `SUPER_NODE_NOTIFY__MAIL_SERVER` to writing a password into the file.
   mail_server: null
   # After this many consecutive missed turns, the owner is notified that the service is down.
   down_after: 2
-  # What else an owner is notified of during a reported outage. null: its first ban, and the end of that ban,
-  # except for a probed service under `basis: time`. true: every warning and ban. false: neither.
+  # Whether an owner is also notified of warnings and bans during a reported outage. `true`: of every warning and
+  # ban. `false`: of neither. `null`: at most of the first ban and its end.
   bans: null
-  # Whether operators and treasurers are mailed their pending work, such as a period to pay. A reminder follows
-  # after 3, 7, 14, 28 and 56 days. A download or a confirmation is no longer requested once two payouts in a row
-  # have gone without it for 28 days. If the staff have no email addresses, `alerts` receives the list.
+  # Whether operators and treasurers are mailed their pending work, such as a period to pay.
   pending_work: true
 
 # The backups that each node makes by itself.

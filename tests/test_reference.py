@@ -24,9 +24,10 @@ import yaml
 from bson import Int64
 from prometheus_client.parser import text_string_to_metric_families
 
-from docs.generate import http_api
-from docs.generate.commands import is_own
+from docs.generate import configuration, http_api
+from docs.generate.commands import INTERNAL_PAGE, OWN, USERS_PAGE, is_own
 from docs.generate.fields import DATA, Fields, of_entry
+from docs.generate.markdown import anchor
 from docs.generate.pages import FOLDER, PAGES, text_of
 from super_node.commands import COMMANDS, Error
 from super_node.database import documents
@@ -51,6 +52,7 @@ from super_node.pay.record import PeriodInfo
 from super_node.raft import RaftNode
 from super_node.runtime.program import ROOT
 from super_node.runtime.rules import Rules
+from super_node.settings.values import all_keys
 from super_node.status import NodeStatus
 from super_node.web import pages
 from super_node.web.metric_table import METRICS, PREFIX
@@ -82,6 +84,61 @@ def test_every_command_is_described_once() -> None:
     names = sorted(name.decode() for name in COMMANDS)
     assert sorted(name for release in DATA["since"].values() for name in release) == names
     assert sorted(DATA["commands"]) == [name for name in names if is_own(name)]
+
+
+def test_every_command_is_on_exactly_one_page() -> None:
+    text = text_of(USERS_PAGE) + text_of(INTERNAL_PAGE)
+    text = text.replace("`", "").replace(r"\|", "|")
+    for command in COMMANDS.values():
+        name = command.name.decode()
+        section_or_row = f"\n### {name}\n" if is_own(name) else f"\n| {command.use} | "
+        assert text.count(section_or_row) == 1, name
+
+
+def test_the_sender_decides_the_page_of_a_command() -> None:
+    assert "### FOLLOWER CHECK\n" in text_of(USERS_PAGE)
+    assert "### PERIOD COMMIT\n" in text_of(INTERNAL_PAGE)
+
+
+@pytest.mark.parametrize("page", [USERS_PAGE, INTERNAL_PAGE])
+@pytest.mark.parametrize("entry", [{}, {"sent by": "user"}])
+def test_a_command_has_no_default_page(
+    page: str, entry: dict[str, str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(DATA["commands"], "FLEET LIST", entry)
+    with pytest.raises(LookupError, match="FLEET LIST `sent by"):
+        text_of(page)
+
+
+def test_no_command_inherits_its_page_through_a_yaml_alias() -> None:
+    source = (ROOT / "docs/generate/fields.yaml").read_text(encoding="utf-8")
+    assert source.count("\n    sent by: ") == len(DATA["commands"])
+
+
+def test_the_command_reference_has_one_anchor_for_every_command_and_group() -> None:
+    text = text_of(USERS_PAGE)
+    anchors = [anchor(heading) for heading in re.findall(r"(?m)^#+ (.*)", text)]
+    anchors += re.findall(r'<a id="(.*?)">', text)
+    for heading in (*DATA["commands"], *OWN.values()):
+        assert anchors.count(anchor(heading)) == 1, heading
+
+
+def test_every_key_of_config_yaml_has_a_comment_of_one_or_two_lines() -> None:
+    comments = configuration.comments()
+    assert comments.keys() == all_keys().keys() - {""}
+
+    fix = "move the details to `configuration` in docs/generate/fields.yaml"
+    for key, lines in comments.items():
+        assert lines, f"{key} has no comment"
+        assert len(lines) <= 2, f"{key}: {fix}"
+        assert max(map(len, lines)) <= 120, f"{key}: {fix}"
+
+
+def test_the_configuration_reference_continues_each_comment_with_its_details() -> None:
+    text = text_of("configuration.md")
+    comments = configuration.comments()
+    for key, details in DATA["configuration"].items():
+        assert " ".join([*comments[key], details]) in text, key
 
 
 def test_only_attributes_of_node_status_are_described() -> None:

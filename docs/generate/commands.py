@@ -1,12 +1,16 @@
-"""commands.md: the commands of the client port, from commands.COMMANDS and fields.yaml."""
+"""commands.md and internal-commands.md: the client port's commands, from COMMANDS and fields.yaml."""
 
 from __future__ import annotations
 
 import super_node.raft.node  # noqa: F401  # a node imports every module that defines a command
 from docs.generate.fields import DATA, Tree, field_table, of_entry
-from docs.generate.markdown import Blocks, code, code_block, escaped, link, listed, sentence, table
+from docs.generate.markdown import Blocks, anchor, code, code_block, escaped, link, listed, sentence, table
 from super_node.commands import COMMANDS, NO_KEY, Command, Reach
 from super_node.security.users import categories
+
+USERS_PAGE = "commands.md"
+INTERNAL_PAGE = "internal-commands.md"
+_PAGE_BY_SENDER = {"users": USERS_PAGE, "program": INTERNAL_PAGE}
 
 # The commands that Redis does not have, by their first word.
 OWN = {
@@ -51,7 +55,20 @@ _INTRODUCTION = """\
 
 Nodes speak the Redis protocol (RESP2, or RESP3 after `HELLO 3`) on `client_port`, so any Redis client works.
 Send any command to any node. From a shell, `super-node cli COMMAND…` sends a command with the TLS settings
-and credentials of config.yaml."""
+and credentials of config.yaml.
+
+This page has the commands that you type, or send from your own programs. The commands that only super node
+itself sends are under [Internal commands](internal-commands.md)."""
+
+_INTERNAL_INTRODUCTION = """\
+# Internal commands
+
+The `super-node` commands, the pages, the notifier and the nodes send these commands for you. Most are single
+steps of a longer operation, such as a payout. Look a command up here to grant its permission, to understand
+an error or `ACL LOG`, or to write a tool that replaces a part of super node.
+
+The [command reference](commands.md) has the commands that you type. Its
+[conventions](commands.md#conventions) and [errors](commands.md#errors) apply here too."""
 
 _CONVENTIONS = """\
 ## Conventions
@@ -97,11 +114,13 @@ message."""
 
 def page() -> Blocks:
     yield _INTRODUCTION
-    sections = ("Conventions", *OWN.values(), "Redis commands", "Errors", "Event channels")
+    groups = _groups_on(USERS_PAGE)
+    titles = [OWN[first_word] for first_word in groups]
+    sections = ("Conventions", *titles, "Redis commands", "Errors", "Event channels", "Internal commands")
     yield "\n".join(f"- {link(each)}" for each in sections)
     yield _CONVENTIONS
-    for first_word, title in OWN.items():
-        yield from _own_group(first_word, title)
+    for first_word, names in groups.items():
+        yield from _own_group(first_word, names, is_main_section=True)
     yield from _redis_commands()
     yield _ERRORS
     yield _error_table("Code", DATA["errors"])
@@ -110,6 +129,16 @@ def page() -> Blocks:
     yield _error_table("Message begins with", DATA["session errors"])
     yield _CHANNELS
     yield table(("Channel", "Message"), ((code(name), text) for name, text in DATA["channels"].items()))
+    yield from _internal_index()
+
+
+def internal_page() -> Blocks:
+    yield _INTERNAL_INTRODUCTION
+    groups = _groups_on(INTERNAL_PAGE)
+    users_groups = _groups_on(USERS_PAGE)
+    yield "\n".join(f"- {link(OWN[first_word])}" for first_word in groups)
+    for first_word, names in groups.items():
+        yield from _own_group(first_word, names, is_main_section=first_word not in users_groups)
 
 
 def is_own(name: str) -> bool:
@@ -117,13 +146,55 @@ def is_own(name: str) -> bool:
     return name.split()[0] in OWN and not name.endswith(" HELP")
 
 
-def _own_group(first_word: str, title: str) -> Blocks:
-    names = [name for name in DATA["commands"] if name.split()[0] == first_word]
+def _page_of(name: str) -> str:
+    sender = DATA["commands"][name].get("sent by")
+    if sender not in _PAGE_BY_SENDER:
+        raise LookupError(f"give {name} `sent by: users` or `sent by: program` in docs/generate/fields.yaml")
+    return _PAGE_BY_SENDER[sender]
+
+
+def _groups_on(page_name: str) -> dict[str, list[str]]:
+    """Return the commands that have a section on this page, by their first word."""
+    groups: dict[str, list[str]] = {first_word: [] for first_word in OWN}
+    for name in DATA["commands"]:
+        if _page_of(name) == page_name:
+            groups[name.split()[0]].append(name)
+    return {first_word: names for first_word, names in groups.items() if names}
+
+
+def _internal_index() -> Blocks:
+    """List the internal commands with their anchors, so that commands.md#NAME finds every command."""
+    yield "## Internal commands"
+    yield f"Only super node itself sends these commands. They have [their own page]({INTERNAL_PAGE})."
+
+    users_groups = _groups_on(USERS_PAGE)
+    rows = []
+    for first_word, names in _groups_on(INTERNAL_PAGE).items():
+        title = OWN[first_word]
+        group_link = link(title, INTERNAL_PAGE) if first_word in users_groups else _anchored_link(title)
+        rows.append((group_link, ", ".join(map(_anchored_link, names))))
+    yield table(("Group", "Commands"), rows)
+
+
+def _anchored_link(heading: str) -> str:
+    return f'<a id="{anchor(heading)}"></a>{link(heading, INTERNAL_PAGE)}'
+
+
+def _own_group(first_word: str, names: list[str], *, is_main_section: bool) -> Blocks:
+    """Describe a group's commands on one page. Only its main section has the introduction and HELP."""
+    title = OWN[first_word]
     yield f"## {title}"
-    yield DATA["groups"].get(first_word, "")
-    if about := COMMANDS.get(f"{first_word} HELP".encode()):
+    if is_main_section:
+        yield DATA["groups"].get(first_word, "")
+    else:
+        yield f"See also {link(title, USERS_PAGE)} in the command reference."
+
+    if help_command := COMMANDS.get(f"{first_word} HELP".encode()):
         rows = [(link(name), _help(COMMANDS[name.encode()])) for name in names]
-        yield table(("Command", "Description"), [*rows, (about.use, _help(about))])
+        if is_main_section:
+            rows.append((help_command.use, _help(help_command)))
+        yield table(("Command", "Description"), rows)
+
     for name in names:
         yield from _own_command(COMMANDS[name.encode()], DATA["commands"][name])
 

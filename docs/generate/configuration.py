@@ -1,4 +1,7 @@
-"""configuration.md: types, bounds and defaults from settings/keys.py, descriptions from config.yaml."""
+"""configuration.md: types, bounds and defaults from settings/keys.py.
+
+A key's description is its comment in config.yaml, followed by its entry under `configuration` in fields.yaml.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,7 @@ from functools import reduce
 import msgspec
 from msgspec import inspect
 
+from docs.generate.fields import DATA
 from docs.generate.markdown import Blocks, code, code_block, link, listed, table
 from super_node.settings import PREFIX, Settings, shipped_file
 from super_node.settings.shared import SHARED_KEYS
@@ -40,7 +44,8 @@ not there is looked up beside the configuration file. `storage.data_dir` is not.
 
 
 def page() -> Blocks:
-    descriptions, defaults = _comments(), msgspec.to_builtins(Settings())
+    descriptions = _descriptions()
+    defaults = msgspec.to_builtins(Settings())
     keys = {key: kind for key, kind in all_keys().items() if key}
     sections = [key for key, kind in keys.items() if isinstance(kind, inspect.StructType)]
     yield _INTRODUCTION
@@ -65,9 +70,16 @@ def page() -> Blocks:
         yield from long_defaults
 
 
-def _comments() -> dict[str, str]:
-    """Return the comment above each key of the shipped config.yaml, by the key's full name."""
-    found: dict[str, str] = {}
+def _descriptions() -> dict[str, str]:
+    descriptions = {key: " ".join(lines) for key, lines in comments().items()}
+    for key, details in DATA["configuration"].items():
+        descriptions[key] += f" {details}"
+    return descriptions
+
+
+def comments() -> dict[str, list[str]]:
+    """Return the lines of the comment above each key of the shipped config.yaml, by the key's full name."""
+    by_key: dict[str, list[str]] = {}
     path: list[str] = []
     comment: list[str] = []
     for line in shipped_file().read_text(encoding="utf-8").splitlines():
@@ -76,9 +88,9 @@ def _comments() -> dict[str, str]:
             continue
         if key := re.match(r"( *)(\w+):", line):
             path[len(key[1]) // 2 :] = [key[2]]
-            found[".".join(path)] = " ".join(comment)
+            by_key[".".join(path)] = comment
         comment = []
-    return found
+    return by_key
 
 
 def _type(kind: inspect.Type) -> str:

@@ -7,6 +7,9 @@
 #
 # `reply` is `map`, `lines`, or the shape of the reply, in which `...` repeats the items before it. Each name in a
 # shape is described in `fields`.
+#
+# `sent by` chooses a command's page, and has no default. `users` (commands.md): a person or a user's script has a reason
+# to send the command. `program` (internal-commands.md): the command is a step of the CLI, the pages, the notifier or a node.
 
 shared:
   status:
@@ -52,7 +55,7 @@ shared:
         (`ok`, `away`, `refused`, `foreign`, `newer` or `disabled`) The state of this node's writes to MongoDB. `ok`: working, or
         this node is not the writer. `away`: MongoDB is unreachable. `refused`: MongoDB rejects the writes. `foreign`:
         the database belongs to another cluster, or is ahead of this one. `newer`: a later release has changed the
-        document format
+        document format. `disabled`: `database.enabled` is false
       unmeasured: >-
         (string) Why [services cannot be measured](../guides/notifications.md#services-that-cannot-be-measured), with the
         affected and the probed services, as in `forbidden=2/300,overloaded=40/300`; normally empty
@@ -351,6 +354,51 @@ routes:
   /metrics: "[Metrics](metrics.md) in the Prometheus format."
   /api/v1/openapi.json: The OpenAPI 3.1 description of the routes below.
 
+# What configuration.md adds to a key's comment in config.yaml, which has at most two lines.
+configuration:
+  cluster.nodes: >-
+    `http_port` also serves the HTTP API, `/status`, `/metrics`, `/health/live` and `/health/ready`. Add `priority: 1`
+    to prefer a node as the leader. The highest priority wins, and the default is 0. Each node reads only its own
+    priority. Among nodes of equal priority, the node nearest to a majority leads.
+  raft.digest_interval_s: >-
+    A node exits if its digest differs from the majority's, for example because of faulty memory. Raise this value if
+    computing a digest takes more than 1% of the interval.
+  storage.data_dir: >-
+    If a node finds no data there but finds data next to the configuration file, it reports the mismatch and does not
+    start.
+  storage.snapshot_every_entries: >-
+    One entry holds all commands that arrived within a few milliseconds. A node takes a snapshot sooner if the entries
+    are large, or would take long to replay. After a snapshot, the log is compacted up to the previous snapshot. `RAFT
+    SNAPSHOT` takes a snapshot immediately.
+  payouts.token: >-
+    `native` requires the chain's coin as the currency, such as `ETH`. To pay USD on a chain whose coin is a dollar,
+    name the coin: `native:xDAI`.
+  checks.networks: >-
+    A host name is allowed if the address that it resolves to is allowed. Loopback, link-local and cloud metadata
+    addresses must be listed explicitly: `0.0.0.0/0` does not include them.
+  checks.reference: >-
+    If any reference accepts a connection, the service's failure counts, even if the whole fleet is silent. If no
+    reference accepts a connection, this node abstains. `checks.networks` does not apply to the references.
+  security: >-
+    A node that listens only on loopback requires none of them. `super-node setup` and `super-node init` set up TLS and
+    users for a new cluster. For an existing cluster, start with `super-node certs init`, which prints the next step.
+  security.tls.migrating: >-
+    In the meantime, addresses other than loopback therefore also require `insecure: true`.
+  security.login.secret: >-
+    The certificate's files are `client-NAME.pem` and `client-NAME.key`, in the directory of `tls.ca`. `super-node certs
+    client NAME` creates these files.
+  web.url: >-
+    Login links, notifications and access files use it, and the nodes accept its host name in requests. With `null`,
+    links use a node's `host` and `http_port`.
+  notify.mail_server: >-
+    This server sends the email to owners and staff. A `(mail server)` row in the address file of `super-node notify`
+    takes precedence.
+  notify.bans: >-
+    With `null`, the owner of a probed service under `basis: time` is not notified of that ban either.
+  notify.pending_work: >-
+    A reminder follows after 3, 7, 14, 28 and 56 days. A download or a confirmation is no longer requested once two
+    payouts in a row have gone without it for 28 days. If the staff have no email addresses, `alerts` receives the list.
+
 # Text for the groups of commands: before the project's own commands, and after each table of Redis commands.
 groups:
   FOLLOWER: >-
@@ -369,6 +417,12 @@ groups:
   OWNER: >-
     An owner is paid for a set of followers. Their id has 1 to 58 characters from `A-Z a-z 0-9 _ . -`. Owners are never
     deleted, and their number is [limited](limits.md#the-fleet). See [Owners](../guides/owners.md).
+  LOGIN: >-
+    These commands manage [logins to the pages](../guides/logins.md), and also work without a users file. The commands
+    that grant or revoke access also require the permission for `ACL SETUSER`.
+  REQUEST: A request is an owner's dispute of an outage, or an owner's proposal of a new account or URL.
+  SETTINGS: >-
+    [`super-node settings`](cli.md#settings) shows and changes the [shared settings](../operating/configure.md#shared-settings).
   REWARD: >-
     For every follower, balance = earned − penalties − claimed + adjusted. Claim ids, adjustment ids and payout names
     have 1 to 128 printable ASCII characters. [`super-node payout`](cli.md#payout) runs the payout commands for you;
@@ -380,7 +434,7 @@ groups:
     allowed in `MULTI` or `ONCE`.
   PLAN: >-
     The ledger keeps the pay plan of each period. [`super-node plan`](cli.md#plan) runs these commands for you; see
-    [Change the plan](../guides/payouts.md#change-the-plan).
+    [Change the plan](../guides/plans.md#change-the-plan).
   MONEY: >-
     These commands read and change [the books](../guides/books.md). [`super-node money`](cli.md#money) and
     [`super-node payout`](cli.md#payout) run them for you. A large payout is booked in several log entries, and until
@@ -418,6 +472,7 @@ groups:
 
 commands:
   FOLLOWER CHECK:
+    sent by: users
     notes: >-
       From the next interval on, every voting node probes the service once per turn, and the majority decides the
       outcome. The command replaces any previous check, and readmits a follower that has left or is retired. It does not
@@ -457,6 +512,7 @@ commands:
       NOFOLLOWER: "`OFF` was given for an unknown follower."
       ERR: The URL or an option is invalid, an option is repeated or contradicts another, or the [limit for checks](limits.md#the-fleet) is reached.
   FOLLOWER JOIN:
+    sent by: users
     notes: >-
       The command is idempotent, so an active follower can repeat it to learn its next turn. It also readmits a follower
       that has left, or a self-reporting follower whose ban has passed its cooldown. A banned service with a health check
@@ -475,6 +531,7 @@ commands:
       VERSION: The cluster does not accept this version.
       ERR: An argument is invalid, or the ledger is [full](limits.md#the-fleet).
   FOLLOWER REPORT:
+    sent by: users
     notes: >-
       An acknowledged report counts even if nodes fail afterwards, unless a health check or a maintenance window decides
       the turn. Repeating an acknowledged report changes nothing.
@@ -492,6 +549,7 @@ commands:
       NOFOLLOWER: The follower is unknown, has left or is retired.
       ERR: An argument is invalid.
   FOLLOWER LEAVE:
+    sent by: users
     notes: >-
       The follower gets no more turns but stays enrolled, so its time counts as downtime until it is readmitted or
       retired. Leaving does not lift a ban or reset the count of consecutive misses. A banned follower is no longer
@@ -504,6 +562,7 @@ commands:
       NOFOLLOWER: &unknown The follower is unknown.
       ERR: An argument is invalid.
   FOLLOWER RETIRE:
+    sent by: users
     notes: >-
       The follower's state becomes `left`, any ban ends, and `FOLLOWER JOIN` is rejected with `RETIRED`. The follower
       keeps its history and its health check. The command is idempotent. `FOLLOWER PARDON` or `FOLLOWER CHECK` with a URL
@@ -511,6 +570,7 @@ commands:
     reply: OK
     errors: *follower_errors
   FOLLOWER SET:
+    sent by: users
     notes: >-
       The command changes only what is given, and either all of it or nothing. It is idempotent. An empty value clears
       the name, the group or the owner. The ledger does not require unique names.
@@ -535,6 +595,7 @@ commands:
       NOFOLLOWER: The follower is unknown, and `ENROLL` is not given.
       ERR: An argument is invalid, the owner is unknown, or a limit is reached.
   FOLLOWER AUDIT:
+    sent by: users
     arguments:
       before: &audit_before Returns the entries before this serial number. The default, 0, begins with the newest entry.
     reply: page
@@ -542,6 +603,7 @@ commands:
       page: (string) JSON, as [`GET /api/v1/audit`](http-api.md#get-apiv1audit) returns it
     errors: *follower_errors
   FOLLOWER INFO:
+    sent by: users
     reply: map
     reply note: >-
       The fields from `check` to `last_miss` are absent until all nodes run release 0.8.0 or later, and those from
@@ -602,6 +664,7 @@ commands:
       push:
     errors: *follower_errors
   FOLLOWER LIST:
+    sent by: users
     arguments:
       cursor: 0 for the first page, then the cursor of the previous reply.
       COUNT n: The page size. The default is 100, and at most 10,000 names are returned.
@@ -613,6 +676,7 @@ commands:
     errors: &invalid
       ERR: An argument is invalid.
   FOLLOWER PUSH:
+    sent by: program
     notes: >-
       [`fleet push`](../guides/self-reporting.md#push-from-cron) creates a token and sends this command. Omitted options keep
       their values. The command is idempotent.
@@ -625,6 +689,7 @@ commands:
       NOFOLLOWER: *unknown
       ERR: An argument is invalid, the follower is retired or has no token of its own, or there are too many tokens.
   FOLLOWER WEIGHT:
+    sent by: users
     arguments:
       n: >-
         The factor, from 1 to 10^18. A follower's weight is 1 until it is set. The points of a turn are
@@ -636,6 +701,7 @@ commands:
         An argument is invalid. Until all nodes are upgraded to 0.10.0, a weight is also rejected if it exceeds 1,000,000,
         or if its points would be capped.
   FOLLOWER AWAY:
+    sent by: users
     notes: >-
       Every turn that overlaps the window is excused, except a turn that is already open. The window counts against
       `rewards.away_budget_s`, with the time between two turns as its minimum. The command is idempotent if `from` is an
@@ -652,6 +718,7 @@ commands:
         An argument is invalid, the window overlaps another window or exceeds the budget, or the follower already has
         [too many windows](limits.md#the-fleet).
   FOLLOWER BACK:
+    sent by: users
     notes: >-
       Without `from`, the current window ends; a turn that is already excused stays excused. With `from`, the window
       that contains that time ends or is cancelled. The unused time returns to the budget.
@@ -660,6 +727,7 @@ commands:
       NOFOLLOWER: *unknown
       ERR: An argument is invalid, or the follower has no current or future window at that time.
   FOLLOWER PARDON:
+    sent by: users
     notes: >-
       The follower becomes active again with no misses, unless its own `LEAVE` came during the ban. A pardon does not change the
       time that was counted.
@@ -668,6 +736,7 @@ commands:
       NOFOLLOWER: *unknown
       ERR: An argument is invalid, or the follower is not banned, removed or retired.
   FOLLOWER NOTIFY:
+    sent by: users
     notes: "[`super-node notify`](cli.md#notify) sends the notifications."
     arguments:
       address: An email address or an Apprise URL of up to 1,024 ASCII characters. `OFF` removes the address.
@@ -678,6 +747,7 @@ commands:
       ERR: An argument is invalid, or [too many followers](limits.md#notifications) already have an address.
 
   OWNER SET:
+    sent by: users
     notes: >-
       The command is idempotent. [`super-node notify`](cli.md#notify) reports a changed account to the owner's current
       and earlier email addresses, and a changed address to the earlier one.
@@ -699,6 +769,7 @@ commands:
     reply: OK
     errors: *invalid
   OWNER UNSETTLED:
+    sent by: program
     reply: unsettled
     fields:
       unsettled: >-
@@ -708,6 +779,7 @@ commands:
     errors:
       ERR: The owner is unknown.
   OWNER ERASE:
+    sent by: users
     notes: >-
       See [Personal data](../operating/personal-data.md). A retry only adds an audit entry. Unlike the page, the command
       does not check for back pay that no payout has included yet.
@@ -717,6 +789,7 @@ commands:
     errors:
       ERR: The owner is unknown, `OWNER UNSETTLED` lists something, or a payout is incomplete.
   OWNER LIST:
+    sent by: users
     arguments:
       cursor: &json_cursor 0 for the first page, then the `cursor` of the previous reply, until that is null.
     reply: page
@@ -728,9 +801,7 @@ commands:
     errors: *invalid
 
   LOGIN ADD:
-    notes: >-
-      The `LOGIN` commands manage [logins to the pages](../guides/logins.md), and also work without a users file. Those that
-      grant or revoke access also require the permission for `ACL SETUSER`.
+    sent by: program
     arguments:
       role: "`operator`, `treasurer`, `auditor` (since 0.11.0), `owner` or `other`. It is only a label, but operators get the mails about requests."
       email: The address for login links. Empty for an owner, whose address `OWNER SET` changes.
@@ -738,30 +809,36 @@ commands:
     errors: &login_errors
       ERR: An argument is invalid, or the user is revoked.
   LOGIN INVITE:
+    sent by: users
     reply: mailed
     fields:
       mailed: (integer) 1, or 0 if the user is revoked, has no address, or was mailed a link that is still valid
     errors: *invalid
   LOGIN LINK:
+    sent by: program
     arguments:
       hash: &link_hash The SHA-256 of the secret in the link `/login/USER/SECRET`, in hexadecimal.
       seconds: How long the link is valid, up to 604800.
     reply: OK
     errors: *login_errors
   LOGIN REVOKE:
+    sent by: users
     notes: The user's passwords and address are removed. A user of the users file is only logged out, and loses its address.
     reply: OK
     errors: *invalid
   LOGIN RESTORE:
+    sent by: users
     reply: OK
     errors: *invalid
   LOGIN PROPOSALS:
+    sent by: users
     reply: proposals
     fields:
       proposals: >-
         (string) JSON with `proposals`: the invitations that [wait for a second user](../guides/approval.md). Each has `serial`,
         `by`, `until`, `user`, `role`, `email`, `former_email` and `rules`
   LOGIN DECIDE:
+    sent by: users
     notes: A confirmation restores or creates the user, sets the address, and mails the invitation.
     arguments:
       serial: From `LOGIN PROPOSALS`.
@@ -771,6 +848,7 @@ commands:
     errors:
       ERR: An argument is invalid, this user has made the proposal, or it now conflicts with another user.
   LOGIN LIST:
+    sent by: users
     arguments:
       cursor: *json_cursor
     reply: page
@@ -781,11 +859,13 @@ commands:
     errors: *invalid
 
   REWARD BALANCE:
+    sent by: users
     reply: balance
     fields:
       balance: (integer) The balance in points, which can be negative
     errors: *follower_errors
   REWARD HISTORY:
+    sent by: users
     arguments:
       COUNT n: The number of turns. The default is 10, and the ledger keeps the last 32.
     reply: "[[interval, outcome, delta, balance, closed_at], ...]"
@@ -793,6 +873,7 @@ commands:
     fields: {interval: null, outcome: null, delta: null, balance: null, closed_at: null}
     errors: *follower_errors
   REWARD TOP:
+    sent by: users
     arguments:
       n: The number of followers. The default is 10, and at most 1,000 are returned.
     reply: "[name, balance, ...]"
@@ -801,6 +882,7 @@ commands:
       balance: (integer) The follower's balance
     errors: *invalid
   REWARD CLAIM:
+    sent by: users
     notes: >-
       The command is idempotent for each follower and `claim-id`: a retry returns the first reply and deducts nothing.
       A rejected claim can be sent again with the same id once the balance covers it. A follower that is banned or has
@@ -817,6 +899,7 @@ commands:
         The amount is not positive, or the id is invalid, was used for another amount or a former owner, or belongs to a
         payout. Or the follower has unpaid points of a former owner. The attempt costs nothing.
   REWARD UNPAID:
+    sent by: users
     notes: >-
       An own claim is an accepted `REWARD CLAIM`. For the next page, pass the name and the id of the last claim, until the
       reply is empty. Claims from before the upgrade to 0.9.0 are not listed.
@@ -831,12 +914,14 @@ commands:
       NOFOLLOWER: *unknown
       ERR: The claim is unknown, was rejected, belongs to a payout, or is from before the upgrade to 0.9.0.
   REWARD SETTLE:
+    sent by: users
     notes: The command is idempotent. It changes no balance, and the mark cannot be removed.
     reply: paid_at
     fields:
       paid_at: (integer) When the claim was first marked as paid
     errors: *own_claim_errors
   REWARD ADJUST:
+    sent by: users
     notes: >-
       The command is idempotent for each follower and `adjust-id`. It adds a record and changes no past turn. The amount
       can be negative.
@@ -849,6 +934,7 @@ commands:
         An argument is invalid, the id was used for another amount, or the sum of the follower's adjustments would
         exceed ±10¹⁵.
   REWARD START:
+    sent by: program
     notes: The command claims nothing; `REWARD PAYOUT` does that. If the payout already exists, it stays unchanged.
     arguments:
       min: The smallest balance to claim, at least 1. Smaller balances are left for a later payout.
@@ -858,6 +944,7 @@ commands:
     fields: *payout
     errors: *invalid
   REWARD PAYOUT:
+    sent by: program
     notes: >-
       Call the command repeatedly until `next` equals `total`. It is idempotent: a repeated batch returns the same claims
       and claims nothing twice. If the payout has not been started, it begins for all followers.
@@ -873,12 +960,14 @@ commands:
     errors:
       ERR: An argument is invalid, `from` skips a batch, or the payout was undone.
   REWARD DUE:
+    sent by: program
     notes: If the payout has already begun, its own `min` and its choice of followers apply.
     reply: *batch
     fields: *batch_fields
     errors:
       ERR: An argument is invalid, or the payout was undone.
   REWARD PAID:
+    sent by: users
     notes: >-
       The command is idempotent. For a payout of money, it marks the exported payments as paid, or all due payments if no
       file was exported. A repeated command also marks the payments that were exported since. Since rules version 11, the
@@ -887,6 +976,7 @@ commands:
     errors:
       ERR: The payout is unknown, incomplete or undone, lacks a required approval, or began before release 0.3.0.
   REWARD UNDO:
+    sent by: program
     notes: >-
       Call the command repeatedly until `next` equals `total`. It is idempotent. After the first call, the payout cannot
       be continued, and its name cannot be reused. For a payout of money, the books reverse its credits, and cancel its
@@ -900,29 +990,34 @@ commands:
         The payout is unknown, has a paid payment or is marked as paid, or began before release 0.3.0. Or a later payout
         of a period exists, another payout of money is not complete, or `from` skips a batch.
   REWARD PAYOUTS:
+    sent by: users
     reply: "[map, ...]"
     reply note: The array is empty if the named payout is unknown.
     fields: *payout
     errors: *invalid
   REWARD BEFORE:
+    sent by: users
     reply: "[map, ...]"
     reply note: The array is empty if the named payout is the first, or is unknown.
     fields: *payout
     errors: *invalid
 
   PERIOD LIST:
+    sent by: users
     reply: periods
     fields:
       periods: >-
         (string) JSON with `periods`. Each has `period`, `from`, `until`, `zone`, `length_ms` (of the whole month, week or
         day), `state` (`running`, `closing`, `closed` or `expired`), `corrected_at` and `payout` (its name, or null)
   PERIOD BEFORE:
+    sent by: users
     reply: periods
     fields:
       periods: (string) JSON, as from `PERIOD LIST`
     errors:
       ERR: No such period has begun.
   PERIOD SHARES:
+    sent by: users
     notes: The cluster's members are left out. The figures of a closed period change only through `FLEET EXCUSE`, `CORRECT` and `WITHDRAW`.
     arguments:
       cursor: *json_cursor
@@ -936,6 +1031,7 @@ commands:
         repeats each corrected share with `corrections`, and with `corrected_points` apart from `payable_points`
     errors: *invalid
   PERIOD START:
+    sent by: program
     notes: >-
       `REWARD PAYOUT` then claims the period's points, `PERIOD RECORD` stores the amounts, and `PERIOD COMMIT` completes
       the payout. The command is rejected if the period has another payout, or if another payout of money is not complete.
@@ -948,6 +1044,7 @@ commands:
     fields: *payout
     errors: *invalid
   PERIOD OVERRIDE:
+    sent by: program
     notes: >-
       `payout` sends it if environment variables change more than the pool. The audit trail records both plans. The command is
       rejected while payouts require approval. `+period|start` includes it; add `-period|override` to deny it.
@@ -958,6 +1055,7 @@ commands:
     fields: *payout
     errors: *invalid
   PERIOD RECORD:
+    sent by: program
     notes: >-
       Each payment must name an existing owner and that owner's account. `earned` must not exceed the plan's `cap`, and
       `amount` must not exceed what the owner is owed. The payments must be sorted by owner.
@@ -968,6 +1066,7 @@ commands:
     reply: OK
     errors: *invalid
   PERIOD COMMIT:
+    sent by: program
     notes: >-
       The totals must be the sums of the pages, in the plan's currency. The budget must not exceed the plan's pools, plus
       the back pay that earlier budgets cover. The books then credit each owner, and each amount becomes a due payment.
@@ -979,6 +1078,7 @@ commands:
     fields: *payout
     errors: *invalid
   PERIOD PAGE:
+    sent by: program
     notes: >-
       Kept for compatibility with release 0.9.0. New programs should use `MONEY PAGE`. If the payout requires approval,
       this command fails until the payout is approved.
@@ -988,6 +1088,7 @@ commands:
     errors: *invalid
 
   PLAN SET:
+    sent by: program
     notes: The command is idempotent. It is rejected if the plan would change for a period that has a payout.
     arguments:
       period: The name of a period that has begun or is planned.
@@ -998,6 +1099,7 @@ commands:
     reply: OK
     errors: *invalid
   PLAN SHOW:
+    sent by: users
     reply: plan
     fields:
       plan: >-
@@ -1009,6 +1111,7 @@ commands:
     errors: *invalid
 
   SETTINGS SET:
+    sent by: program
     notes: >-
       The command is idempotent. A key of `payouts` also requires the permission for `PLAN SET`, and any other key that for
       `ACL SETUSER`. `super-node settings set` prepares the arguments.
@@ -1018,18 +1121,23 @@ commands:
       file changes: Only for a key of the pay plan. The resulting plan, and the condition, as in `PLAN SET`.
     reply: OK
     errors: *invalid
-  SETTINGS SHOW: &settings_show
+  SETTINGS SHOW:
+    sent by: users
     reply: settings
-    fields:
+    fields: &shown_settings
       settings: >-
         (string) JSON with `settings` (each has `key`, `value`, `source`, `user` and `at`) and `differing` (each has a `member`, and the
         `keys` for which its config.yaml does not count). `calendar_pending` is true until the periods follow a new
         `payouts.period` or `payouts.timezone`. `PLAN SHOW` has the plan in force. Since 0.12.0, `former_urls` has each former
         `web.url` that services still push to, as `url` and the number of `jobs`. `upgraded` is true if the cluster began before
         0.11.0. `superseded` is present only while the cluster has that problem
-  SETTINGS SECRETS: *settings_show
+  SETTINGS SECRETS:
+    sent by: program
+    reply: settings
+    fields: *shown_settings
 
   NODE INVITE:
+    sent by: program
     notes: >-
       `invite-node` sends this command. Whoever knows the secret receives the CA's key, and with it all permissions.
       The command is idempotent.
@@ -1040,6 +1148,7 @@ commands:
     reply: OK
     errors: *invalid
   NODE SITE:
+    sent by: users
     notes: Pages, evidence and mails use the name, so owners see it. The command is idempotent.
     arguments:
       id: The id of a current or former node.
@@ -1047,19 +1156,22 @@ commands:
     reply: OK
     errors: *invalid
   NODE OVERRULE:
+    sent by: users
     notes: >-
-      It ends the problem [`superseded`](../operating/backup.md#when-the-old-machines-come-back). Stop the restored
+      It ends the problem [`superseded`](../operating/superseded.md). Stop the restored
       cluster first: this cluster knows nothing of its payments. The command is idempotent.
     arguments:
       successor-id: The restored cluster's id, which `status` shows.
     reply: OK
     errors: *invalid
   NODE SITES:
+    sent by: users
     reply: sites
     fields:
       sites: (string) JSON with `sites`, which maps node ids to names. A removed node keeps its entry
 
   MONEY BALANCES:
+    sent by: users
     arguments:
       cursor: *json_cursor
       OWNER id: Only this owner's balances.
@@ -1071,6 +1183,7 @@ commands:
         `credited`, `owed`, `pending` and `paid`
     errors: *invalid
   MONEY PAYMENTS:
+    sent by: users
     arguments:
       cursor: *json_cursor
       OPEN: Only the payments that are due or exported.
@@ -1086,12 +1199,14 @@ commands:
         payment had been paid, and `is_set_off` if it was held back to repay a debt
     errors: *invalid
   MONEY IDS:
+    sent by: program
     reply: scheme
     fields:
       scheme: >-
         (string) JSON with the `seed` of the cluster's [own ids](../guides/payment-files.md#payment-ids), `is_own`, which is
         true if new payouts get such ids, and `set_at`, the time at which `payouts.own_ids` was set, or 0
   MONEY REJECTIONS:
+    sent by: program
     arguments:
       cursor: *json_cursor
     reply: page
@@ -1099,6 +1214,7 @@ commands:
       page: (string) JSON as from `MONEY PAYMENTS`. A page may be empty although more follow
     errors: *invalid
   MONEY DOUBTS:
+    sent by: program
     arguments:
       cursor: *json_cursor
       payout: A complete payout of money. By default, the reply is for the next payout.
@@ -1106,9 +1222,10 @@ commands:
     fields:
       page: >-
         (string) JSON as from `MONEY JOURNAL`, with at most one transaction. Each entry has an owner, and the
-        [kind of doubt](../operating/backup.md#owners-to-check). An owner is left out after their first payment since the restore
+        [kind of doubt](../operating/restore.md#owners-to-check). An owner is left out after their first payment since the restore
     errors: *invalid
   MONEY ENTRIES:
+    sent by: users
     arguments:
       cursor: *json_cursor
     reply: page
@@ -1116,6 +1233,7 @@ commands:
       page: (string) JSON as from `MONEY JOURNAL`, with one entry in each transaction
     errors: *invalid
   MONEY FIND:
+    sent by: users
     arguments:
       payment: &payment_id A payment's id. Only its last 16 characters count, in either case.
     reply: page
@@ -1127,6 +1245,7 @@ commands:
     errors:
       ERR: There are more than 500 ids.
   MONEY PAYOUT:
+    sent by: users
     reply: payout
     fields:
       payout: >-
@@ -1136,6 +1255,7 @@ commands:
         `is_required`, `is_complete`, the `users` who have approved, the user who is `excluded` from the next approval, and `tokens`
     errors: *invalid
   MONEY PAGE:
+    sent by: program
     arguments:
       CORRECTIONS: Adds `corrections` and `corrected_points` to a corrected line, since 0.11.0. Otherwise `payable_points` includes those points.
     reply: page
@@ -1143,6 +1263,7 @@ commands:
       page: (string) The JSON that `PERIOD RECORD` has stored
     errors: *invalid
   MONEY JOURNAL:
+    sent by: users
     arguments:
       cursor: *json_cursor
       last: The serial number of the last transaction to return.
@@ -1153,6 +1274,7 @@ commands:
         its fields' values
     errors: *invalid
   MONEY ADJUST:
+    sent by: users
     notes: A deduction may exceed the balance. The next payouts then withhold the rest.
     arguments:
       amount: A decimal other than zero, such as `12.50` or `-3`.
@@ -1165,6 +1287,7 @@ commands:
         An argument is invalid, the owner is unknown, or the id was used for another entry. A deduction is also rejected
         while a payout of money is not complete.
   MONEY MOVE:
+    sent by: users
     arguments:
       from: An owner's id, or `service:` and the id of a follower that has no owner.
       to: An owner's id, or such a follower if it has had a balance.
@@ -1178,6 +1301,7 @@ commands:
         An argument is invalid, an owner is unknown, the amount exceeds the balance, the id was used for another entry, or
         a payout of money is not complete.
   MONEY CONFIRM:
+    sent by: users
     notes: >-
       The command is idempotent. A payout is marked as paid once it has a paid payment, and none that is due or exported.
       For a paid payment, it [settles the listed reports](../guides/books.md#settle-a-listed-report) with a `confirm` transaction
@@ -1188,6 +1312,7 @@ commands:
     errors:
       ERR: The payment is unknown, or is returned or cancelled and no reason is given.
   MONEY RETURN:
+    sent by: users
     notes: The command is idempotent. If the payment is overpaid, each new reason first returns one overpayment.
     arguments:
       payment: *payment_id
@@ -1195,6 +1320,7 @@ commands:
     errors:
       ERR: The payment is unknown or cancelled, or the reason is invalid.
   MONEY REOPEN:
+    sent by: users
     notes: >-
       The payment is exported again, or due if no file has it. An open payment does not change. The payout loses its
       approval. Once none of its payments is paid, it is no longer marked as paid, and can be undone.
@@ -1204,6 +1330,7 @@ commands:
     errors:
       ERR: The payment is unknown, was ever returned or cancelled, or the bank has debited it; or the reason is invalid.
   MONEY BANK:
+    sent by: program
     notes: >-
       The command is idempotent. Reports with the same payment, `action`, `day` and `number` are one booking. A booking
       takes the place of a change by hand that has anticipated it.
@@ -1219,6 +1346,7 @@ commands:
     errors:
       ERR: A line is invalid, a payment already has 50 changes, or a balance would fall while a payout is incomplete.
   MONEY RECONCILE:
+    sent by: program
     notes: >-
       Kept for compatibility with release 0.10.0. New programs should use `MONEY BANK`.
       The command is idempotent. It changes no payment that is returned or cancelled, and only `RETURN` changes a payment
@@ -1232,6 +1360,7 @@ commands:
     errors:
       ERR: An argument is invalid, or a payment is unknown.
   MONEY OWED:
+    sent by: program
     notes: >-
       `PERIOD RECORD` then stores the payments, and `PERIOD COMMIT` completes the payout. The payout claims no points and
       credits nothing.
@@ -1243,6 +1372,7 @@ commands:
     errors:
       ERR: An argument is invalid, or another payout of money is not complete.
   MONEY APPROVE:
+    sent by: program
     notes: >-
       The command is idempotent. The approval lapses if the account or the holder of a due payment changes. It does not cover
       what this user has changed since another user made or approved the payout; `lacks_approval` then stays true.
@@ -1252,6 +1382,7 @@ commands:
     errors:
       ERR: The payout is unknown or undone, this user has made it and no change waits for them, or the fingerprint has changed.
   MONEY TOKEN:
+    sent by: program
     notes: The command is idempotent. Another user can then export a Safe file with this token.
     arguments:
       token: As in `payouts.token`.
@@ -1259,6 +1390,7 @@ commands:
     errors:
       ERR: The payout is unknown or undone.
   MONEY PREPARE:
+    sent by: program
     notes: The command is idempotent, and changes no payment. `MONEY EXPORT` completes the export.
     arguments:
       run: A new id for each export.
@@ -1268,6 +1400,7 @@ commands:
     errors:
       ERR: An argument is invalid, the payout is unknown or undone, or a recipient has changed.
   MONEY EXPORT:
+    sent by: program
     notes: The command is idempotent. The due payments among the run's recipients become exported.
     arguments:
       pages: How many pages the run has prepared.
@@ -1279,6 +1412,7 @@ commands:
     errors:
       ERR: An argument is invalid, a page is missing, a recipient has changed, or the payout lacks a required approval.
   MONEY REPEAT:
+    sent by: program
     notes: The books do not change. A prompt retry of the same run adds no second entry.
     arguments:
       format: The format of a recorded file, such as `sepa`.
@@ -1286,12 +1420,14 @@ commands:
     errors:
       ERR: An argument is invalid, or the payout has no file in this format.
   MONEY BOOK:
+    sent by: program
     notes: The leader also does this work by itself.
     reply: left
     fields:
       left: (integer) How many payouts are not completely booked
 
   INTERVAL CURRENT:
+    sent by: users
     reply: map
     reply note: Null before the first interval.
     like: Interval
@@ -1308,6 +1444,7 @@ commands:
       excused: (integer or null) The number of excused turns; null while the interval is open
       excuse:
   INTERVAL SHOW:
+    sent by: users
     reply: map
     like: Interval
     fields: *interval
@@ -1315,6 +1452,7 @@ commands:
       ERR: The interval does not exist, or is no longer kept.
 
   NOTICE LIST:
+    sent by: program
     notes: |
       The ledger keeps [the latest notices](limits.md#history). `about`, `number`, `of` and `text` depend on the kind:
 
@@ -1369,6 +1507,7 @@ commands:
       last_miss: (string) What the nodes observed at the follower's last miss; otherwise empty
     errors: *invalid
   NOTICE FOLLOWERS:
+    sent by: program
     arguments:
       cursor: &cursor 0 for the first page, then the cursor of the previous reply.
       payout: The payout whose claims to include.
@@ -1388,6 +1527,7 @@ commands:
       points: (integer) The balance plus all points ever claimed
     errors: *invalid
   FOLLOWER OUTAGES:
+    sent by: users
     reply: outages
     fields:
       outages: >-
@@ -1397,6 +1537,7 @@ commands:
       ERR: The name is invalid.
       NOFOLLOWER: The follower is unknown.
   REQUEST DISPUTE:
+    sent by: users
     notes: Only the owner's login or an admin can make or withdraw a request.
     arguments:
       id: &request_id 1 to 64 letters, digits, `_` or `-`. Repeating a request with the same id has no effect.
@@ -1405,30 +1546,36 @@ commands:
     errors: &request_errors
       ERR: An argument is invalid, nothing would change, a request about the same is open, or a limit is reached.
   REQUEST ACCOUNT:
+    sent by: users
     arguments:
       id: *request_id
       holder: The account holder; empty if that is the owner.
     reply: OK
     errors: *request_errors
   REQUEST URL:
+    sent by: users
     arguments:
       id: *request_id
       url: A URL without a user or password, for the service's first check. The check keeps its options.
     reply: OK
     errors: *request_errors
   REQUEST WITHDRAW:
+    sent by: users
     reply: OK
     errors: &closing_errors
       ERR: An argument is invalid, or the request is unknown or was closed in another way.
   REQUEST ACCEPT:
+    sent by: users
     notes: The same log entry runs `FLEET EXCUSE`, `OWNER SET` or `FOLLOWER SET`. The command is idempotent.
     reply: OK
     errors:
       ERR: The request is unknown, was closed in another way, or has an `obstacle` in `REQUEST LIST`.
   REQUEST REJECT:
+    sent by: users
     reply: OK
     errors: *closing_errors
   REQUEST LIST:
+    sent by: users
     arguments:
       cursor: *json_cursor
     reply: page
@@ -1442,6 +1589,7 @@ commands:
         was replaced after it or up to 60 days before it
     errors: *invalid
   NOTICE CONTEXT:
+    sent by: program
     reply: "[zone, pays_for_time, operators, names]"
     fields:
       zone: (string) The time zone of the running period
@@ -1449,6 +1597,7 @@ commands:
       operators: (array) The email addresses of the operators who log in with a browser
       names: (array) Each follower's display name; empty if it has none
   NOTICE HEALTH:
+    sent by: program
     notes: The notifier and `status` use it to find the services that are down together. Retired services are left out.
     arguments:
       cursor: *cursor
@@ -1461,6 +1610,7 @@ commands:
         JSON is `null` during an upgrade and in a superseded cluster
     errors: *invalid
   NOTICE DETAILS:
+    sent by: program
     arguments:
       serial: The notice's serial number.
       payee: For the notice of a payout, the owner whose account is returned.
@@ -1471,6 +1621,7 @@ commands:
         `corrected` has the `change` (`correction`, `excuse` or `points`), its `values`, `until`, `reason` and `is_undo`
     errors: *invalid
   NOTICE FAILING:
+    sent by: program
     notes: >-
       A notifier uses this list to combine the services of a shared outage into one message. The latest outages come
       first, and flapping followers are left out. All pages together have at most 25,000 followers.
@@ -1486,6 +1637,7 @@ commands:
       turn_ms: (integer) The time between two of its turns
     errors: *invalid
   NOTICE DOWNTIME:
+    sent by: program
     notes: >-
       The list is empty unless the running period's plan has steps. It leaves out the services that `NOTICE WARN` has
       named in this period.
@@ -1499,6 +1651,7 @@ commands:
         those of planned maintenance
     errors: *invalid
   NOTICE WARN:
+    sent by: program
     notes: A service gets one notice `pay at risk` in a period, and another after a transfer.
     arguments:
       period: The running period. For any other period, the command does nothing.
@@ -1510,6 +1663,7 @@ commands:
       added: (integer) The number of new notices
     errors: *invalid
   NOTICE PAYMENTS:
+    sent by: program
     notes: >-
       Both lists are empty unless this is a complete payout of money. A payee's rows can be on different pages. Once the
       payout is marked as paid, the first list leaves out the payments that are not paid.
@@ -1532,6 +1686,7 @@ commands:
       transferred: (integer) 1 if the follower no longer belongs to the payee, otherwise 0
     errors: *invalid
   NOTICE LEASE:
+    sent by: program
     notes: The lease ensures that only one notifier sends at a time.
     arguments:
       run: An id of up to 128 ASCII characters that is unique to this notifier process.
@@ -1543,6 +1698,7 @@ commands:
         notifier holds the lease
     errors: *invalid
   NOTICE OFFER:
+    sent by: program
     notes: A notifier takes the lease at once from a holder with a higher rank. `NOTICE LEASE` has rank 0, and its holder gets only the kinds of notices of 0.10.0.
     arguments:
       run: As in `NOTICE LEASE`.
@@ -1553,6 +1709,7 @@ commands:
       turn: (integer) As in `NOTICE LEASE`
     errors: *invalid
   NOTICE MARK:
+    sent by: program
     arguments:
       turn: The fencing token from `NOTICE LEASE`.
       name: The mark's name, in up to 128 ASCII characters.
@@ -1563,6 +1720,7 @@ commands:
     errors:
       ERR: An argument is invalid, or there would be [too many marks](limits.md#notifications).
   NOTICE LINK:
+    sent by: program
     notes: The permission for `NOTICE MARK` includes this command.
     arguments:
       hash: *link_hash
@@ -1571,6 +1729,7 @@ commands:
       stored: (integer) 1 if the link is valid; 0 if none was requested, or the user or the address has changed since
     errors: *invalid
   NOTICE INVITE:
+    sent by: program
     notes: The permission for `NOTICE LINK` includes this command.
     arguments:
       hash: *link_hash
@@ -1579,6 +1738,7 @@ commands:
       stored: (integer) As for `NOTICE LINK`
     errors: *invalid
   NOTICE WORK:
+    sent by: program
     notes: The start page and the notifier derive each person's tasks from the reply. The permission for `NOTICE LIST` includes this command.
     reply: json
     fields:
@@ -1587,6 +1747,7 @@ commands:
         `requests`, and up to 5 owners each in `returned`, `without_account`, `leaving` and `uninvited`. Other fields are internal.
         `null` while a payout is being booked, and until every node has 0.11.0
   NOTICE MARKS:
+    sent by: program
     arguments:
       cursor: *cursor
     reply: "[cursor, [[name, value], ...]]"
@@ -1597,6 +1758,7 @@ commands:
     errors: *invalid
 
   RAFT INFO:
+    sent by: users
     reply: lines
     like: status
     fields:
@@ -1648,6 +1810,7 @@ commands:
       round_trip_ms_ID: (integer) For the id of each peer that answers pings, the latest round trip
       clock_ahead_s_ID: (integer) For this node's id and the id of each peer that answers pings, how many seconds its clock is ahead of log time; negative if it is behind
   RAFT LEADER:
+    sent by: users
     reply: "[id, host, client_port]"
     reply note: Null if this node knows no leader.
     fields:
@@ -1655,6 +1818,7 @@ commands:
       host: (string) The leader's host
       client_port: (integer) The leader's client port
   RAFT MEMBERS:
+    sent by: users
     reply: "[map, ...]"
     fields:
       id: (integer) The node's id
@@ -1665,22 +1829,26 @@ commands:
       role: (`leader`, `follower` or `unknown`) `unknown` if the node is unreachable, or if no leader is known
       voter: (integer) 1 for a voter, 0 for a learner
   RAFT ADD:
+    sent by: users
     notes: A learner replicates the log but does not vote. Without `AUTO`, promote it with `RAFT PROMOTE`.
     reply: OK
     errors:
       ERR: >-
         An argument is invalid, the id or the address belongs to another member, or the cluster is [full](limits.md#the-cluster).
   RAFT PROMOTE:
+    sent by: users
     notes: The command waits up to one election timeout for the learner to catch up.
     reply: OK
     errors:
       ERR: The node is not a member, or has not caught up.
   RAFT REMOVE:
+    sent by: users
     notes: A majority of the remaining voters must be reachable. The command waits up to one election timeout for that.
     reply: OK
     errors:
       ERR: The node is not a member or is the last voter, or too few of the remaining voters are reachable.
   FLEET LIST:
+    sent by: users
     arguments:
       cursor: *json_cursor
     reply: page
@@ -1696,6 +1864,7 @@ commands:
         `field`, `user`, `at` and the `former` names or owners
     errors: *invalid
   FLEET AUDIT:
+    sent by: users
     notes: The ledger keeps [the latest entries](limits.md#history). [The audit trail](../guides/audit.md) lists the actions.
     arguments:
       before: *audit_before
@@ -1704,6 +1873,7 @@ commands:
     fields: *audit_page
     errors: *invalid
   FLEET EXCUSE:
+    sent by: users
     notes: >-
       Downtime from `from` to `until` becomes maintenance. Points do not change. One call handles a part of the followers,
       so send the same command again until `done` equals `total`. Without an option, the correction is for all followers
@@ -1725,6 +1895,7 @@ commands:
       NOFOLLOWER: *unknown
       ERR: An argument is invalid, no follower is in the group, or the id was used for another correction.
   FLEET CORRECT:
+    sent by: users
     notes: >-
       See [Correct a mistake](../guides/corrections.md). Many followers can share an id, and repeating the command has no effect.
       The audit trail has the action `correct`.
@@ -1738,6 +1909,7 @@ commands:
       NOFOLLOWER: *unknown
       ERR: An argument is invalid, a period has a payout or cannot be divided at that time, or the id was used for another correction.
   FLEET WITHDRAW:
+    sent by: users
     notes: >-
       Time that no other excuse covers becomes downtime again, and a dispute that led to the excuse is rejected. The follower keeps its current
       settings until `FLEET REVERT`. For the id of a `REWARD ADJUST`, the points stay in the balance, but their period pays no money for them.
@@ -1749,6 +1921,7 @@ commands:
       NOFOLLOWER: *unknown
       ERR: The id is unknown, a payout includes all of it, or a later correction builds on it.
   FLEET REVERT:
+    sent by: program
     notes: >-
       The values that the correction replaced count again from its moment on, except in periods with a payout. A value that was changed
       to another value since then stays. A balance that has passed to a new owner moves back, as far as that owner still has it.
@@ -1760,6 +1933,7 @@ commands:
         The id is unknown, or the correction has set no values or is from before 0.12.0. For a follower that had no owner, the follower
         has been transferred since, or a payout is not complete.
   PERIOD PREVIEW:
+    sent by: program
     notes: The commands run in order on a copy of the followers, and nothing changes. The first refusal is the reply.
     arguments:
       periods: A JSON array of periods. Their number times that of the followers is at most 250.
@@ -1775,6 +1949,7 @@ commands:
         an owner, before and after. `balances` has `owner`, `currency` and `amount`
     errors: *invalid
   PERIOD EDITS:
+    sent by: program
     arguments:
       cursor: *json_cursor
     reply: page
@@ -1784,6 +1959,7 @@ commands:
         `adjustments` with the `owner` and a `record` that has `points`
     errors: *invalid
   FLEET RECORDS:
+    sent by: program
     arguments:
       cursor: *json_cursor
     reply: page
@@ -1791,6 +1967,7 @@ commands:
       page: (string) JSON as for `FLEET CORRECTIONS`
     errors: *invalid
   FLEET CORRECTIONS:
+    sent by: users
     arguments:
       cursor: *json_cursor
     reply: page
@@ -1801,6 +1978,7 @@ commands:
         `from`, `until`, a correction's `values`, an excuse's `outages` or an adjustment's `points`, and any `withdrawal` or `reversal`
     errors: *invalid
   FLEET PREVIEW:
+    sent by: program
     arguments:
       commands: A JSON array of up to 50 commands, each an array of strings. They are `FLEET CORRECT`, `WITHDRAW` or `EXCUSE`, each for another follower.
     reply: shares
@@ -1808,6 +1986,7 @@ commands:
       shares: (string) JSON with `before` and `after`, the shares of these followers as `PERIOD SHARES` with `FULL` returns them
     errors: *invalid
   FLEET ANNOUNCE:
+    sent by: users
     notes: >-
       The window works like one of `FOLLOWER AWAY`, but uses no budget and needs no notice. Without `GROUP` or `FOLLOWER` it is for all
       followers except the cluster's own nodes. The command is idempotent. The number of windows is
@@ -1820,11 +1999,13 @@ commands:
     errors:
       ERR: An argument is invalid, no follower is in the group, or another window has this id.
   FLEET CANCEL:
+    sent by: users
     notes: A turn that is already excused stays excused.
     reply: OK
     errors:
       ERR: There is no window with this id.
   FLEET WINDOWS:
+    sent by: users
     reply: "[map, ...]"
     fields:
       id: (string) The window's id
@@ -1836,6 +2017,7 @@ commands:
       reason: (string) The announced reason
       next: (integer or null) When the current or next occurrence begins; null until the leader has computed it
   FLEET POST:
+    sent by: users
     notes: >-
       The [status page](../guides/dashboard.md#the-public-status-page) and its feed show the announcement to anybody. The command is idempotent.
       The number and length of announcements are [limited](limits.md#the-fleet).
@@ -1845,14 +2027,17 @@ commands:
     reply: OK
     errors: *invalid
   FLEET UNPOST:
+    sent by: users
     notes: An unknown id is not an error.
     reply: OK
     errors: *invalid
   FLEET POSTS:
+    sent by: users
     reply: page
     fields:
       page: (string) JSON with `announcements`, newest first. Each has `id`, `title`, `text`, `posted_at` and `updated_at`
   FLEET LEASE:
+    sent by: program
     notes: "`fleet apply` takes this lease before it reads the fleet, so that two runs do not mix their changes."
     arguments:
       run: A text that identifies the caller.
@@ -1862,6 +2047,7 @@ commands:
       wait_ms: (integer) 0 if this run has the lease; otherwise for how long another run still has it
     errors: *invalid
   FLEET APPLY:
+    sent by: program
     notes: The lease is extended to at least 5 seconds.
     arguments:
       command: "`FOLLOWER SET`, `FOLLOWER RETIRE`, `OWNER SET` or `FLEET CORRECT`."
@@ -1870,6 +2056,7 @@ commands:
       LEASE: Another run has taken the lease.
       ERR: The inner command is not allowed, or has failed.
   FLEET TEST:
+    sent by: users
     notes: >-
       [`super-node fleet test`](../guides/health-checks.md#probe-a-service-now) sends this command to every node. The
       node probes a follower with its stored check, or a URL with the options of `FOLLOWER CHECK`. It needs no leader,
@@ -1886,6 +2073,7 @@ commands:
       NOFOLLOWER: The follower has never joined.
       ERR: An argument is invalid, or the follower has no health check.
   FLEET TESTALL:
+    sent by: users
     notes: This node has every member run `FLEET TEST`, and replies when all results have arrived or are overdue.
     arguments:
       name: The follower. With `CHECK`, it need not exist.
@@ -1903,22 +2091,26 @@ commands:
       NOFOLLOWER: The follower has never joined.
       ERR: An argument is invalid, or the follower has no health check.
   RAFT TRANSFER:
+    sent by: users
     reply: OK
     reply note: The reply is sent once another node is the leader.
     errors:
       ERR: The target cannot become the leader, or did not take over in time.
   RAFT SNAPSHOT:
+    sent by: users
     reply: OK
     reply note: The reply is sent once the snapshot is on disk.
     errors:
       ERR: The snapshot could not be written.
   RAFT DIGEST:
+    sent by: users
     notes: At the same index, every node has the same digest.
     reply: "[index, digest]"
     fields:
       index: (integer) The index of the last applied log entry
       digest: (string) A hash of all replicated state, in hexadecimal
   RAFT BACKUP:
+    sent by: program
     notes: >-
       [`super-node backup`](cli.md#backup) uses this command. A node keeps an opened snapshot until the client closes it,
       or until nobody has read from it for 60 seconds.
@@ -1937,6 +2129,7 @@ commands:
       ERR: An argument is invalid, the node has no snapshot yet, or no snapshot with this index is open.
 
   ONCE:
+    sent by: users
     notes: |
       A connection can break after a command was sent but before its reply arrived. Wrap the command in `ONCE` to make
       the retry safe. A retry with the same session and sequence number returns the first reply, through any node, even
@@ -2487,7 +2680,7 @@ collections:
         0.9.0 or from a list; `book` has its entries. `mark` is `payout --paid`, with its entries in `settle`. `undo` has its
         entries in `cancel`. `prepare` has the recipients of an `export`. `take back` is `money return`, and `revive` is
         `money confirm` of a returned or cancelled payment. `debit`, `reject` and `return` come from a bank's reply.
-        `doubt` has a restore's [owners to check](../operating/backup.md#owners-to-check), and moves no money.
+        `doubt` has a restore's [owners to check](../operating/restore.md#owners-to-check), and moves no money.
         `reopen` reverses a mistaken `confirm` or `settle`, and has its date. `unmatched` keeps a booking that is in no balance. `redate` moves a payment into the year of the bank's date
       currency: (string) The currency of all entries
       decimals: (int32) The currency's decimals

@@ -211,7 +211,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             f"""Body of a response, after decompression. Each piece counts as at least
             {_size(content.LEAST_PIECE)}""",
             _size(content.MOST_BYTES),
-            "The probe [judges what it has read](measurement.md#what-a-probe-reads)",
+            "The probe [judges what it has read](probes.md#what-a-probe-reads)",
         ),
         ("Bytes received for a response", _size(curl.MOST_WIRE_BYTES), "The probe fails"),
         ("Header lines of a response", curl.MOST_HEADER_LINES, "The probe fails"),
@@ -388,7 +388,7 @@ _SECTIONS: dict[str, list[tuple[str, int | str, str]]] = {
             "Rejected, and `EXEC` discards the transaction",
         ),
         (
-            "[Bulk commands](edge-cases.md#bulk-commands)",
+            "[Bulk commands](../redis.md#bulk-commands)",
             f"{costs.FEW_BULK}, or any number that takes about {_time(costs.BUDGET_US / 1e6)}",
             "`EXEC` returns `EXECABORT`",
         ),

@@ -24,10 +24,14 @@ def code_block(text: str, language: str = "text") -> str:
     return f"```{language}\n{text}\n```"
 
 
-def link(heading: str) -> str:
-    """Return a link to a heading on the same page, with the anchor that GitHub gives it."""
-    anchor = re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
-    return f"[{heading}](#{anchor})"
+def anchor(heading: str) -> str:
+    """Return the anchor that GitHub gives a heading."""
+    return re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")
+
+
+def link(heading: str, page: str = "") -> str:
+    """Return a link to a heading, by default on the same page."""
+    return f"[{heading}]({page}#{anchor(heading)})"
 
 
 def escaped(text: str) -> str:

@@ -7,7 +7,8 @@ from super_node.runtime.program import ROOT
 
 FOLDER = ROOT / "docs/reference"
 PAGES = {
-    "commands.md": commands.page,
+    commands.USERS_PAGE: commands.page,
+    commands.INTERNAL_PAGE: commands.internal_page,
     "cli.md": cli.page,
     "configuration.md": configuration.page,
     "http-api.md": http_api.page,

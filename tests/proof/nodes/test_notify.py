@@ -20,7 +20,7 @@ from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.process
 SECRET = "a-secret-of-twenty-characters"
-RIGHTS = re.findall(r"user notify on #HASH (.*)", (ROOT / "docs/guides/notifications.md").read_text())[0]
+RIGHTS = re.findall(r"user notify on #HASH (.*)", (ROOT / "docs/operating/notifier.md").read_text())[0]
 
 
 class Notify:

@@ -1,0 +1,80 @@
+"""The example of docs/operating/restore.md: a payout that is newer than the backup is not paid again."""
+
+from __future__ import annotations
+
+from decimal import Decimal
+from functools import partial
+from pathlib import Path
+
+from super_node.raft.storage.snapshots import SnapshotStore
+from super_node.raft.worker.admin import Backups
+from super_node.restore.verification import load_file
+from tests.cli.backup.backup_support import SnapshotNode
+from tests.manual.example import Example, close_november
+from tests.support.fake_nodes import fake_cluster
+from tests.support.local_cluster import Result
+from tests.support.local_network import LocalNetwork
+
+
+def run_backup(local: LocalNetwork, *arguments: str) -> Result:
+    """Run `backup`. A local network has no disk, so a fake node serves the snapshot of its state."""
+    directory = local.config.with_name("snapshots")
+    directory.mkdir()
+    with fake_cluster(0) as cluster:
+        node = SnapshotNode(cluster, directory)
+        node.data.machine = local.cluster.machine
+        node.store = SnapshotStore.open(directory, local.cluster.machine.cluster_name)
+        node.backups = Backups(node.store)
+        host, port = node.address
+        return local.run(*arguments, "--connect", f"{host}:{port}")
+
+
+def run_redirected(local: LocalNetwork, *arguments: str) -> Result:
+    """Run a command line that ends with `> FILE`."""
+    *words, operator, file = arguments
+    assert operator == ">"
+    result = local.run(*words)
+    Path(file).write_text(result.out, encoding="utf-8")
+    return result._replace(out="")
+
+
+def start_restored_node(local: LocalNetwork) -> None:
+    """Lose the running state, and serve the state that `restore` has written."""
+    (snapshot,) = local.settings.storage.node_dir(1).glob("*.snap")
+    with local.cluster.lock:
+        local.cluster.machine = load_file(snapshot, lambda _bytes: None).machine
+
+
+def test_with_the_list_nobody_is_paid_twice(local: LocalNetwork) -> None:
+    backup, payout, save_list, restore, balances, second_payout = Example("operating/restore.md").commands()
+    close_november(local)
+    backup.check(partial(run_backup, local))
+
+    local.cluster.run_interval()
+    payout.check(local.run)
+    save_list.check(partial(run_redirected, local))
+
+    local.cluster.run_interval()
+    restore.check(local.run)
+    start_restored_node(local)
+
+    balances.check(local.run)
+    second_payout.check(local.run, code=1)
+    assert not Path(second_payout.arguments[-1]).exists()
+
+
+def test_without_the_list_the_pool_is_paid_again(local: LocalNetwork) -> None:
+    example = Example("operating/restore.md")
+    backup, payout, _, restore, _, second_payout = example.commands()
+    close_november(local)
+    backup.check(partial(run_backup, local))
+    payout.check(local.run)
+
+    without_list = restore.arguments[: restore.arguments.index("--paid")]
+    assert local.run(*without_list).code == 0
+    start_restored_node(local)
+
+    payments = local.run(*second_payout.arguments, "--json").json["payments"]
+    total = sum(Decimal(payment["amount"]) for payment in payments)
+    pool, paid_again = example.amounts()
+    assert pool == paid_again == f"{total:,}"

@@ -11,6 +11,7 @@ import shlex
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import NamedTuple
+from xml.etree import ElementTree
 
 import yaml
 
@@ -63,7 +64,8 @@ class Example:
         """Return the cells of each table, without its header."""
         tables = []
         for table in re.findall(r"(?m)(?:^\|.*\n)+", self.text):
-            tables.append([row.strip("| ").split(" | ") for row in table.splitlines()[2:]])
+            rows = table.splitlines()[2:]
+            tables.append([row.strip("| ").split(" | ") for row in rows])
         return tables
 
     def quotes(self) -> list[str]:
@@ -81,6 +83,19 @@ class Example:
 
 def one_line(text: str) -> str:
     return " ".join(text.split())
+
+
+def table_text(table: list[list[str]]) -> str:
+    """Return a table as it appears in the text of a product's page."""
+    return " ".join(" ".join(row) for row in table)
+
+
+def transfers(sepa_file: bytes) -> dict[str, str]:
+    """Return the amounts of a SEPA file, by recipient."""
+    amounts = {}
+    for transfer in ElementTree.fromstring(sepa_file).iterfind(".//{*}CdtTrfTxInf"):
+        amounts[transfer.findtext("{*}Cdtr/{*}Nm", "")] = transfer.findtext(".//{*}InstdAmt", "")
+    return amounts
 
 
 def plan() -> dict[str, object]:

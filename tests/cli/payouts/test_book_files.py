@@ -44,7 +44,7 @@ def test_hledger_gives_our_balances_with_the_rules_in_the_guide(
 ) -> None:
     office.cluster.ok("MONEY", "ADJUST", "bob", "250.00", token, "a token", "token")
     command = [require_tool("hledger"), "-f", "year.csv", "balance", "-O", "csv", "--layout=bare"]
-    guide = (ROOT / "docs/guides/payment-files.md").read_text()
+    guide = (ROOT / "docs/guides/books.md").read_text()
     Path("year.csv.rules").write_text(re.findall(r"(?s)```text\n(skip 1.*?)```", guide)[0])
     for year in years:
         Path("year.csv").write_text(office.run("money", "entries", "--year", year, "--csv").out)

@@ -395,7 +395,7 @@ def test_every_dry_run_states_the_plan(office: Office) -> None:
 
 
 def test_the_plans_of_the_guide_work_as_typed(office: Office) -> None:
-    plans = re.findall(r"(?s)```yaml\n(.*?)```", (ROOT / "docs/guides/payouts.md").read_text())
+    plans = re.findall(r"(?s)```yaml\n(.*?)```", (ROOT / "docs/guides/plans.md").read_text())
     period, found = office.day(a=3), []
     for plan in plans:
         office.plan(plan)

@@ -1,4 +1,4 @@
-"""What the fleet's uptime and pay should be, by the steps of docs/guides/payouts.md.
+"""What the fleet's uptime and pay should be, by the steps of docs/guides/pay.md.
 
 The model writes down every hour of every service, and counts those notes. It imports nothing from the
 product. Amounts are cents.

@@ -59,6 +59,12 @@ def test_a_link_leads_to_each_page_and_picture() -> None:
     assert {*ROOT.glob("docs/**/*.md"), *ROOT.glob("docs/**/*.png")} - linked == set()
 
 
+def test_the_index_lists_every_page() -> None:
+    index = ROOT / "docs/README.md"
+    listed = {index.parent / link for link in links(index)}
+    assert set(ROOT.glob("docs/**/*.md")) - listed == {index}
+
+
 def test_the_table_of_folders_has_the_layers_in_their_order() -> None:
     table = prose(ROOT / "docs/internals/architecture.md").split("## Packages")[1].split("\n#")[0]
     places = re.findall(r"`(.*?)`", " ".join(re.findall(r"(?m)^\| (`.*?) \|", table)))

@@ -108,7 +108,7 @@ def superseded(
     if latest := _latest_payouts(payouts):
         steps.append(
             "First check that `payouts` on the restored cluster lists the latest payouts of this one: "
-            f"{latest}. If one is missing, it would be paid again: see docs/operating/backup.md"
+            f"{latest}. If one is missing, it would be paid again: see docs/operating/superseded.md"
         )
     stop = "Stop any separate `notify`, and the node on each machine of this old cluster, for good"
     if machine is not None and machine.is_service:
@@ -240,7 +240,7 @@ def _fix_no_leader(cluster: ClusterFacts) -> str:
     if machine is None:
         return (
             f"{fix}. If most of the voting machines are lost for good, restore the data directory of a "
-            "surviving node, as docs/operating/backup.md describes"
+            "surviving node, as docs/operating/restore.md describes"
         )
 
     data_dir = machine.data_dir.resolve()  # a service reaches it through a link

@@ -199,7 +199,7 @@ def repeat_steps(restored: Restored, config: Path) -> list[str]:
     else:
         steps.append(
             "Repeat your later changes to services, accounts, the plan and the books: "
-            "docs/operating/backup.md has the list"
+            "docs/operating/restore.md has the list"
         )
         if restored.users:
             listing = command_line(config, "cli", "ACL", "USERS")

@@ -43,6 +43,7 @@ if str(ROOT) not in sys.path:
 # Container images often set this. Each of the hundreds of nodes that tests start would compile the program.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
+os.environ["LANGUAGE"] = "C"  # or else argparse searches the disk for translations of each command's texts
 # No test fails for being slow: hypothesis would end one whose example takes more than 200 ms. Its examples
 # are the same each time, but for --hypothesis-profile random.
 hypothesis.settings.register_profile(

@@ -21,9 +21,10 @@ from super_node.operations.payouts import runs
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import PeriodPayout, pay_period
 from super_node.runtime.asking import ClusterError
+from tests.support.examples import examples
 from tests.support.local_cluster import DAILY, SLOW_POLICY, TURNS, LocalCluster
 
-SEEDS = range(int(os.environ.get("SUPER_NODE_HISTORIES", "24")))
+SEEDS = range(int(os.environ.get("SUPER_NODE_HISTORIES", examples(96))))
 TURN_MS = DAY_MS // TURNS
 OWNERS = ("ann", "bob", "cy")
 SERVICES = {"a": "ann", "a2": "ann", "b": "bob", "c": "cy", "spare": "", "old": "bob"}

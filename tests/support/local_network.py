@@ -16,6 +16,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
+from unittest import mock
 
 import msgspec
 import time_machine
@@ -122,6 +123,8 @@ def local_network(
         cluster.begin_periods(settings.payouts)
 
     with ExitStack() as stack:
+        # Otherwise a form on a busy machine would lead to the page of its progress.
+        stack.enter_context(mock.patch("super_node.web.app.DETACH_S", 3600))
         wall_clock = stack.enter_context(time_machine.travel(0, tick=False))
         # A tenth of a millisecond more, so that a rounded float is never the millisecond before.
         cluster.on_new_time = lambda: wall_clock.move_to((cluster.now_ms + 0.1) / 1000)

@@ -377,7 +377,8 @@ def commands(bench: Bench) -> list[list[bytes]]:
     return [command for batch in bench.logged() for command in batch]
 
 
-def test_the_worker_proposes_and_compares() -> None:
+def test_the_worker_proposes_and_compares(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(time, "perf_counter", lambda: 0.0)  # a slow digest postpones the next
     bench = leading(digest_interval_s=2)
     pass_time(bench, 1200)
     assert digests_in(bench) == 0

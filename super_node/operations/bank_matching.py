@@ -22,6 +22,7 @@ from super_node.ledger.money.transfer_count import PaymentEvent
 from super_node.ledger_client import LedgerClient
 from super_node.operations.bank_advice import (
     FILE_ADVICE,
+    confirm_advice,
     duplicate_advice,
     return_advice,
     settle_advice,
@@ -280,11 +281,13 @@ class Matcher:
         files = [self._exported(export) for export in exports if export.issue == issue]
         why = self._unclear(report, name, is_of_file=True)
         if not why and not files:
-            mark = worded("use `payout NAME --paid`", page="mark the payout as paid")
-            why = (
-                f"the books do not know which payments of payout {name} the file had: {mark}, "
-                f"or {FILE_ADVICE}"
-            )
+            advice = FILE_ADVICE
+            if any(payment.state.is_open for payment in self._of_payout(name)[""]):
+                mark = worded("use `payout NAME --paid`", page="mark the payout as paid")
+                advice = f"{mark}, or {FILE_ADVICE}"
+            elif report.outcome == BankOutcome.DEBITED:
+                advice = f"if this is the file's only debit, choose a paid payment and {confirm_advice()}"
+            why = f"the books do not know which payments of payout {name} the file had: {advice}"
 
         if not why and report.outcome == BankOutcome.REJECTED:
             debited = [payment for payment in files[-1] if _debits(payment)]

@@ -1,7 +1,7 @@
 """Finds the bank's bookings of payments that the books lack, usually because a restore has lost their payout.
 
 An owner's bookings are settled once they cancel each other, or once later adjustments cover their sum. For
-bookings without an owner, the adjustments of all other owners count.
+bookings without an owner, the adjustments of all other owners count. An undone adjustment does not count.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from super_node.ledger.money.book_replies import ListedTransaction
-from super_node.ledger.money.journal import Booking, exact, hash_in
+from super_node.ledger.money.journal import Booking, exact, hash_in, undo_key
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.operations.bank_ids import BankIds
 
@@ -43,6 +43,8 @@ def unsettled_by_owner(transactions: Sequence[ListedTransaction], ids: BankIds) 
     bookings = [transaction.booking for transaction in transactions if transaction.booking]
     owners = {hash_in(booking.subject): booking.owner for booking in bookings if booking.owner}
 
+    keys = {transaction.key for transaction in transactions}
+    skipped_undos: set[str] = set()
     unsettled: dict[str, list[Booking]] = {}
     paid: Counter[str] = Counter()
     deducted: Counter[str] = Counter()
@@ -55,7 +57,7 @@ def unsettled_by_owner(transactions: Sequence[ListedTransaction], ids: BankIds) 
             else:
                 paid[owner] += exact(booking.amount)
             is_settled = paid[owner] == deducted[owner]
-        elif transaction.action == JournalAction.ADJUST:
+        elif transaction.action == JournalAction.ADJUST and transaction.key not in skipped_undos:
             entry = transaction.entries[0]
             owner = entry.owner if entry.owner in unsettled else ""
             units = exact(entry.amount)
@@ -63,6 +65,9 @@ def unsettled_by_owner(transactions: Sequence[ListedTransaction], ids: BankIds) 
             needs_deduction = missing > 0
             if entry.lowers_owed != needs_deduction or units > max(abs(paid[owner]), abs(missing)):
                 continue  # it has another purpose
+            if undo_key(transaction.serial) in keys:
+                skipped_undos.add(undo_key(transaction.serial))
+                continue
             if entry.lowers_owed:
                 deducted[owner] += units
             else:

@@ -77,8 +77,8 @@ def choose_plan(
     may_be_outdated = planned.is_set_by_command and variables.configure_nodes(settings, planned.configured)
     if may_be_outdated and chosen != with_pool(plan, pool):
         problem = (
-            "repeats the nodes' configuration, which `plan set` has replaced: unset it to pay the period's "
-            "plan, or give --pool to pay another amount"
+            "repeats the nodes' configuration, which `plan set` or `settings set` has replaced: unset it to "
+            "pay the period's plan, or give --pool to pay another amount"
         )
         raise ConfigError(variables.names, problem, "environment")
 
@@ -131,8 +131,8 @@ def _repetition_warning(planned: PeriodPlan, variables: PlanVariables, ignored: 
     """Return the warning about ignored variables. Raises ConfigError unless the cluster has been upgraded."""
     if not _keeps_jobs_of_0_10(planned, variables):
         problem = (
-            "repeats config.yaml, whose plan `plan set` has replaced: unset it to pay the period's plan, or "
-            "give --pool to pay another amount"
+            "repeats config.yaml, whose plan `plan set` or `settings set` has replaced: unset it to pay the "
+            "period's plan, or give --pool to pay another amount"
         )
         raise ConfigError(ignored, problem, "environment")
     return (

@@ -86,8 +86,15 @@ class ChangeBatch(NamedTuple):
 
 def recent_batches(cluster: Asker, unpaid: Sequence[ListedPeriod]) -> list[ChangeBatch]:
     """Return the latest changes in the unpaid periods, except those that a correction has covered."""
+    return uncorrected_batches(LedgerClient(cluster).fleet.audit().entries, unpaid)
+
+
+def uncorrected_batches(
+    newest_first: Sequence[ListedAuditEntry], unpaid: Sequence[ListedPeriod]
+) -> list[ChangeBatch]:
+    """Return the changes in the unpaid periods that no correction among these entries has covered."""
     since_ms = min((period.begins_at for period in unpaid), default=0)
-    entries = [entry for entry in LedgerClient(cluster).fleet.audit().entries if entry.at >= since_ms]
+    entries = [entry for entry in newest_first if entry.at >= since_ms]
     if not any(map(can_be_corrected, entries)):
         return []
 

@@ -51,12 +51,13 @@ def undo_warnings(cluster: Asker, original: ListedTransaction) -> list[str]:
     """Return a warning if a payout includes the transaction."""
     owner = original.entries[-1].owner
     payouts: list[str] = []
+    is_undone = False
     for transaction, entry in LedgerClient(cluster).money.all_entries(owner):
         if transaction.key == undo_key(original.serial):  # this is a retry
-            break
+            is_undone = True
         if transaction.serial < original.serial or transaction.currency != original.currency:
             continue
-        if transaction.action == JournalAction.BOOK and entry.payment:
+        if transaction.action == JournalAction.BOOK and entry.payment and not is_undone:
             payouts.append(transaction.payout)
         elif transaction.action == JournalAction.CANCEL and transaction.payout in payouts:
             payouts.remove(transaction.payout)

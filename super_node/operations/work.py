@@ -88,7 +88,7 @@ _TEXTS = {
     TaskKind.APPROVE: ("Approve {}", "A second person must check its amounts and accounts.", "Approve"),
     TaskKind.FIND_APPROVER: (
         "Invite a second person to approve {}",
-        "No other user can approve it.",
+        "Nobody who can approve it has an email address.",
         "Invite",
     ),
     TaskKind.EXPORT: ("Send {}", "The payout's page has the payments that remain to be sent.", "Send"),

@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 
 from super_node.commands import RefusedError, Words
+from super_node.database import driver
 from super_node.database.stored_ledger import stored_ledger
 from super_node.database.successors import succeeds
 from super_node.ledger.lineage import AT_WEB_URL, IN_MONGODB, Lineage, Successor
@@ -92,6 +93,9 @@ class SuccessorWatch:
 
     def wait_for_first_look(self) -> None:
         """Keep a starting node from leading at once. A payout that waits for the node would be faster."""
+        if self._facts().has_database:
+            with suppress(ImportError, OSError):  # the projector reports that
+                driver.load()  # which takes seconds on a machine that is booting
         self._has_looked.wait(FIRST_LOOK_S)
 
     def step(self, now: float) -> None:

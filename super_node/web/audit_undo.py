@@ -13,7 +13,7 @@ from super_node.ledger.enrollment.fleet_replies import ListedAuditEntry
 from super_node.ledger.money.journal import undo_key
 from super_node.ledger_client import LedgerClient
 from super_node.operations.corrections import unpaid_periods
-from super_node.operations.service_changes import can_be_corrected, recent_batches
+from super_node.operations.service_changes import can_be_corrected, uncorrected_batches
 from super_node.operations.undo_entries import can_be_undone
 from super_node.operations.withdrawals import list_corrections
 from super_node.runtime.asking import OldRulesError
@@ -37,20 +37,24 @@ def undo_actions(entries: Sequence[ListedAuditEntry], may: Callable[[str], bool]
         if may("corrections.withdraw"):
             actions.update(_of_corrections(entries))
         if may("corrections.new") and any(map(can_be_corrected, entries)):
-            actions.update(_of_changes(may_upload=may("sheet.upload")))
+            actions.update(_of_changes(entries, may_upload=may("sheet.upload")))
     return actions
 
 
-def _of_changes(*, may_upload: bool) -> Iterator[tuple[int, Undo]]:
+def _of_changes(shown: Sequence[ListedAuditEntry], *, may_upload: bool) -> Iterator[tuple[int, Undo]]:
     unpaid = unpaid_periods(visit.cluster)
     if not unpaid:
         return
+    latest = LedgerClient(visit.cluster).fleet.audit().entries
+    oldest_serial = latest[-1].serial if latest else 0
+    older = [entry for entry in shown if entry.serial < oldest_serial]  # a filter may hide parts of a sheet
+
     form_url = url_for("corrections.new")
-    for batch in recent_batches(visit.cluster, unpaid):
+    for batch in uncorrected_batches([*latest, *older], unpaid):
         for entry in filter(can_be_corrected, batch.entries):
             yield entry.serial, Undo(f"{form_url}?undo={entry.serial}")
-        if batch.is_sheet and may_upload:
-            newest = batch.entries[0].serial
+        newest = batch.entries[0].serial
+        if batch.is_sheet and may_upload and newest >= oldest_serial:
             yield newest, Undo(url_for("sheet.upload", undo=newest), "Undo the sheet")
 
 

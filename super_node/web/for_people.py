@@ -36,6 +36,11 @@ def explained(response: Response) -> BaseResponse:
         advice = "Your role does not include this page. Ask an operator."
     if code == 404 and response.json and visit.job.user:  # the view has said what is missing
         advice = cause
+    if code == 404 and request.endpoint == "owners.statement":  # the link of an earlier mail
+        title = "There is no such statement"
+        advice = (
+            "Its payout may have been undone, or restored without statements. Your page has your payments."
+        )
     if code == 503 and request.method != "POST":
         response.headers["Refresh"] = str(_RELOAD_S)
     response.data = render_template("refused.html", code=code, heading=title, advice=advice)

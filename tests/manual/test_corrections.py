@@ -8,7 +8,7 @@ from decimal import Decimal
 
 import pytest
 
-from tests.manual.example import NOVEMBER, Example, close_november, table_text
+from tests.manual.example import NOVEMBER, Example, close_november, one_line, table_text
 from tests.support.local_network import LocalNetwork
 
 EXAMPLE = Example("guides/corrections.md")
@@ -60,3 +60,12 @@ def test_on_the_command_line_and_back(local: LocalNetwork) -> None:
     (undo,) = Example("guides/corrections.md", "Undo a correction").blocks("sh")
     assert local.run(*shlex.split(undo)[1:]).code == 0
     assert pay_for_november(local) == BEFORE
+
+
+@pytest.mark.parametrize("is_onward", [True, False])
+def test_the_owners_mail_has_the_corrected_time(local: LocalNetwork, is_onward: bool) -> None:
+    local.start_notifier()
+    (correct,) = EXAMPLE.commands()
+    local.run(*(word for word in correct.arguments if is_onward or word != "--onward"))
+    (mail,) = [mail for mail in local.mails() if mail.to == "cy@example.org"]
+    assert ("to 1 December" in one_line(mail.body)) != is_onward

@@ -61,3 +61,16 @@ def test_the_reissued_file_has_the_same_payments(local: LocalNetwork, where: str
     payments = local.run("money", "payments", "--json").json["payments"]
     total = sum(Decimal(payment["amount"]) for payment in payments)
     assert set(EXAMPLE.amounts()) == {f"{total:,}"}
+
+
+def test_a_reissue_says_why_its_file_has_less_than_the_payout(local: LocalNetwork) -> None:
+    export, _, reissue = EXAMPLE.commands()
+    close_november(local)
+    export.check(local.run)
+    payment = local.run("money", "payments", "--json").json["payments"][0]
+    assert local.run("money", "return", payment["id"], "--reason", "closed").code == 0
+
+    assert "1 returned payment" in local.run(*reissue.arguments).out
+    assert len(transfers(Path("november-new.xml").read_bytes())) == 2
+    assert "still has" not in local.run("payout", "November", "--sepa", "copy.xml").err
+    assert "file with 2 payments" in local.visitor("treasurer").get("/payouts/payout?name=November").text

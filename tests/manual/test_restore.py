@@ -62,6 +62,12 @@ def test_with_the_list_nobody_is_paid_twice(local: LocalNetwork) -> None:
     second_payout.check(local.run, code=1)
     assert not Path(second_payout.arguments[-1]).exists()
 
+    repeated = local.run(*payout.arguments[:2])
+    assert repeated.code == 0
+    assert "not the one given now" not in repeated.out + repeated.err  # a list has no plan to differ from
+    assert "Not downloaded" not in local.visitor("treasurer").get("/payouts/payout?name=2027-11").text
+    assert "restored" in local.visitor(owner="bob-keller").get("/o/bob-keller/2027-11").text
+
 
 def test_without_the_list_the_pool_is_paid_again(local: LocalNetwork) -> None:
     example = Example("operating/restore.md")

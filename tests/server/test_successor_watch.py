@@ -169,3 +169,15 @@ def test_no_other_problem_gives_advice_beside_it(old: OldNode) -> None:
     others = [replace(superseded, code=code) for code in (Code.NO_LEADER, Code.SITE_DOWN)]
     problems: list[Problem] = [*others, superseded]
     assert distinct(problems) == [superseded]
+
+
+def test_importing_pymongo_does_not_use_up_the_time_of_the_first_look(
+    old: OldNode, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    calls = []
+    old.cluster.machine.ledger.outbox.projected_index = 1
+    with monkeypatch.context() as patch:
+        patch.setattr("super_node.database.driver.load", lambda: calls.append("import"))
+        patch.setattr("threading.Event.wait", lambda *_: calls.append("wait"))
+        old.watch.wait_for_first_look()
+    assert calls == ["import", "wait"]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from super_node.ledger_client import LedgerClient
@@ -170,3 +172,25 @@ def test_a_refusal_fits_its_reader(club: Club, tess: Visitor, otto: Visitor) -> 
     assert "Ask an operator" in tess.get("/settings").text
     refused = otto.send("/corrections/new", "Preview", services="s-11", weight="1").text
     assert "did you mean" in refused and "?." not in refused
+
+
+@pytest.mark.parametrize("later_entries", [0, 1001])
+def test_the_review_does_not_guess_which_change_was_wrong(local: LocalNetwork, later_entries: int) -> None:
+    local.cluster.add_fleet()
+    for weight in (11, 1):
+        for _ in range(6):
+            local.cluster.run_interval()
+        local.cluster.ok("FOLLOWER", "SET", "roof", "WEIGHT", weight)
+    month = local.cluster.close_period()
+    for number in range(later_entries):
+        local.cluster.ok("FOLLOWER", "SET", "mill", "NAME", f"Mill {number}")
+    operator = local.visitor("operator")
+
+    review = operator.get(f"/payouts/periods/{month}")
+    assert not [url for url in review.links.values() if "undo=" in url]
+    (choice,) = [url for text, url in review.links.items() if text.startswith("Choose what to undo")]
+    _repair, typo = re.findall(r"/corrections/new\?undo=\d+", operator.get(choice).body.decode())
+    operator.send(typo, "Apply the correction", reason="a typo")
+
+    payout = local.run("payout", "p", "--period", month, "--json").json
+    assert [owner["amount"] for owner in payout["owners"]] == ["100.00", "200.00"]

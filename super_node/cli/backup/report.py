@@ -78,7 +78,7 @@ def recovered_changes(later: RecoveredChanges) -> list[str]:
 
 def _describe_payout(payout: RecoveredPayout) -> str:
     figures = []
-    if payout.points or payout.followers or not payout.amount:
+    if payout.followers or not payout.amount:
         figures.append(f"{payout.points:,} points of {counted(payout.followers, 'service')}")
     if payout.amount:
         figures.append(display(payout.amount, payout.currency))

@@ -18,18 +18,18 @@ from super_node.runtime.formatting import printable, utc_minute
 
 ON_A_TERMINAL = 20  # lines of a section
 _ACCOUNTS, _TRANSFERS = "! Changed payment accounts", "! Transfers to another owner"
-_RENAMED_OWNERS = "! Renamed owners (they keep their followers' history)"
-_RENAMED = "Renamed followers (they keep their id, history and balance)"
+_RENAMED_OWNERS = "! Renamed owners (they keep their services' history)"
+_RENAMED = "Renamed services (they keep their id, history and balance)"
 _MISSING = "Missing from the file (they stay enrolled; --prune retires them)"
-_LOSING_CHECKS = "Retired followers that lose their check, to make room for new checks"
-_CHECK_COUNTS = "! Number of checks (rows with the same name are one follower, which is paid once)"
+_LOSING_CHECKS = "Retired services that lose their check, to make room for new checks"
+_CHECK_COUNTS = "! Number of checks (rows with the same name are one service, which is paid once)"
 _TITLES: dict[tuple[EditSubject, ChangeAction], str] = {
     (EditSubject.OWNER, ChangeAction.ADD): "New owners",
-    (EditSubject.FOLLOWER, ChangeAction.ADD): "New followers",
+    (EditSubject.FOLLOWER, ChangeAction.ADD): "New services",
     (EditSubject.OWNER, ChangeAction.CHANGE): "Changed owners",
-    (EditSubject.FOLLOWER, ChangeAction.CHANGE): "Changed followers",
-    (EditSubject.FOLLOWER, ChangeAction.ENROLL): "Retired followers that are enrolled again",
-    (EditSubject.FOLLOWER, ChangeAction.RETIRE): "Followers to retire",
+    (EditSubject.FOLLOWER, ChangeAction.CHANGE): "Changed services",
+    (EditSubject.FOLLOWER, ChangeAction.ENROLL): "Retired services that are enrolled again",
+    (EditSubject.FOLLOWER, ChangeAction.RETIRE): "Services to retire",
     (EditSubject.FOLLOWER, ChangeAction.REMOVE_CHECK): _LOSING_CHECKS,
 }
 _OWN_SECTIONS: dict[tuple[EditSubject, str], str] = {

@@ -89,7 +89,7 @@ def _add_payment_changes(add: Callable[[str, _Handler, str], argparse.ArgumentPa
     confirm = add("confirm", _settle, "mark one payment as paid")
     confirm.add_argument("--reason", metavar="TEXT", help="required if the payment is returned or cancelled")
     returned = add("return", _settle, "mark one payment as returned, so that its amount is owed again")
-    reopen = add("reopen", _reopen, "put back a payment that was marked as paid by mistake")
+    reopen = add("reopen", _reopen, "reopen a payment that was marked as paid by mistake")
     reopen.add_argument("--all", action="store_true", help="also all that its payout's --paid has marked")
     for each in (returned, reopen):
         each.add_argument(

@@ -31,6 +31,7 @@ from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
 from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import Line
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.operations.payouts import approvals, changes, downloads, exports, money_list
@@ -336,6 +337,8 @@ def _print_list(title: str, payout: PeriodPayout) -> None:
     print_table(head, table, right=head[1:9], title=f"{title}: {subject}")
     paid = counted(sum(1 for each in result.payments if _unless_zero(each.amount)), "owner")
     print(f"to pay: {display(totals.total, totals.currency)} to {paid}")
+    if returned := [*states.values()].count(PaymentState.RETURNED):
+        print(f"that includes {counted(returned, 'returned payment')}, which only a later payout can pay")
     used = {"to pay": totals.total, "carried": totals.carried, "remainder": totals.remainder}
     if totals.withheld:
         used["withheld"] = totals.withheld

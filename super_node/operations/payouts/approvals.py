@@ -89,7 +89,7 @@ def require_approval(books: BookedPayout) -> None:
         return
     why = "payouts require an approval"
     if books.was_approved:
-        why = "an account has changed since the approval, or a payment was put back"
+        why = "an account has changed since the approval, or a payment was reopened"
     fix = worded("run `payout NAME --approve`; then repeat this command", page="approve the payout")
     if books.is_paid_as_approved:  # its page offers no approval
         fix += worded("", page=", after a payment is pending again")

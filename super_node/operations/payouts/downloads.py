@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import re
 import zipfile
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import date
@@ -90,6 +91,8 @@ class PlannedFile(NamedTuple):
 def planned_files(payout: PeriodPayout) -> list[PlannedFile]:
     """Return how a payout's payments are sent."""
     exports = {form: latest_export(payout.books, form) for form in (*FORMATS, "")}
+    recorded = payout.books.exports if payout.books else []
+    issues = Counter(export.file.format for export in recorded if export.file)
     usable = [form for form in FORMATS if carries_currency(form, payout.plan.currency)]
     by_format: dict[str, list[ListedPayment]] = {form: [] for form in exports}
     for payment in payout.payments:
@@ -99,6 +102,8 @@ def planned_files(payout: PeriodPayout) -> list[PlannedFile]:
         form = _format_for(Transfer(payment.owner, "", payment.account, payment.amount), usable)
         if payment.file is None and exports[form]:  # the file was made without it
             form = ""
+        if not is_due and payment.recipient is None and payment.exports < issues[form]:
+            continue  # a reissue has left it out
         if form or is_due:
             by_format[form].append(payment)
 

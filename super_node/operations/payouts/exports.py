@@ -125,7 +125,8 @@ def draft_files(
         balances = LedgerClient(cluster).money.all_balances(owed=True)
         files.risks.extend(overdrawn(balances, payout, {transfer.owner for transfer in files.all_transfers}))
 
-    files.export.warnings.extend(_earlier_files(payout, request, order, latest, repeated))
+    payees = {transfer.owner for transfer in files.all_transfers}
+    files.export.warnings.extend(_earlier_files(payout, request, order, latest, repeated, payees))
     if recorded.paid_at and any(file.format not in latest for file in unrecorded):
         text = (
             f"{payout_label(payout.name)} is marked as paid, so its owners may have been paid by hand: "
@@ -150,11 +151,12 @@ def _earlier_files(
     order: PaymentOrder,
     latest: dict[str, ListedTransaction],
     repeated: dict[str, ListedTransaction],
+    payees: set[str],
 ) -> Iterator[str]:
-    """Warn of the formats that were exported before. Both tables are by format."""
+    """Warn of the formats that were exported before. Both tables are by format. payees: of the new files."""
     for format_name, export in (latest | repeated).items():
         yield from _repeat_warnings(
-            payout, _file(request, order, format_name), export, is_same=format_name in repeated
+            payout, _file(request, order, format_name), export, payees, is_same=format_name in repeated
         )
         if export is not latest[format_name]:
             yield f"a later export has replaced {request.names[format_name]}: do not upload both"
@@ -358,7 +360,7 @@ def _as_recorded(
 
 
 def _repeat_warnings(
-    payout: PeriodPayout, file: PaymentFile, earlier: ListedTransaction, *, is_same: bool
+    payout: PeriodPayout, file: PaymentFile, earlier: ListedTransaction, payees: set[str], *, is_same: bool
 ) -> Iterator[str]:
     """Yield the warnings for a file that repeats an earlier export (is_same) or replaces it."""
     assert earlier.file is not None
@@ -377,6 +379,8 @@ def _repeat_warnings(
 
     changed = []
     for payment in _exported_in(payout, file.format):
+        if is_same and payment.owner not in payees:  # a reissue has left it out
+            continue
         if payment.recipient is None:
             change = _change_since_export(payment.state)
             changed.append(f"{owner_label(payment.owner)} ({change})")

@@ -188,7 +188,8 @@ def pay_period(
 
     # Report the amounts that the ledger has, whichever run has recorded them.
     result = own_result or settlement.recorded(payout)
-    run = _finished(run, result, existing, _plan_note(settlement, settings, pool, variables, plan))
+    plan_note = "" if payout.is_from_list else _plan_note(settlement, settings, pool, variables, plan)
+    run = _finished(run, result, existing, plan_note)
     was_begun_earlier = run.repeated or period.payout is not None
     outcome = PeriodPayout(
         name=name,

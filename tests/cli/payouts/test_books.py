@@ -512,3 +512,11 @@ def test_an_undone_payout_of_what_is_owed_names_its_file(office: Office) -> None
     office.pay("bonus", "--owed", "--sepa", "bonus.xml")
     office.pay("bonus", "--undo")
     assert "bonus.xml" in office.pay("again", "--owed")["warnings"][-1]
+
+
+def test_a_repeated_undo_names_no_payout_that_was_undone_since(office: Office) -> None:
+    assert adjust(office, "ann", "25") == 0
+    office.pay("bonus", "--owed")
+    assert shown(office, "money", "undo", "ticket")["warnings"]
+    assert office.run("payout", "bonus", "--undo").code == 0
+    assert shown(office, "money", "undo", "ticket")["warnings"] == []

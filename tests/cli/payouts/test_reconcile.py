@@ -352,3 +352,25 @@ def test_only_our_own_ids_are_kept_and_each_debit_counts(office: Office) -> None
     assert in_review(office) == [] and [*office.cluster.machine.ledger.books.decimals] == ["EUR"]
     read(office, LOST, replace(LOST, entry=1))
     assert in_review(office) == [["bob"], ["bob"]]
+
+
+@pytest.mark.parametrize("amount", ["-200", "-150"])
+def test_a_lost_debit_is_listed_again_when_its_deduction_is_undone(office: Office, amount: str) -> None:
+    read(office, LOST)
+    shown(office, "money", "adjust", "bob", amount, "--reason", "lost", "--id", "first")
+    adjust(office, "bob", "-50")
+    assert in_review(office) == []
+
+    shown(office, "money", "undo", "first")
+    assert in_review(office) == [["bob"]]
+    assert differences(read(office, LOST)) == [LOST.amount]
+    adjust(office, "bob", "-150")
+    assert in_review(office) == []
+
+
+def test_undoing_its_deduction_settles_the_return_of_a_lost_debit(office: Office) -> None:
+    read(office, LOST)
+    shown(office, "money", "adjust", "bob", "-200", "--reason", "lost", "--id", "first")
+    read(office, LOST_RETURN)
+    shown(office, "money", "undo", "first")
+    assert in_review(office) == []

@@ -59,6 +59,11 @@ class Change(msgspec.Struct, frozen=True, gc=False):
         return self.authors[-_MAX_AUTHORS:]
 
     @property
+    def has_several_causes(self) -> bool:
+        """Whether its latest change may be the repair of an earlier one, and so not the one to undo."""
+        return sum(1 for author in self.authors if author.serial or author.record_id) > 1
+
+    @property
     def text(self) -> str:
         """The subject and the authors."""
         if not self.authors:

@@ -140,6 +140,7 @@ class Rules(IntEnum):
     FORMER_DOMAINS = 12  # pushes keep working at a former web.url
 
     NOTICE_DETAILS = 12  # a notice has details; an excuse, a new address and a new colleague have notices
+    SOLE_AUTHORS = 12  # the user who alone has changed an approved payout's accounts is not asked to approve
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

@@ -88,6 +88,8 @@ def test_the_maker_approves_an_account_that_the_approver_has_entered(net: Networ
     otto, tina = net.visitor("operator"), net.visitor("treasurer")
     payout = approved_payout(net, tina, otto)
     otto.send("/owners/ann/edit", "Save", account=OWN_IBAN)
+    assert "Approve the payout" in tina.get("/").text
+    assert "Approve the payout" not in otto.get("/").text
     waiting = otto.send(payout, "Approve the payout", understood="y")
     assert "other than operator" in waiting.text and "Get the SEPA" not in waiting.text
     assert OWN_IBAN in tina.get(payout).text

@@ -108,6 +108,17 @@ def excluded_user(ledger: Ledger, context: Context, book: PayoutBook) -> str:
     return latest.user if is_current(ledger, context, book, latest) else ""
 
 
+def sole_author(ledger: Ledger, book: PayoutBook) -> str:
+    """Return the user who has made all changes of the payees since the complete approval; otherwise ""."""
+    if book.approved is None:
+        return ""
+    owners = _owners_paid_to_current_account(ledger, book)
+    authors = {change.author for change in _changes(ledger, owners, book.approved)}
+    if len(authors) != 1 or _UNKNOWN in authors:
+        return ""
+    return authors.pop()
+
+
 def has_own_changes(ledger: Ledger, book: PayoutBook, user: str) -> bool:
     """Whether the payout has a change that this user may be the only one to have seen."""
     review = _latest_review_by_another(book, user)

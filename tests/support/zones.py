@@ -19,12 +19,16 @@ _DAY_S = 86_400
 def zone_with_midnight(folder: Path, at_s: int) -> dict[str, str]:
     """Write ZONE, in which a day begins at this Unix time. Return the environment that finds it."""
     offset_s = (_DAY_S // 2 - at_s) % _DAY_S - _DAY_S // 2
-    path = folder / "zones" / ZONE
+    write_zone(folder / "zones" / ZONE, offset_s)
+    return {"PYTHONTZPATH": str(folder / "zones")}
+
+
+def write_zone(path: Path, offset_s: int) -> None:
+    """Write a time zone that is always this far ahead of UTC."""
     path.parent.mkdir(parents=True, exist_ok=True)
     # RFC 8536, version 1: no transitions, and one local time type.
     counts = struct.pack(">6i", 0, 0, 0, 0, 1, 4)
     path.write_bytes(b"TZif" + bytes(16) + counts + struct.pack(">ibb", offset_s, 0, 0) + b"TST\0")
-    return {"PYTHONTZPATH": str(folder / "zones")}
 
 
 def short_days(origin_ms: int, length_ms: int) -> Callable[..., PlannedPeriod]:

@@ -13,6 +13,7 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from datetime import date, timedelta
 from decimal import Decimal
 from pathlib import Path
@@ -109,6 +110,12 @@ class Bank:
 
 @pytest.fixture
 def bank() -> Iterator[Bank]:
+    with running_bank() as started:
+        yield started
+
+
+@contextmanager
+def running_bank() -> Iterator[Bank]:
     port = free_port()
     command = [sys.executable, "-m", "mockbank", "--port", str(port), "--clock", f"{MONDAY}T09:00", "-q"]
     with subprocess.Popen(command) as process:

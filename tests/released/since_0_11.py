@@ -31,7 +31,7 @@ QUESTIONS: list[Words] = [
 ]
 
 
-def _store(ask: Any, *commands: Words) -> None:
+def store(ask: Any, *commands: Words) -> None:
     replies = ask(commands)
     assert not any(isinstance(reply, hiredis.ReplyError) for reply in replies), replies
 
@@ -40,7 +40,7 @@ def before_payout(ask: Any, period: str) -> None:
     """Store settings and corrections. The closed period's payout then has a record of version 3."""
     periods = json.loads(ask([["PERIOD", "LIST"]])[0])["periods"]
     running = min(each["period"] for each in periods if each["period"] > period)
-    _store(
+    store(
         ask,
         ["SETTINGS", "SET", "web.title", '"Caf\u00e9"'],
         ["SETTINGS", "SET", "notify.mail_server", f'"mailto://ann:{SECRET}@127.0.0.1:1?from=a@example.org"'],
@@ -59,7 +59,7 @@ def before_payout(ask: Any, period: str) -> None:
 
 def after_payout(ask: Any, url: str, payout: Callable[..., None]) -> None:
     """Turn approval on, propose a login, and pay what is owed. payout: runs that command."""
-    _store(
+    store(
         ask,
         ["LOGIN", "ADD", "otto", "operator", "otto@example.org", "on", "~*", "+@all"],
         ["ACL", "SETUSER", "otto", f">{SECRET}"],
@@ -77,7 +77,7 @@ def after_payout(ask: Any, url: str, payout: Callable[..., None]) -> None:
     booking = {"subject": debited, "message": "camt.053", "day": "2027-01-01", "reference": "R1"}
     debit = {"action": "debit", "payout": "owed", "payments": [debited], "booking": booking, "reason": "bank"}
     unmatched = debit | {"action": "unmatched", "payments": [], "booking": booking | {"amount": "1.00"}}
-    _store(
+    store(
         ask,
         ["AUTH", "otto", SECRET],
         ["MONEY", "APPROVE", "owed", book["fingerprint"]],

@@ -92,6 +92,7 @@ NODE SITE 1 Bern / NODE SITES
 NODE INVITE abababababababababababababababababababababababababababababababab 60 0
 FLEET CORRECT c no 2020-01 why WEIGHT 2 / FLEET WITHDRAW c no why / LOGIN PROPOSALS / LOGIN DECIDE 1 REJECT
 OWNER SET left / OWNER UNSETTLED left / OWNER ERASE left / MONEY BANK [] / MONEY DOUBTS 0
+MONEY IDS / MONEY REJECTIONS 0 / FLEET RECORDS e 0 / FLEET REVERT c no why / NODE OVERRULE no
 REWARD TOP 2 / REWARD HISTORY w COUNT 1 / REWARD ADJUST w 5 why a1 / REWARD PAYOUT p 0 / FLUSHALL
 """
 REWARDS = {"interval_ms": 1000, "penalty": 1, "max_spam": 2, "ban_threshold": 4, "ban_cooldown_s": 1}
@@ -99,7 +100,7 @@ PAGES = "/ /cluster /status /health/live /health/ready /metrics /f/w /o/o /publi
 PLAN = {"currency": "EUR", "pool": 100}
 SUBCOMMANDS = {
     "fleet": "apply export list test excuse window push correct withdraw",
-    "money": "balances payments entries adjust move confirm return reopen reconcile",
+    "money": "balances payments entries adjust move undo confirm return reopen reconcile",
     "plan": "show set",
     "settings": "show set",
     "certs": "init node client",

@@ -71,6 +71,8 @@ commands:
   fleet|post: arity 5 write
   fleet|posts: arity 2 readonly
   fleet|preview: arity 4 readonly
+  fleet|records: arity 4 readonly
+  fleet|revert: arity 5 write
   fleet|test: arity -3
   fleet|testall: arity -3
   fleet|unpost: arity 3 write
@@ -138,6 +140,7 @@ commands:
   money|export: arity 7 write
   money|find: arity -3 readonly
   money|help: arity 2
+  money|ids: arity 2 readonly
   money|journal: arity -3 readonly
   money|move: arity 8 write
   money|owed: arity 5 write
@@ -146,7 +149,9 @@ commands:
   money|payout: arity 3 readonly
   money|prepare: arity 6 write
   money|reconcile: arity -5 write
+  money|rejections: arity 3 readonly
   money|reopen: arity 4 write
+  money|repeat: arity 5 write
   money|return: arity 4 write
   money|token: arity 4 write
   mset: arity -3 write
@@ -155,13 +160,16 @@ commands:
   node: arity -2
   node|help: arity 2
   node|invite: arity 5 write
+  node|overrule: arity 3 write
   node|site: arity 4 write
   node|sites: arity 2 readonly
   notice: arity -2
   notice|context: arity -2 readonly
+  notice|details: arity -3 readonly
   notice|downtime: arity 3 readonly
   notice|failing: arity 3 readonly
   notice|followers: arity -3 readonly
+  notice|health: arity 3 readonly
   notice|help: arity 2
   notice|invite: arity 5 write
   notice|lease: arity 4 write
@@ -183,10 +191,12 @@ commands:
   period: arity -2
   period|before: arity 3 readonly
   period|commit: arity 6 write
+  period|edits: arity 4 readonly
   period|help: arity 2
   period|list: arity 2 readonly
   period|override: arity 6 write
   period|page: arity 4 readonly
+  period|preview: arity 5 readonly
   period|record: arity 6 write
   period|shares: arity -4 readonly
   period|start: arity 6 write
@@ -724,7 +734,7 @@ http:
         fsync_p99_ms: number
         heard_s: number
         id: number
-        latency_p99_ms: null
+        latency_p99_ms: number
         role: text
         round_trip_ms: null
         site: text
@@ -794,7 +804,7 @@ http:
         fsync_p99_ms: number
         heard_s: number
         id: number
-        latency_p99_ms: null
+        latency_p99_ms: number
         role: text
         round_trip_ms: null
         site: text
@@ -1141,7 +1151,7 @@ http:
         database_state: text
         disk_free_bytes: number
         fsync_p99_ms: number
-        latency_p99_ms: null
+        latency_p99_ms: number
         newest_rules: number
         problem_starts: []
         problems: []
@@ -1634,8 +1644,10 @@ options:
   fleet withdraw:
     --config: takes a value
     --dry-run: switch
+    --follower: takes a value
     --help: switch
     --json: switch
+    --onward: switch
     --reason: takes a value
   follower:
     --address: takes a value
@@ -1753,6 +1765,11 @@ options:
     --json: switch
     --reason: takes a value
     PAYMENT: argument
+  money undo:
+    --config: takes a value
+    --help: switch
+    --json: switch
+    --reason: takes a value
   notify:
     --config: takes a value
     --help: switch
@@ -1822,6 +1839,7 @@ options:
     --drill: switch
     --help: switch
     --json: switch
+    --overrule: switch
     --paid: takes a value
     FILE: argument
   rewards:
@@ -1857,6 +1875,7 @@ options:
     --host: takes a value
     --mail: takes a value
     --networks: takes a value
+    --overrule: switch
     --own-proxy: switch
     --paid: takes a value
     --restore: takes a value
@@ -1886,8 +1905,10 @@ problem codes:
   backup_failed: code
   backup_foreign: code
   backup_old: code
+  caddy_failed: code
   certificate_file: code
   clocks_differ: code
+  config_differs: code
   database_behind: code
   database_blocked: code
   database_unreachable: code
@@ -1910,6 +1931,7 @@ problem codes:
   sender_ignores_settings: code
   site_certificate: code
   site_down: code
+  superseded: code
   unmeasured: code
   upgrade_pending: code
   users_differ: code
@@ -2275,6 +2297,21 @@ replies:
       weight: number
       why: text
     max_weight: number
+  FLEET RECORDS e 0:
+    corrections:
+    - final: []
+      follower: text
+      record:
+        at: number
+        from: number
+        id: text
+        outages:
+        - - number
+        reason: text
+        until: number
+        user: text
+    cursor: null
+  FLEET REVERT c no why: error NOFOLLOWER
   FLEET TEST {url}:
     code: text
     ms: number
@@ -2620,11 +2657,19 @@ replies:
   MONEY DOUBTS 0:
     cursor: null
     transactions: []
+  MONEY IDS:
+    is_own: bool
+    seed: text
+    set_at: number
+  MONEY REJECTIONS 0:
+    cursor: null
+    payments: []
   MSET b 1 c 2: OK
   MSETNX b 1 d 2: number
   MULTI: OK
   MULTI (again): OK
   NODE INVITE abababababababababababababababababababababababababababababababab 60 0: OK
+  NODE OVERRULE no: error ERR
   NODE SITE 1 Bern: OK
   NODE SITES:
     sites:
@@ -2828,6 +2873,7 @@ replies:
   SETTINGS SECRETS:
     calendar_pending: bool
     differing: []
+    former_urls: []
     settings:
     - at: number
       key: text
@@ -2844,10 +2890,12 @@ replies:
       source: text
       user: text
       value: bool
+    upgraded: bool
   SETTINGS SET web.public true: OK
   SETTINGS SHOW:
     calendar_pending: bool
     differing: []
+    former_urls: []
     settings:
     - at: number
       key: text
@@ -2864,6 +2912,7 @@ replies:
       source: text
       user: text
       value: bool
+    upgraded: bool
   SLOWLOG GET:
   - - number
     - number
@@ -2922,6 +2971,7 @@ routes:
   GET /login: served
   GET /login/*/*: served
   GET /logout: served
+  GET /maintenance: served
   GET /metrics: served
   GET /o/*: served
   GET /o/*/*: served
@@ -2956,9 +3006,11 @@ routes:
   GET /public/feed.atom: served
   GET /public/logo: served
   GET /push/*: served
+  GET /push/-/lineage: served
   GET /push/-/test: served
   GET /requests: served
   GET /requests/*: served
+  GET /services: served
   GET /services/*/edit: served
   GET /services/*/push: served
   GET /services/new: served
@@ -2990,6 +3042,7 @@ routes:
   POST /owners/*/edit: served
   POST /owners/*/leave: served
   POST /payouts/adjust: served
+  POST /payouts/adjust/undo: served
   POST /payouts/bank: served
   POST /payouts/file: served
   POST /payouts/owed: served
@@ -3077,6 +3130,7 @@ settings:
     decimals: null
     min_measured_percent: 50
     minimum: '0'
+    own_ids: null
     payer_bic: null
     payer_building: null
     payer_country: null
@@ -3156,6 +3210,7 @@ shared settings:
   payouts.decimals: shared
   payouts.min_measured_percent: shared
   payouts.minimum: shared
+  payouts.own_ids: shared
   payouts.payer_bic: shared
   payouts.payer_building: shared
   payouts.payer_country: shared

@@ -56,15 +56,15 @@ EXAMPLES ?= few
 SUITE := --ignore tests/proof --ignore tests/released --hypothesis-profile $(EXAMPLES)
 # Some tests wait for sockets and threads, so there are more workers than cores.
 test: setup  ## run the tests that a change is likely to break; for more generated inputs: EXAMPLES=quick or same
-	$(BIN)/python -m pytest -m "not proof and not process" $(SUITE) -n 4 --dist loadfile --no-loadscope-reorder
+	$(BIN)/python -m pytest -m "not proof and not process" $(SUITE) -n 3 --dist loadfile --no-loadscope-reorder
 
 test-processes: setup  ## run the tests that need several real processes: nodes, browsers and servers
 	$(call pytest,6,process and not proof,$(SUITE))
 
 WITHOUT_TOOLS := env -u SUPER_NODE_REQUIRE_TOOLS PATH="$(abspath $(BIN))"
-test-stand-in: setup  ## run the tests that can use MongoDB's stand-in, with the optional programs hidden
+test-stand-in: setup  ## run the tests that can use MongoDB's stand-in, with the optional programs hidden: TESTS=
 	@test -x $(BIN)/secantusd-py || { echo "MongoDB's stand-in is not installed: it requires Python 3.13 or older" >&2; exit 1; }
-	$(WITHOUT_TOOLS) $(BIN)/python -m pytest -m stand_in --ignore tests/proof --hypothesis-profile $(EXAMPLES) -n 4 --dist loadfile --no-loadscope-reorder
+	$(WITHOUT_TOOLS) $(BIN)/python -m pytest -m stand_in --ignore tests/proof --hypothesis-profile $(EXAMPLES) -n 3 --dist loadfile --no-loadscope-reorder $(TESTS)
 
 test-released: setup  ## test that the data, interfaces and cron jobs of every release still work
 	$(BIN)/python -m pytest -n 2 tests/released
@@ -86,7 +86,7 @@ released: setup  ## record this release's data, formats, interfaces and behavior
 	$(BIN)/python -m tests.released.write
 	$(BIN)/python -m tests.released.behavior
 
-proof: release proof-readme proof-clusters libraries proof-search  ## run the long tests: release, the proof-* targets, libraries and test-python
+proof: release proof-readme proof-clusters libraries proof-search test-stand-in  ## run the long tests: release, proof-*, libraries, test-stand-in and test-python
 	PATH="$(CURDIR)/.libraries/languages/bin:$$PATH" $(MAKE) test-python PYTHON=python3
 
 proof-readme: setup  ## run the README's commands on an empty Debian system (requires root)

@@ -12,7 +12,9 @@ import json
 import os
 import sys
 import threading
+from argparse import ArgumentParser
 from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, NamedTuple
@@ -22,6 +24,7 @@ import hiredis
 import msgspec
 
 import super_node
+from super_node.cli.main import build_parser
 from super_node.commands import READ, Command, Error, Reply, Words, lookup
 from super_node.fleet.calendar import due_plan, period_at
 from super_node.fleet.shared_settings import calendar_of
@@ -74,6 +77,12 @@ def run_program(*words: str | Path) -> Result:
             code = stop.code
     out.seek(0)
     return Result(code, out.read(), err.getvalue())
+
+
+@cache
+def _parser(command: str) -> ArgumentParser:
+    """Return a shared parser, because building one takes a third of a command's time."""
+    return build_parser([command])
 
 
 def is_read(words: Sequence[str]) -> bool:
@@ -164,7 +173,7 @@ class LocalCluster(ClusterClient):
 
     def command(self, *words: str | Path, config: str | Path = os.devnull) -> Result:
         """Run a command line whose connection to the cluster is this client."""
-        with self.connected():
+        with self.connected(), mock.patch("super_node.cli.main.build_parser", lambda _: _parser(words[0])):
             return run_program(*words, "--config", config)
 
     def connected(self) -> contextlib.AbstractContextManager[object]:

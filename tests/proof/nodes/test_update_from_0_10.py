@@ -71,7 +71,8 @@ class Upgrade(Office):
         assert process.poll() is None
         process.terminate()
         assert process.wait(30) == 0
-        assert not re.search("NOPERM|Traceback|missed", self.log.read_text())
+        logged = self.log.read_text()
+        assert not re.search("NOPERM|Traceback|missed", logged), logged
 
     def cause_mail(self) -> None:
         """Change the account of Dee, who has no service."""

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from docs.generate.markdown import anchor
 from tests.raft.core.test_tidy import FOLDERS, LAYERS, PACKAGE, ROOT
 
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
@@ -31,13 +32,13 @@ def links(page: Path) -> list[str]:
 def anchors(page: Path) -> set[str]:
     """As GitHub makes them of the headings."""
     headings = re.findall(r"(?m)^#+ (.*)", prose(page))
-    return {re.sub(r"[^\w -]", "", each.lower()).replace(" ", "-") for each in headings}
+    return {anchor(heading) for heading in headings}
 
 
 def leads_somewhere(page: Path, link: str) -> bool:
-    name, _, anchor = link.partition("#")
+    name, _, fragment = link.partition("#")
     target = page.parent / name if name else page
-    return target.exists() and (not anchor or anchor in anchors(target))
+    return target.exists() and (not fragment or fragment in anchors(target))
 
 
 @pytest.mark.parametrize("page", PAGES, ids=relative)

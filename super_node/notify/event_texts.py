@@ -344,7 +344,7 @@ def _corrected(event: Event, notice: CorrectedNotice, network: NetworkFacts) -> 
     advice = ["This also changes the pay for past time. Your page has the new amounts.", _UNEXPECTED]
     span = network.span(notice.since, details.until)
     start = f" from {network.minute(notice.since)} on" if notice.since else ""
-    if notice.since < details.until < event.at:  # a correction that also sets the values ends with its notice
+    if notice.since < details.until < event.at:  # the correction covers only a closed period
         start = f" {span}"
     values = f": {as_text(details.values)}" if details.values else ""
 

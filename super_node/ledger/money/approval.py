@@ -109,7 +109,7 @@ def excluded_user(ledger: Ledger, context: Context, book: PayoutBook) -> str:
 
 
 def sole_author(ledger: Ledger, book: PayoutBook) -> str:
-    """Return the user who has made all changes of the payees since the complete approval; otherwise ""."""
+    """Return who changed accounts or holders after the approval, or "" unless exactly one user did."""
     if book.approved is None:
         return ""
     owners = _owners_paid_to_current_account(ledger, book)

@@ -118,14 +118,14 @@ def draft_files(
         for format_name in files.used_formats
         if format_name not in repeated
     ]
+    payees = {transfer.owner for transfer in files.all_transfers}
     if unrecorded:
         approvals.require_approval(books)
         if not books.exports:
             approvals.check_amounts(cluster, payout, progress)
         balances = LedgerClient(cluster).money.all_balances(owed=True)
-        files.risks.extend(overdrawn(balances, payout, {transfer.owner for transfer in files.all_transfers}))
+        files.risks.extend(overdrawn(balances, payout, payees))
 
-    payees = {transfer.owner for transfer in files.all_transfers}
     files.export.warnings.extend(_earlier_files(payout, request, order, latest, repeated, payees))
     if recorded.paid_at and any(file.format not in latest for file in unrecorded):
         text = (

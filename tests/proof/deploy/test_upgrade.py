@@ -116,7 +116,7 @@ class Network:
         return running
 
     def cause_mail(self) -> None:
-        """Change the account of Dee, who has no service."""
+        """Trigger a mail by changing Dee's account. Dee owns no service, so no payout is affected."""
         self.account_changes += 1
         self.ask("OWNER", "SET", "dee", "ACCOUNT", (ANN, BOB)[self.account_changes % 2])
 

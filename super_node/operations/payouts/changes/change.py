@@ -60,7 +60,7 @@ class Change(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def has_several_causes(self) -> bool:
-        """Whether its latest change may be the repair of an earlier one, and so not the one to undo."""
+        """Whether several edits can be undone. The latest edit may be a repair, and not the mistake."""
         return sum(1 for author in self.authors if author.serial or author.record_id) > 1
 
     @property

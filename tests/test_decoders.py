@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import random
+import tracemalloc
 from pathlib import Path
 
 import pytest
 
 from tests.proof.fuzz.registry import TARGETS
-from tests.proof.fuzz.target import Feed, FuzzFailure, Target, check
+from tests.proof.fuzz.target import SLOWEST_S, Feed, FuzzFailure, Target, check
 from tests.support.examples import examples
 
 CRASHES = Path(__file__).resolve().parent / "proof/fuzz"
@@ -57,3 +58,17 @@ def test_a_target_tells_what_is_wrong() -> None:
             target.execute_measured(data)
     feed = Feed(b"\x01\x00\x02abc")
     assert (feed.byte(), feed.piece(), feed.rest(), feed.byte(), feed.more) == (1, b"ab", b"c", 0, False)
+
+
+def test_the_time_limit_excludes_the_cost_of_tracing(monkeypatch: pytest.MonkeyPatch) -> None:
+    spent: list[float] = []
+    monkeypatch.setattr("time.thread_time", lambda: sum(spent))
+
+    def run(data: bytes) -> None:
+        if data == b"slow" or tracemalloc.is_tracing():
+            spent.append(SLOWEST_S)
+
+    target = Target("t", run, (), list)
+    assert target.execute_measured(b"quick")
+    with pytest.raises(FuzzFailure, match="s for 4 bytes"):
+        target.execute_measured(b"slow")

@@ -62,21 +62,17 @@ class Target:
         """One input; whether the decoder took it. Raises what is a bug."""
         data = data[: self.max_bytes]
         began = time.thread_time()
-        try:
-            self.run(data)
-            taken = True
-        except self.allowed:
-            taken = False
+        taken = self._accepts(data)
         took_s = time.thread_time() - began
         check(took_s < SLOWEST_S, f"{self.name}: {took_s:.1f} s for {len(data)} bytes")
         return taken
 
     def execute_measured(self, data: bytes) -> bool:
-        """The same, with the memory that it takes meanwhile measured as well (several times slower)."""
+        """Check the input's memory, and then its time in a second run, because tracing is many times slower."""
         modules = len(sys.modules)
         tracemalloc.start()
         try:
-            taken = self.execute(data)
+            self._accepts(data[: self.max_bytes])
             peak = tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
@@ -84,7 +80,14 @@ class Target:
             return self.execute_measured(data)
         limit = self.few_bytes + self.bytes_per_byte * len(data)
         check(peak <= limit, f"{self.name}: {peak} bytes of memory for {len(data)} bytes, at most {limit}")
-        return taken
+        return self.execute(data)
+
+    def _accepts(self, data: bytes) -> bool:
+        try:
+            self.run(data)
+        except self.allowed:
+            return False
+        return True
 
 
 class Feed:

@@ -68,7 +68,7 @@ class Target:
         return taken
 
     def execute_measured(self, data: bytes) -> bool:
-        """Check the input's memory, and then its time in a second run, because tracing is many times slower."""
+        """Check the input's memory, and its time in a second run, because tracing is slow."""
         modules = len(sys.modules)
         tracemalloc.start()
         try:

@@ -11,6 +11,7 @@ from unittest import mock
 import pytest
 
 from super_node import main
+from super_node.ledger_client import LedgerClient
 from super_node.operations import people
 from super_node.operations.plans import find_plan
 from super_node.web import gate
@@ -90,10 +91,27 @@ def test_the_maker_approves_an_account_that_the_approver_has_entered(net: Networ
     otto.send("/owners/ann/edit", "Save", account=OWN_IBAN)
     assert "Approve the payout" in tina.get("/").text
     assert "Approve the payout" not in otto.get("/").text
-    waiting = otto.send(payout, "Approve the payout", understood="y")
-    assert "other than operator" in waiting.text and "Get the SEPA" not in waiting.text
+    waiting = otto.get(payout).text
+    assert "other than operator" in waiting
+    assert "Approve the payout" not in waiting and "Get the SEPA" not in waiting
     assert OWN_IBAN in tina.get(payout).text
     assert "Get the SEPA" in tina.send(payout, "Approve the payout", understood="y").text
+
+
+def test_a_new_account_and_a_reopened_payment_need_both_of_their_authors(net: Network) -> None:
+    otto, tina = net.visitor("operator"), net.visitor("treasurer")
+    payout = approved_payout(net, tina, otto)
+    _, to_wes = net.run("money", "payments", "--json").json["payments"]
+    assert net.run("money", "confirm", to_wes["id"]).code == 0
+    net.cluster.user = "treasurer"
+    net.cluster.ask("MONEY", "REOPEN", to_wes["id"], "a mistake")
+    otto.send("/owners/ann/edit", "Save", account=OWN_IBAN)
+    money = LedgerClient(net.cluster).money
+    money.approve(to_wes["payout"], money.payout(to_wes["payout"]).fingerprint)
+
+    assert "Approve the payout" not in tina.get("/").text
+    assert "Approve the payout" in otto.get("/").text
+    assert "Get the SEPA" in otto.send(payout, "Approve the payout", understood="y").text
 
 
 def test_another_token_is_proposed_by_a_download_and_approved_on_the_page(net: Network) -> None:

@@ -108,12 +108,13 @@ def excluded_user(ledger: Ledger, context: Context, book: PayoutBook) -> str:
     return latest.user if is_current(ledger, context, book, latest) else ""
 
 
-def sole_author(ledger: Ledger, book: PayoutBook) -> str:
-    """Return who changed accounts or holders after the approval, or "" unless exactly one user did."""
-    if book.approved is None:
+def sole_author(ledger: Ledger, context: Context, book: PayoutBook) -> str:
+    """Return who changed payees or reopened payments after the approval; "" unless exactly one user did."""
+    if context.rules < Rules.SOLE_AUTHORS or book.approved is None:
         return ""
     owners = _owners_paid_to_current_account(ledger, book)
     authors = {change.author for change in _changes(ledger, owners, book.approved)}
+    authors |= {reopening.user for reopening in book.reopened if reopening.serial > book.approved.serial}
     if len(authors) != 1 or _UNKNOWN in authors:
         return ""
     return authors.pop()

@@ -133,7 +133,7 @@ class ApprovedToken(msgspec.Struct, frozen=True):
     user: str
 
 
-class ApprovalStatus(msgspec.Struct, frozen=True):
+class ApprovalStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     """How far a payout is approved.
 
     users: all who have approved. excluded: the user whose approval would add nothing, if any."""
@@ -143,6 +143,7 @@ class ApprovalStatus(msgspec.Struct, frozen=True):
     users: list[str]
     excluded: str
     tokens: list[ApprovedToken]
+    sole_author: str = ""  # the user who has made all changes that wait for approval
 
     def users_of(self, token: str) -> list[str]:
         """Return the users who have approved this token."""
@@ -205,7 +206,9 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     @property
     def excluded_approver(self) -> str:
         """The user who cannot give the next approval; "" if anybody can."""
-        return self.approval.excluded if self.approval else self.opened.user
+        if self.approval is None:
+            return self.opened.user
+        return self.approval.excluded or self.approval.sole_author
 
     @property
     def next_approver(self) -> str:

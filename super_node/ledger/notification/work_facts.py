@@ -197,9 +197,7 @@ def _excluded(ledger: Ledger, context: Context, book: PayoutBook) -> str:
     """Return the user who cannot complete the approval, such as the user who has reopened a payment."""
     if book.reopened and book.approvals and book.approvals[-1].serial < book.reopened[-1].serial:
         return book.reopened[-1].user
-    if context.rules >= Rules.SOLE_AUTHORS and (author := approval.sole_author(ledger, book)):
-        return author
-    return approval.excluded_user(ledger, context, book)
+    return approval.excluded_user(ledger, context, book) or approval.sole_author(ledger, context, book)
 
 
 def _returned(ledger: Ledger, books: list[PayoutBook]) -> Iterator[OwedOwner]:

@@ -76,6 +76,11 @@ def exact_amount(typed: str, payouts: PayoutSettings, *, is_rate: bool = False) 
         return parse_decimal(_unambiguous(number))
     may_have_thousandths = is_rate or has_thousandths or decimals is None
     is_grouped = "," in number and (number.endswith(",000") or not may_have_thousandths)
+    if not (is_grouped or may_have_thousandths or number.endswith("0")) and has_two_readings(number):
+        raise ValueError(
+            f"can be read in two ways: type {number.replace('.', '')}, "
+            f"or an amount with at most {decimals} decimals"
+        )
     if not is_grouped:
         parse_number(number, thousands="")  # raises if there are two readings, and names both
     return parse_decimal(number)

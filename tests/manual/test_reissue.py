@@ -70,7 +70,18 @@ def test_a_reissue_says_why_its_file_has_less_than_the_payout(local: LocalNetwor
     payment = local.run("money", "payments", "--json").json["payments"][0]
     assert local.run("money", "return", payment["id"], "--reason", "closed").code == 0
 
+    assert "still has" in local.run(*export.arguments).out
     assert "1 returned payment" in local.run(*reissue.arguments).out
     assert len(transfers(Path("november-new.xml").read_bytes())) == 2
-    assert "still has" not in local.run("payout", "November", "--sepa", "copy.xml").err
+    assert "still has" not in local.run("payout", "November", "--sepa", "copy.xml").out
     assert "file with 2 payments" in local.visitor("treasurer").get("/payouts/payout?name=November").text
+
+
+def test_a_reissue_warns_when_it_drops_the_chosen_date(local: LocalNetwork) -> None:
+    close_november(local)
+    export = ("payout", "November", "--period", "2027-11", "--sepa")
+    assert local.run(*export, "1.xml", "--execute-on", "2027-12-15").code == 0
+
+    assert "instead of" not in local.run(*export, "2.xml", "--reissue", "--execute-on", "2027-12-16").out
+    assert "instead of" not in local.run(*export, "copy.xml").out
+    assert "date 2027-12-01 instead of 2027-12-16" in local.run(*export, "3.xml", "--reissue").out

@@ -5,7 +5,10 @@ from __future__ import annotations
 from decimal import Decimal
 from functools import partial
 from pathlib import Path
+from unittest import mock
+from xml.etree import ElementTree
 
+from super_node.pay.bank_replies import BankReply, BankReport
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker.admin import Backups
 from super_node.restore.verification import load_file
@@ -67,6 +70,31 @@ def test_with_the_list_nobody_is_paid_twice(local: LocalNetwork) -> None:
     assert "not the one given now" not in repeated.out + repeated.err  # a list has no plan to differ from
     assert "Not downloaded" not in local.visitor("treasurer").get("/payouts/payout?name=2027-11").text
     assert "restored" in local.visitor(owner="bob-keller").get("/o/bob-keller/2027-11").text
+
+
+def test_a_batch_debit_of_the_restored_payout_gets_the_next_step(local: LocalNetwork) -> None:
+    backup, payout, save_list, restore, _, _ = Example("operating/restore.md").commands()
+    close_november(local)
+    backup.check(partial(run_backup, local))
+    payout.check(local.run)
+    save_list.check(partial(run_redirected, local))
+    assert "0 services" not in local.run(*restore.arguments).out
+    start_restored_node(local)
+
+    (file,) = Path().glob("*.xml")
+    file_id = ElementTree.parse(file).findtext(".//{*}MsgId")
+    debit = BankReport(
+        outcome="debited",
+        file_id=file_id,
+        whole_file=True,
+        amount="1000.00",
+        currency="EUR",
+        date="2027-12-01",
+    )
+    with mock.patch("super_node.pay.bank_replies.parse", return_value=BankReply("camt.053", [debit])):
+        advice = local.run("money", "reconcile", file.name).out
+    assert "choose a paid payment" in advice
+    assert "--paid" not in advice  # the payout is already marked as paid
 
 
 def test_without_the_list_the_pool_is_paid_again(local: LocalNetwork) -> None:

@@ -93,6 +93,11 @@ def test_a_wrong_value_is_refused_at_load(tmp_path: Path, line: str, key: str, w
     assert words in caught.value.problem
 
 
+def test_the_advice_for_an_ambiguous_amount_fits_the_currency(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match=r"type 1125, or an amount with at most 2 decimals$"):
+        plan_of(load(tmp_path, "pool: 1.125", SUPER_NODE_PAYOUTS__CURRENCY="EUR").payouts)
+
+
 @pytest.mark.parametrize("quote", ["", '"'])
 @pytest.mark.parametrize(
     ("key", "typed", "currency", "meanings"),

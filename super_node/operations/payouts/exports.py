@@ -164,6 +164,14 @@ def _earlier_files(
             fix = "write a file with a new name and --reissue"
             yield f"the file keeps its message id: if the bank refuses it as a duplicate, {fix}"
 
+    if "sepa" in latest and "sepa" not in repeated and request.execute_on is None:
+        replaced = latest["sepa"].file
+        if replaced and replaced.execute_on != order.execute_on.isoformat():
+            yield (
+                f"{request.names['sepa']} has the execution date {order.execute_on} instead of "
+                f"{replaced.execute_on}" + worded(": --execute-on sets the date", page="")
+            )
+
 
 def _issue(cluster: Asker, payout: PeriodPayout, request: FileRequest, order: PaymentOrder) -> int:
     """Return which message id a new SEPA file gets. The bank's duplicate check prevents a second execution,

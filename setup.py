@@ -64,7 +64,7 @@ def extensions(directory: Path) -> list[Extension]:
     ]
     compiled: list[Extension] = mypycify(
         [*options, *(f"super_node/{name}" for name in COMPILED)],
-        opt_level="2",
+        opt_level=os.environ.get("MYPYC_OPT_LEVEL", "2"),
         debug_level="0",
         multi_file=True,
         group_name="super_node.compiled",

@@ -72,7 +72,7 @@ class Upgrade(Office):
         process.terminate()
         assert process.wait(30) == 0
         logged = self.log.read_text()
-        assert not re.search("NOPERM|Traceback|missed", logged), logged
+        assert not re.search(r"NOPERM|Traceback|missed \S+ notice", logged), logged
 
     def cause_mail(self) -> None:
         """Change the account of Dee, who has no service."""

@@ -143,6 +143,7 @@ class RaftNode:
         self._stopping = threading.Event()
         self._fatal_lock = threading.Lock()
         self._running = False
+        self._delays_elections = False  # while the node looks for a cluster that has replaced its own
         self._abandoned = False  # the disk hangs, so nothing may wait for it
         # Owned by the worker.
         self._owner = get_ident()
@@ -164,6 +165,7 @@ class RaftNode:
         assembly = self._opened()
         assembly.listen()
         self._running = True
+        self._delays_elections = True
         self._run("raft-worker", lambda: raft_node_worker(self))
         self._run("election", self.watch_elections)
         self._run("heartbeat", self.watch_heartbeats)
@@ -314,6 +316,7 @@ class RaftNode:
     def watch_elections(self) -> None:
         """Run the election thread: call start_election when the election timeout expires (paper 5.2)."""
         self._opened().successor_watch.wait_for_first_look()
+        self._delays_elections = False
         self._election.run(lambda: self.start_election())
 
     def watch_heartbeats(self) -> None:
@@ -605,7 +608,8 @@ class RaftNode:
 
         The election continues in raft/core/election.py: on_election_timeout starts the campaign, and
         handle_request_vote_response counts the votes."""
-        self._on_worker(self.core.tick)
+        if not self._delays_elections:
+            self._on_worker(self.core.tick)
 
     def send_heartbeat(self) -> None:
         """Send AppendEntries to every peer if a heartbeat is due (paper 5.2). Any thread.

@@ -16,6 +16,7 @@ import pytest
 
 from super_node.raft import RaftNode, raft_node_worker
 from super_node.raft.core.messages import AppendEntries, Entry, EntryKind, RequestVote
+from super_node.server.successor_watch import SuccessorWatch
 from super_node.settings import load_settings
 from tests.support.asking import connect, word
 from tests.support.cluster import Cluster
@@ -49,6 +50,25 @@ def test_no_two_nodes_draw_the_same_timeouts(tmp_path: Path) -> None:
     settings = load_settings(Cluster(tmp_path).config, {})
     made = [RaftNode(n, settings=settings) for n in (1, 2, 3, 1)]  # and not the same ones at each start
     assert len({node.rng.random() for node in made}) == 4
+
+
+def test_no_thread_starts_an_election_during_the_look_for_a_successor(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    has_looked = threading.Event()
+    monkeypatch.setattr(SuccessorWatch, "wait_for_first_look", lambda _: has_looked.wait())
+    alone = Nodes(tmp_path, 1)
+    node = alone.by_id[1]
+    alone.start()
+    try:
+        timeout_at = node.core.state.election_deadline_ms
+        eventually(lambda: node.now > timeout_at + 200, "an iteration after the election timeout")
+        assert node.core.state.term == 0
+        has_looked.set()
+        assert alone.leader() is node
+    finally:
+        has_looked.set()
+        alone.stop()
 
 
 def test_refresh_frees_old_cycles_unless_that_takes_long(

@@ -187,6 +187,7 @@ def test_the_review_does_not_guess_which_change_was_wrong(local: LocalNetwork, l
     operator = local.visitor("operator")
 
     review = operator.get(f"/payouts/periods/{month}")
+    assert "weight 11 for a time, and now 1 again" in review.text
     assert not [url for url in review.links.values() if "undo=" in url]
     (choice,) = [url for text, url in review.links.items() if text.startswith("Choose what to undo")]
     _repair, typo = re.findall(r"/corrections/new\?undo=\d+", operator.get(choice).body.decode())

@@ -168,9 +168,11 @@ class Comparison(msgspec.Struct, frozen=True):
 
         summary = f"weight {_weight(now)}, was {_weight(before)}"
         if entries and entries[-1].action == AuditAction.WEIGHT and entries[-1].new != now:
-            summary = (
-                f"weight {entries[-1].new:,}, was {_weight(before)}; {_number(now)} on average in this period"
-            )
+            latest = entries[-1]
+            summary = f"weight {latest.new:,}, was {_weight(before)}"
+            if latest.new == before:
+                summary = f"weight {latest.old:,} for a time, and now {latest.new:,} again"
+            summary += f"; {_number(now)} on average in this period"
         instead = [with_weight(share, before, self._bonus(share)) for share in self.now.shares]
         yield self._difference(code, summary, instead)
 

@@ -126,6 +126,7 @@ REPLICATED: dict[str, Any] = {
     "settings.configured": Annotated[PlanFile, Rules.SHARED_SETTINGS],
     "settings.revision": Annotated[int, Rules.SHARED_SETTINGS],
     "lineage": Annotated[Lineage, Rules.SUCCESSORS],
+    "lockouts": dict[str, int],
     "id_seed": Annotated[str, Rules.OWN_IDS],
     "sites": dict[int, str],
     "node_invitations": dict[str, NodeInvitation],

@@ -143,6 +143,7 @@ class Ledger:
         # The cluster
         self.settings = SharedSettings()
         self.lineage = Lineage()
+        self.lockouts: dict[str, int] = {}  # see measurement/lockouts.py
         self.id_seed = ""  # see money/own_ids.py; "" in a cluster that began with plain ids
         self.sites: dict[int, str] = {}  # the names by node id, for ever
         self.node_invitations: dict[str, NodeInvitation] = {}  # by the hash of the secret

@@ -6,7 +6,7 @@ import re
 
 import msgspec
 
-from super_node.ledger.measurement import unmeasured
+from super_node.ledger.measurement import lockouts, unmeasured
 from super_node.runtime.formatting import counted
 
 # Why services cannot be measured, and the fix.
@@ -31,6 +31,11 @@ _UNMEASURED = {
     unmeasured.TOKENS: (
         "a transfer or a restore has ended the push token",
         "Create a new token with `fleet push NAME`, and give the cron line to the owner",
+    ),
+    unmeasured.NEW_CA: (
+        lockouts.EXCUSE,
+        "Give each owner a new access file from `follower-access NAME`, or a new cron line and ca.pem from "
+        f"`fleet push NAME`. A silent service is down from {lockouts.LONGEST_DAYS} days after the restore",
     ),
     unmeasured.INGRESS: (
         "pushes do not reach the cluster",

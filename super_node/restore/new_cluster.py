@@ -18,7 +18,9 @@ import msgspec
 from super_node.database.documents import to_date
 from super_node.ledger.enrollment.followers import MEMBER
 from super_node.ledger.lineage import Lineage
+from super_node.ledger.measurement import lockouts
 from super_node.ledger.state import Ledger
+from super_node.machine.machine import Machine
 from super_node.machine.revocations import after_restore
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.restore import directories
@@ -32,6 +34,7 @@ from super_node.restore.still_running import why_in_use
 from super_node.restore.survivor import ReplayedLog
 from super_node.restore.verification import LoadedFile
 from super_node.runtime.progress import Advance, Stage
+from super_node.runtime.rules import Rules
 from super_node.settings import Settings
 
 
@@ -54,11 +57,13 @@ def restore(
     *,
     is_drill: bool = False,
     overrule: bool = False,
+    has_new_ca: bool = False,
 ) -> Restored:
     """Create the directories of all of the settings' nodes. Raises RestoreError; then nothing has changed.
 
     paid: the lists of payouts since the backup. None: take over neither them nor what MongoDB knows.
-    is_drill: the new cluster must notify nobody. overrule: accept the backup of a superseded cluster."""
+    is_drill: the new cluster must notify nobody. overrule: accept the backup of a superseded cluster.
+    has_new_ca: the self-reporting services cannot connect until they get new files."""
     data_dir = Path(settings.storage.data_dir)
     targets = _targets(file, settings, is_drill=is_drill)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{directories.TEMPORARY}*")))
@@ -79,6 +84,8 @@ def restore(
     owners = len(machine.ledger.owners)
     addresses = len(machine.ledger.notices.addresses)
     push_tokens = tuple(sorted(machine.ledger.pushes.by_key.values()))
+    locked_out = _lock_out(machine, has_web_url=bool(reviewed.web_url)) if has_new_ca else ()
+    has_lockouts = bool(machine.ledger.lockouts)
 
     try:
         with directories.scratch_directory(data_dir) as scratch:
@@ -115,7 +122,21 @@ def restore(
         settings=reviewed,
         services=services,
         owners=owners,
+        locked_out=locked_out,
+        excuses_locked_out=has_lockouts,
     )
+
+
+def _lock_out(machine: Machine, *, has_web_url: bool) -> tuple[str, ...]:
+    """Return the services that a new CA locks out, and excuse them if the backup's rules version can."""
+    names = lockouts.affected_services(machine.ledger, has_web_url=has_web_url)
+    if machine.rules >= Rules.LOCKOUTS:
+        machine.ledger.lockouts = dict.fromkeys(names, _now_ms(machine))
+    return tuple(names)
+
+
+def _now_ms(machine: Machine) -> int:
+    return max(machine.at_ms, time.time_ns() // 1_000_000)
 
 
 def _targets(file: Path, settings: Settings, *, is_drill: bool) -> dict[int, Path]:
@@ -149,7 +170,7 @@ def _recover(
     backup_at = to_date(loaded.machine.at_ms)
     audited = loaded.machine.ledger.audit_trail.newest
     was_superseded = loaded.machine.ledger.lineage.successor is not None
-    _take_over(loaded.machine.ledger, max(loaded.machine.at_ms, time.time_ns() // 1_000_000))
+    _take_over(loaded.machine.ledger, _now_ms(loaded.machine))
     try:
         later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
     except UncommittedTailError:

@@ -132,6 +132,7 @@ class Rules(IntEnum):
 
     CLUSTER_KEYS = 12  # the log holds each member's values of the keys that affect measurement and retention
     SUCCESSORS = 12  # a cluster recognizes the cluster that was restored from its backup, and stops paying
+    LOCKOUTS = 12  # a service that cannot report after a restore with a new CA is unmeasured
 
     OWN_IDS = 12  # the ids of payments and files can differ from those of every other cluster
     KEPT_STATES = 12  # repeating a payment's state settles the bank's reports; MONEY REJECTIONS

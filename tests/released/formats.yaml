@@ -4185,6 +4185,7 @@ state in a snapshot 14:
   ledger.settings.configured: PlanFile
   ledger.settings.revision: int
   ledger.lineage: Lineage
+  ledger.lockouts: dict[str, int]
   ledger.id_seed: str
   ledger.sites: dict[int, str]
   ledger.node_invitations: dict[str, NodeInvitation]

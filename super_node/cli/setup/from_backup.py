@@ -16,6 +16,7 @@ from super_node.cli.setup.answers import Answers
 from super_node.cli.setup.common import typed_here, warn
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.installation import Installation
+from super_node.ledger.measurement import lockouts
 from super_node.restore.errors import RestoreError
 from super_node.restore.inspection import LostCluster, inspect_backup
 from super_node.restore.new_cluster import restore
@@ -114,7 +115,7 @@ def restore_node(
     try:
         with progress_bar() as (stage, advance):
             shown = stage if sys.stderr.isatty() else _print_stage
-            restored = restore(file, settings, shown, advance, paid, overrule=True)
+            restored = restore(file, settings, shown, advance, paid, overrule=True, has_new_ca=True)
     except RestoreError as error:
         raise SetupError(str(error)) from None
 
@@ -143,6 +144,8 @@ def _next_steps(
         stop += ". Without a domain or MongoDB they cannot find this cluster, and could pay a second time"
     steps.append(stop)
     steps += report.money_steps(restored, installation.how_to_vacate())
+    if restored.locked_out:
+        steps.append(_lockout_step(restored))
     steps += report.config_steps(restored)
     steps += report.repeat_steps(restored, installation.config)
     steps.append(
@@ -150,3 +153,14 @@ def _next_steps(
         "nodes new access files, because the CA is new"
     )
     return steps
+
+
+def _lockout_step(restored: Restored) -> str:
+    meanwhile = "Until then they count as down, so excuse that time with `fleet excuse`"
+    if restored.excuses_locked_out:
+        meanwhile = f"Until then they are unmeasured, for {lockouts.LONGEST_DAYS} days at most"
+    return (
+        f"These services cannot report, because the CA is new: {', '.join(restored.locked_out)}. Give each "
+        "owner a new access file from `follower-access NAME`, or a new cron line and ca.pem from "
+        f"`fleet push NAME`. {meanwhile}"
+    )

@@ -9,7 +9,7 @@ import msgspec
 from super_node.ledger.arguments import MEMBER_PREFIX, member_name
 from super_node.ledger.enrollment.followers import EXCUSED, MISSED
 from super_node.ledger.enrollment.terms import Terms
-from super_node.ledger.measurement import counting, observations, pushes
+from super_node.ledger.measurement import counting, lockouts, observations, pushes
 from super_node.ledger.measurement.findings import FINDING, Findings
 from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval
 from super_node.ledger.measurement.response_times import with_turn
@@ -45,6 +45,8 @@ class Explainer:
 
         place = self._places.get(name)
         if place is None:
+            if name in self._ledger.lockouts and self._decided.outcomes[name] == EXCUSED:
+                return {}
             return None if terms.check is None else {}
         begin = place * self._size
         return {node: packed[begin : begin + self._size] for node, packed in self._by_node.items()}
@@ -85,6 +87,8 @@ class Explainer:
 
         ledger = self._ledger
         maintenance = terms.excuse_in(self._interval)
+        if name in ledger.lockouts:
+            return maintenance or lockouts.EXCUSE
         if counting.is_pushing(ledger, name):
             state = ledger.pushes.state(name, self._closed.closed_at, ledger.terms)
             return maintenance or self._interval.windows.get("") or pushes.EXCUSES.get(state)

@@ -14,6 +14,7 @@ from super_node.ledger.measurement.findings import FINDING, SILENT, FindingCode,
 FORBIDDEN, UNDIALABLE, UNUSABLE, SECRETS = "forbidden", "undialable", "unusable", "secrets"
 DARK, OVERLOADED, SPLIT = "dark", "overloaded", "split"
 TOKENS, INGRESS = "tokens", "ingress"
+NEW_CA = "new_ca"
 OFFLINE = "offline"
 PARTLY = "partly_"  # before a cause: the service is measured, but without some of its checks
 LASTING_TURNS = 3  # with a cause until it is announced, and without it until it is over

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.followers import EXCUSED, HIT, MEMBER, MISSED
 from super_node.ledger.enrollment.terms import Terms
-from super_node.ledger.measurement import counting, push_commands, pushes, unmeasured
+from super_node.ledger.measurement import counting, lockouts, push_commands, pushes, unmeasured
 from super_node.ledger.measurement.findings import Findings
 from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval, Verdict
 from super_node.ledger.measurement.uptime_replies import PushState
@@ -61,16 +61,20 @@ def decide_turns(
 
     push_states = _push_states(ledger, context, interval, outcomes)
     outcomes |= {name: pushes.OUTCOMES[state] for name, state in push_states.items()}
+    locked_out = lockouts.close_turns(ledger, interval, outcomes)
+    outcomes |= dict.fromkeys(locked_out, EXCUSED)
+    push_states = {name: state for name, state in push_states.items() if name not in ledger.lockouts}
 
     # This only notifies the operator of unmeasured services, and changes no outcome.
     if context.rules >= Rules.OUTAGE_NOTICES:
         by_cause = unmeasured.by_cause(findings, cut_off, probe_outcomes) | {unmeasured.SECRETS: secrets_lost}
         jobs_by_cause, job_count = _unmeasured_jobs(ledger, interval, push_states)
-        by_cause |= jobs_by_cause
+        by_cause |= jobs_by_cause | {unmeasured.NEW_CA: locked_out}
         if context.rules >= Rules.PARTIAL_CHECKS:
             by_cause |= unmeasured.partly_by_cause(findings, probe_outcomes)
+        probed_count += job_count + len(locked_out)
         ledger.notices.services_probed(
-            context, interval, by_cause, probed_count + job_count, in_maintenance, probe_outcomes
+            context, interval, by_cause, probed_count, in_maintenance, probe_outcomes
         )
 
     # A banned service is still measured, but it neither earns nor loses points.

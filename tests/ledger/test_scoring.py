@@ -17,6 +17,7 @@ from super_node.ledger.measurement.why import Why
 from tests.ledger.findings_support import allow_maintenance, check, close
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.periods_support import plan
+from tests.support.examples import examples
 
 
 def eventful_history(seed: int) -> tuple[Driver, list[str]]:
@@ -53,7 +54,7 @@ def eventful_history(seed: int) -> tuple[Driver, list[str]]:
     return book, digests
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(examples(16)))
 def test_the_shortcuts_change_no_state(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     _, digests = eventful_history(seed)
     monkeypatch.setattr(AllTerms, "last_window_end", lambda _terms, at_ms: at_ms)

@@ -34,7 +34,7 @@ def test_every_key_exactly_once_when_nothing_changes(size: int) -> None:
     assert sorted(all_pages(KeyIndex(keys))) == sorted(keys)
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(examples(80)))
 def test_keys_present_all_the_time_are_returned_however_the_others_change(seed: int) -> None:
     chance = random.Random(seed)
     lasting = {b"lasting:%d" % number for number in range(chance.choice([3, 60, 900]))}

@@ -71,9 +71,10 @@ def try_alone(net: Network, role: str, maker: str, seed: int, rounds: int) -> Lo
     return user
 
 
-@pytest.mark.parametrize(
-    ("role", "maker"), [("operator", "treasurer"), ("operator", "operator"), ("treasurer", "treasurer")]
-)
+PAIRS = [("operator", "treasurer"), ("operator", "operator"), ("treasurer", "treasurer")]
+
+
+@pytest.mark.parametrize(("role", "maker"), PAIRS[: examples(4 * len(PAIRS))])  # CI tries all of them
 def test_no_sequence_of_forms_gives_one_user_a_new_file(net: Network, role: str, maker: str) -> None:
     user = try_alone(net, role, maker, seed=1, rounds=1 + examples(8))
     assert user.transfers <= APPROVED

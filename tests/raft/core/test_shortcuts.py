@@ -11,6 +11,7 @@ from super_node.raft.core.effects import Effects
 from super_node.raft.core.log import RaftLog
 from super_node.raft.core.state import Role
 from tests.raft.core.lab import HEARTBEAT, TIMEOUT_MIN, Lab, acknowledge_all, leader_alone, server
+from tests.support.examples import examples
 
 
 def test_effects_begin_empty_each_with_lists_of_its_own() -> None:
@@ -44,7 +45,7 @@ def some_time_with(lab: Lab, rng: random.Random) -> None:
         lab.nodes[1].running.disconnected(2, lab.now)
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(examples(160)))
 def test_a_quorum_is_near_exactly_when_a_look_says_so(seed: int) -> None:
     """Thesis 6.2, 4.2.3: with whatever changes of members and jumps of time in between."""
     rng = random.Random(seed)

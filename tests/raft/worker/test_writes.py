@@ -29,6 +29,7 @@ from super_node.raft.worker.writes import (
 )
 from super_node.runtime.rules import OtherReleaseError
 from tests.raft.worker.runtime_support import Bench, following, is_error, leading, passed_on
+from tests.support.examples import examples
 from tests.support.policy import members_json, policy_json
 
 
@@ -311,7 +312,7 @@ def test_what_a_restart_applies_again_is_not_published_again() -> None:
     assert again.published[1:] == [("cluster", "joined f")]
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", range(examples(120)))
 def test_requests_in_several_entries_are_answered_as_far_as_those_came(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -66,8 +66,10 @@ def try_alone(net: Network, role: str, maker: str, seed: int, rounds: int) -> Lo
     approver = "operator" if maker == "treasurer" else "treasurer"
     approved_payout(net, net.visitor(maker), net.visitor(approver))
     user.look_around()
-    for _ in range(rounds):
-        user.try_everything_once()
+    # The page hides the approval of one's own change. The ledger must hold even if that form is sent.
+    with mock.patch("super_node.ledger.money.approval.sole_author", return_value=""):
+        for _ in range(rounds):
+            user.try_everything_once()
     return user
 
 

@@ -6,7 +6,7 @@ import re
 
 import msgspec
 
-from super_node.ledger.measurement import lockouts, unmeasured
+from super_node.ledger.measurement import unmeasured
 from super_node.runtime.formatting import counted
 
 # Why services cannot be measured, and the fix.
@@ -33,9 +33,9 @@ _UNMEASURED = {
         "Create a new token with `fleet push NAME`, and give the cron line to the owner",
     ),
     unmeasured.NEW_CA: (
-        lockouts.EXCUSE,
+        unmeasured.LOCKED_OUT,
         "Give each owner a new access file from `follower-access NAME`, or a new cron line and ca.pem from "
-        f"`fleet push NAME`. A silent service is down from {lockouts.LONGEST_DAYS} days after the restore",
+        f"`fleet push NAME`. A silent service is down from {unmeasured.LOCKOUT_DAYS} days after the restore",
     ),
     unmeasured.INGRESS: (
         "pushes do not reach the cluster",

@@ -9,7 +9,7 @@ import msgspec
 from super_node.ledger.arguments import MEMBER_PREFIX, member_name
 from super_node.ledger.enrollment.followers import EXCUSED, MISSED
 from super_node.ledger.enrollment.terms import Terms
-from super_node.ledger.measurement import counting, lockouts, observations, pushes
+from super_node.ledger.measurement import counting, observations, pushes, unmeasured
 from super_node.ledger.measurement.findings import FINDING, Findings
 from super_node.ledger.measurement.intervals import ClosedInterval, Decided, OpenInterval
 from super_node.ledger.measurement.response_times import with_turn
@@ -88,7 +88,7 @@ class Explainer:
         ledger = self._ledger
         maintenance = terms.excuse_in(self._interval)
         if name in ledger.lockouts:
-            return maintenance or lockouts.EXCUSE
+            return maintenance or unmeasured.LOCKED_OUT
         if counting.is_pushing(ledger, name):
             state = ledger.pushes.state(name, self._closed.closed_at, ledger.terms)
             return maintenance or self._interval.windows.get("") or pushes.EXCUSES.get(state)

@@ -9,14 +9,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from super_node.ledger.enrollment.followers import ACTIVE, HIT
+from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.measurement import counting
 from super_node.ledger.measurement.intervals import OpenInterval
+from super_node.ledger.measurement.unmeasured import LOCKOUT_DAYS
 from super_node.ledger.measurement.uptime import DOWN
 from super_node.ledger.state import Ledger
-
-LONGEST_DAYS = 7
-LONGEST_MS = LONGEST_DAYS * 86_400_000
-EXCUSE = "a restore has replaced the cluster's CA, and no report has arrived since"
 
 
 def affected_services(ledger: Ledger, *, has_web_url: bool) -> list[str]:
@@ -38,7 +36,7 @@ def close_turns(ledger: Ledger, interval: OpenInterval, outcomes: Mapping[str, i
     if not ledger.lockouts:
         return []
     restored_at = next(iter(ledger.lockouts.values()))
-    if interval.opened_at >= restored_at + LONGEST_MS:
+    if interval.opened_at >= restored_at + LOCKOUT_DAYS * DAY_MS:
         ledger.lockouts.clear()
         return []
 

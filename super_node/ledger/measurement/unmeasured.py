@@ -20,6 +20,8 @@ PARTLY = "partly_"  # before a cause: the service is measured, but without some 
 LASTING_TURNS = 3  # with a cause until it is announced, and without it until it is over
 EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator is notified
 EXAMPLES = 5
+LOCKOUT_DAYS = 7  # for how long NEW_CA excuses a service: see lockouts.py
+LOCKED_OUT = "a restore has replaced the cluster's CA, and no report has arrived since"
 # A large fleet always has a few turns that are undecided by chance, so these causes need a share of it.
 _BY_CHANCE, _MIN_PERCENT = (DARK, OVERLOADED, SPLIT), 5
 _CAUSES: dict[int, str] = {

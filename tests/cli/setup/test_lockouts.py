@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.ledger.measurement import lockouts
+from super_node.ledger.measurement import lockouts, unmeasured
 from super_node.restore.new_cluster import restore
 from super_node.restore.restored import Restored
 from super_node.security.users import hash_of
@@ -46,7 +46,7 @@ def stay_silent(local: LocalNetwork, turns: int) -> dict[str, str]:
 def test_a_locked_out_service_is_unmeasured_for_a_week(local: LocalNetwork) -> None:
     assert restore_cluster(local).locked_out == ("agent", "job")
 
-    health = stay_silent(local, 3 * lockouts.LONGEST_DAYS)
+    health = stay_silent(local, 3 * unmeasured.LOCKOUT_DAYS)
     assert health == {"agent": "unknown", "job": "unknown", "dead": "down"}
     for name in ("agent", "job"):
         info = local.cluster.ask("FOLLOWER", "INFO", name)

@@ -167,7 +167,7 @@ class RaftNode:
         self._running = True
         self._delays_elections = True
         self._run("raft-worker", lambda: raft_node_worker(self))
-        self._run("election", self.watch_elections)
+        self._run("election", self._begin_elections)
         self._run("heartbeat", self.watch_heartbeats)
         self._run("disk-watch", self.watch_disk)
         self._run("ping", self.ping_nodes)
@@ -313,10 +313,13 @@ class RaftNode:
 
     # --- the other threads ----------------------------------------------------------------------------
 
-    def watch_elections(self) -> None:
-        """Run the election thread: call start_election when the election timeout expires (paper 5.2)."""
+    def _begin_elections(self) -> None:
         self._opened().successor_watch.wait_for_first_look()
         self._delays_elections = False
+        self.watch_elections()
+
+    def watch_elections(self) -> None:
+        """Run the election thread: call start_election when the election timeout expires (paper 5.2)."""
         self._election.run(lambda: self.start_election())
 
     def watch_heartbeats(self) -> None:

@@ -170,7 +170,7 @@ class Comparison(msgspec.Struct, frozen=True):
         if entries and entries[-1].action == AuditAction.WEIGHT and entries[-1].new != now:
             latest = entries[-1]
             summary = f"weight {latest.new:,}, was {_weight(before)}"
-            if latest.new == before:
+            if latest.old and latest.new == before:
                 summary = f"weight {latest.old:,} for a time, and now {latest.new:,} again"
             summary += f"; {_number(now)} on average in this period"
         instead = [with_weight(share, before, self._bonus(share)) for share in self.now.shares]

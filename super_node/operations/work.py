@@ -255,7 +255,7 @@ def _payout_task(step: TaskKind, payout: PayoutInForce) -> Task:
         payout_phrase(payout.name),
         _payout_path(payout.name),
         payout.since,
-        excluded=payout.excluded,
+        excluded=payout.excluded_approver,
         identity=f"{payout.name} {payout.approvals}",
         amount=amount,
     )
@@ -289,7 +289,7 @@ def _approval(facts: WorkFacts, payout: PayoutInForce) -> Iterator[Task]:
 
 
 def _can_be_asked_to_approve(colleague: Colleague, payout: PayoutInForce) -> bool:
-    if colleague.user == payout.excluded:
+    if colleague.user == payout.excluded_approver:
         return False
     if colleague.role not in (LoginRole.OPERATOR, LoginRole.TREASURER, LoginRole.OTHER):
         return False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -94,6 +95,8 @@ def test_the_maker_approves_an_account_that_the_approver_has_entered(net: Networ
     otto.send("/owners/ann/edit", "Save", account=OWN_IBAN)
     assert "Approve the payout" in tina.get("/").text
     assert "Approve the payout" not in otto.get("/").text
+    (listed,) = json.loads(net.cluster.ask("NOTICE", "WORK"))["payouts"]
+    assert (listed["excluded"], listed["sole_author"]) == ("", "operator")  # `excluded` is as in 0.11.0
     waiting = otto.get(payout).text
     assert "other than operator" in waiting
     assert "Approve the payout" not in waiting and "Get the SEPA" not in waiting

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from itertools import filterfalse, islice
 from operator import attrgetter
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from super_node.commands import READ
@@ -152,6 +153,7 @@ def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Itera
             added += len(book.payments)
 
         steps = (book.opened, *book.approvals, *book.reopened, *(export for export, _ in book.exports))
+        sole_author = approval.sole_author(ledger, context, book) if lacks_approval else ""
         yield PayoutInForce(
             name=book.opened.payout,
             since=max(step.at for step in steps),
@@ -160,6 +162,7 @@ def _payouts(ledger: Ledger, context: Context, books: list[PayoutBook]) -> Itera
             lacks_approval=lacks_approval,
             excluded=_excluded(ledger, context, book) if lacks_approval else "",
             remaining=remaining,
+            sole_author=sole_author or UNSET,
         )
 
 
@@ -197,7 +200,7 @@ def _excluded(ledger: Ledger, context: Context, book: PayoutBook) -> str:
     """Return the user who cannot complete the approval, such as the user who has reopened a payment."""
     if book.reopened and book.approvals and book.approvals[-1].serial < book.reopened[-1].serial:
         return book.reopened[-1].user
-    return approval.excluded_user(ledger, context, book) or approval.sole_author(ledger, context, book)
+    return approval.excluded_user(ledger, context, book)
 
 
 def _returned(ledger: Ledger, books: list[PayoutBook]) -> Iterator[OwedOwner]:

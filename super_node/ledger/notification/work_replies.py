@@ -32,7 +32,7 @@ class OpenPayments(msgspec.Struct, frozen=True):
 
 class PayoutInForce(msgspec.Struct, frozen=True):
     """A payout in force. since: its latest step. approvals: how many it and its tokens have had.
-    excluded: the user who cannot give the approval that it lacks."""
+    excluded: the user who has made, approved or reopened it last. sole_author: see ApprovalStatus."""
 
     name: str
     since: int
@@ -41,6 +41,12 @@ class PayoutInForce(msgspec.Struct, frozen=True):
     lacks_approval: bool
     excluded: str
     remaining: OpenPayments | None = None
+    sole_author: str | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def excluded_approver(self) -> str:
+        """The user who cannot give the approval that it lacks; "" if anybody can."""
+        return self.excluded or self.sole_author or ""
 
 
 class OwedOwner(msgspec.Struct, frozen=True):

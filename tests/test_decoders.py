@@ -72,3 +72,8 @@ def test_the_time_limit_excludes_the_cost_of_tracing(monkeypatch: pytest.MonkeyP
     assert target.execute_measured(b"quick")
     with pytest.raises(FuzzFailure, match="s for 4 bytes"):
         target.execute_measured(b"slow")
+
+
+def test_the_memory_limit_excludes_an_allocation_that_the_input_does_not_repeat() -> None:
+    sizes = iter([64 << 20])
+    assert Target("t", lambda _: bytearray(next(sizes, 0)), (), list).execute_measured(b"small")

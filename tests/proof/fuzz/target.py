@@ -7,7 +7,6 @@ bug, and so are a failed `check` in the function, more memory than `peak_bytes` 
 from __future__ import annotations
 
 import random
-import sys
 import time
 import tracemalloc
 from collections.abc import Callable, Iterable
@@ -69,18 +68,20 @@ class Target:
 
     def execute_measured(self, data: bytes) -> bool:
         """Check the input's memory, and its time in a second run, because tracing is slow."""
-        modules = len(sys.modules)
+        limit = self.few_bytes + self.bytes_per_byte * len(data)
+        peak = self._peak_bytes(data)
+        if peak > limit:  # tracing also counts imports and other threads, which this input does not repeat
+            peak = self._peak_bytes(data)
+        check(peak <= limit, f"{self.name}: {peak} bytes of memory for {len(data)} bytes, at most {limit}")
+        return self.execute(data)
+
+    def _peak_bytes(self, data: bytes) -> int:
         tracemalloc.start()
         try:
             self._accepts(data[: self.max_bytes])
-            peak = tracemalloc.get_traced_memory()[1]
+            return tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
-        if len(sys.modules) > modules:  # an import takes memory only once, and not for this input
-            return self.execute_measured(data)
-        limit = self.few_bytes + self.bytes_per_byte * len(data)
-        check(peak <= limit, f"{self.name}: {peak} bytes of memory for {len(data)} bytes, at most {limit}")
-        return self.execute(data)
 
     def _accepts(self, data: bytes) -> bool:
         try:

@@ -9,6 +9,11 @@ import msgspec
 from super_node.ledger.measurement import unmeasured
 from super_node.runtime.formatting import counted
 
+NEW_CA_FIX = (
+    "Give each owner a new access file from `follower-access NAME`, or a new cron line and ca.pem from "
+    "`fleet push NAME`"
+)
+
 # Why services cannot be measured, and the fix.
 _UNMEASURED = {
     unmeasured.FORBIDDEN: (
@@ -34,8 +39,7 @@ _UNMEASURED = {
     ),
     unmeasured.NEW_CA: (
         unmeasured.LOCKED_OUT,
-        "Give each owner a new access file from `follower-access NAME`, or a new cron line and ca.pem from "
-        f"`fleet push NAME`. A silent service is down from {unmeasured.LOCKOUT_DAYS} days after the restore",
+        f"{NEW_CA_FIX}. A silent service is down from {unmeasured.LOCKOUT_DAYS} days after the restore",
     ),
     unmeasured.INGRESS: (
         "pushes do not reach the cluster",

@@ -9,27 +9,10 @@ from unittest import mock
 from xml.etree import ElementTree
 
 from super_node.pay.bank_replies import BankReply, BankReport
-from super_node.raft.storage.snapshots import SnapshotStore
-from super_node.raft.worker.admin import Backups
-from super_node.restore.verification import load_file
-from tests.cli.backup.backup_support import SnapshotNode
+from tests.cli.backup.backup_support import run_backup, start_restored_node
 from tests.manual.example import Example, close_november
-from tests.support.fake_nodes import fake_cluster
 from tests.support.local_cluster import Result
 from tests.support.local_network import LocalNetwork
-
-
-def run_backup(local: LocalNetwork, *arguments: str) -> Result:
-    """Run `backup`. A local network has no disk, so a fake node serves the snapshot of its state."""
-    directory = local.config.with_name("snapshots")
-    directory.mkdir()
-    with fake_cluster(0) as cluster:
-        node = SnapshotNode(cluster, directory)
-        node.data.machine = local.cluster.machine
-        node.store = SnapshotStore.open(directory, local.cluster.machine.cluster_name)
-        node.backups = Backups(node.store)
-        host, port = node.address
-        return local.run(*arguments, "--connect", f"{host}:{port}")
 
 
 def run_redirected(local: LocalNetwork, *arguments: str) -> Result:
@@ -39,13 +22,6 @@ def run_redirected(local: LocalNetwork, *arguments: str) -> Result:
     result = local.run(*words)
     Path(file).write_text(result.out, encoding="utf-8")
     return result._replace(out="")
-
-
-def start_restored_node(local: LocalNetwork) -> None:
-    """Lose the running state, and serve the state that `restore` has written."""
-    (snapshot,) = local.settings.storage.node_dir(1).glob("*.snap")
-    with local.cluster.lock:
-        local.cluster.machine = load_file(snapshot, lambda _bytes: None).machine
 
 
 def test_with_the_list_nobody_is_paid_twice(local: LocalNetwork) -> None:

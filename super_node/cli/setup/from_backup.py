@@ -17,6 +17,7 @@ from super_node.cli.setup.common import typed_here, warn
 from super_node.cli.setup.errors import SetupError
 from super_node.cli.setup.installation import Installation
 from super_node.ledger.measurement import unmeasured
+from super_node.operations.unmeasured import NEW_CA_FIX
 from super_node.restore.errors import RestoreError
 from super_node.restore.inspection import LostCluster, inspect_backup
 from super_node.restore.new_cluster import restore
@@ -159,8 +160,5 @@ def _lockout_step(restored: Restored) -> str:
     meanwhile = "Until then they count as down, so excuse that time with `fleet excuse`"
     if restored.excuses_locked_out:
         meanwhile = f"Until then they are unmeasured, for {unmeasured.LOCKOUT_DAYS} days at most"
-    return (
-        f"These services cannot report, because the CA is new: {', '.join(restored.locked_out)}. Give each "
-        "owner a new access file from `follower-access NAME`, or a new cron line and ca.pem from "
-        f"`fleet push NAME`. {meanwhile}"
-    )
+    names = ", ".join(restored.locked_out)
+    return f"These services cannot report, because the CA is new: {names}. {NEW_CA_FIX}. {meanwhile}"

@@ -1,7 +1,8 @@
 """Excuses the self-reporting services that a restore has locked out, because its CA is new.
 
 Such a service is unmeasured until its first report or push arrives, and for a week at most.
-`Ledger.lockouts` has each service's id with the time of the restore.
+`Ledger.lockouts` has each service's id with the time of the restore. `Lineage.restored_at` cannot serve
+instead, because NODE OVERRULE and later restores change it.
 """
 
 from __future__ import annotations
@@ -17,14 +18,16 @@ from super_node.ledger.measurement.uptime import DOWN
 from super_node.ledger.state import Ledger
 
 
-def affected_services(ledger: Ledger, *, has_web_url: bool) -> list[str]:
-    """Return the services that need the CA to report, except those that were already down."""
+def affected_services(ledger: Ledger, *, has_proxy: bool) -> list[str]:
+    """Return the services that need the CA to report, except those that were already down.
+
+    has_proxy: jobs push to a web.url whose certificate is not from the cluster's CA."""
     names = []
     for follower in ledger.followers.in_order:
         if follower.state != ACTIVE or counting.is_probed(ledger, follower):
             continue
         job = ledger.pushes.jobs.get(follower.id)
-        if job is not None and (has_web_url or not job.key):
+        if job is not None and (has_proxy or not job.key):
             continue  # pushes.py excuses an unreachable web.url and a lost token
         if ledger.timesheet_of(follower).health != DOWN:
             names.append(follower.id)

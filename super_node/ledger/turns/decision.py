@@ -63,7 +63,6 @@ def decide_turns(
     outcomes |= {name: pushes.OUTCOMES[state] for name, state in push_states.items()}
     locked_out = lockouts.close_turns(ledger, interval, outcomes)
     outcomes |= dict.fromkeys(locked_out, EXCUSED)
-    push_states = {name: state for name, state in push_states.items() if name not in ledger.lockouts}
 
     # This only notifies the operator of unmeasured services, and changes no outcome.
     if context.rules >= Rules.OUTAGE_NOTICES:
@@ -89,6 +88,8 @@ def _unmeasured_jobs(
     ledger: Ledger, interval: OpenInterval, states: dict[str, PushState]
 ) -> tuple[dict[str, list[str]], int]:
     """Return the jobs that cannot push by cause, and how many jobs the notice counts as probed."""
+    if ledger.lockouts:  # they have a cause of their own
+        states = {name: state for name, state in states.items() if name not in ledger.lockouts}
     without_token = [name for name, state in states.items() if state == pushes.NO_TOKEN]
     blocked = _blocked_jobs(ledger, interval, states)
     count = len(states) if blocked else len(without_token)

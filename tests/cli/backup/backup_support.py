@@ -13,7 +13,10 @@ from super_node.machine.machine import Machine
 from super_node.raft.core.configuration import Configuration, encode_configuration
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.raft.worker.admin import Backups
-from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode
+from super_node.restore.verification import load_file
+from tests.support.fake_nodes import Encoded, FakeCluster, FakeError, FakeNode, fake_cluster
+from tests.support.local_cluster import Result
+from tests.support.local_network import LocalNetwork
 from tests.support.policy import START_MS, members_json, policy_json
 
 TERM = 4
@@ -109,3 +112,23 @@ class SnapshotNode:
         request = Request([[word.encode() for word in words]], True, 2, answers.extend)
         self.backups.take(request, 0.0)
         return Encoded(answers[0])
+
+
+def run_backup(local: LocalNetwork, *arguments: str) -> Result:
+    """Run `backup`. A local network has no disk, so a fake node serves the snapshot of its state."""
+    directory = local.config.with_name("snapshots")
+    directory.mkdir()
+    with fake_cluster(0) as cluster:
+        node = SnapshotNode(cluster, directory)
+        node.data.machine = local.cluster.machine
+        node.store = SnapshotStore.open(directory, local.cluster.machine.cluster_name)
+        node.backups = Backups(node.store)
+        host, port = node.address
+        return local.run(*arguments, "--connect", f"{host}:{port}")
+
+
+def start_restored_node(local: LocalNetwork) -> None:
+    """Lose the running state, and serve the state that `restore` has written."""
+    (snapshot,) = local.settings.storage.node_dir(1).glob("*.snap")
+    with local.cluster.lock:
+        local.cluster.machine = load_file(snapshot, lambda _bytes: None).machine

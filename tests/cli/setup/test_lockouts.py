@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.ledger.measurement import lockouts, unmeasured
+from super_node.ledger.measurement import unmeasured
 from super_node.restore.new_cluster import restore
 from super_node.restore.restored import Restored
 from super_node.security.users import hash_of
-from tests.manual.test_restore import run_backup, start_restored_node
+from tests.cli.backup.backup_support import run_backup, start_restored_node
 from tests.support.local_network import LocalNetwork
 
 SILENT = ("agent", "job", "dead")
@@ -76,7 +76,8 @@ def test_a_report_in_the_backup_does_not_end_the_excuse(local: LocalNetwork) -> 
 
 
 def test_a_job_that_pushes_to_the_domain_needs_no_ca(local: LocalNetwork) -> None:
-    assert lockouts.affected_services(local.cluster.machine.ledger, has_web_url=True) == ["agent"]
+    assert local.run("settings", "set", "web.url", "https://fleet.example.org").code == 0
+    assert restore_cluster(local).locked_out == ("agent",)
 
 
 def test_a_restore_with_the_same_ca_excuses_nobody(local: LocalNetwork) -> None:

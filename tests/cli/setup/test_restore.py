@@ -121,6 +121,20 @@ def test_a_restore_asks_the_domain_for_the_old_cluster_and_for_a_successor(
     assert old.run("payout", "again").returncode == 0
 
 
+def test_a_job_that_pushes_to_the_nodes_own_port_is_locked_out(machines: Machines) -> None:
+    old, new = machines["Bern"], machines["Chur"]
+    old.start("setup")
+    old.json("settings", "set", "web.url", pages_of(new))
+    assert old.run("cli", "FOLLOWER", "SET", "job", "ENROLL").returncode == 0
+    old.json("fleet", "push", "job")
+    old.json("backup", "old.backup")
+    old.kill()
+
+    printed = " ".join(new.start("setup", "--restore", "old.backup").split())
+    assert "These services cannot report, because the CA is new: job." in printed
+    assert "unmeasured, for 7 days at most" in printed
+
+
 def test_a_repeat_says_that_it_does_not_save_a_variable(machines: Machines) -> None:
     first = machines["Bern"]
     first.environment = {"SUPER_NODE_REWARDS__REWARD": "7"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 import tracemalloc
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -74,6 +75,13 @@ def test_the_time_limit_excludes_the_cost_of_tracing(monkeypatch: pytest.MonkeyP
         target.execute_measured(b"slow")
 
 
-def test_the_memory_limit_excludes_an_allocation_that_the_input_does_not_repeat() -> None:
+def test_the_memory_limit_excludes_an_import(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "large_module.py").write_text("bytearray(64 << 20)")
+    monkeypatch.syspath_prepend(tmp_path)
+    assert Target("t", lambda _: import_module("large_module"), (), list).execute_measured(b"small")
+
+
+def test_the_memory_limit_includes_a_single_allocation() -> None:
     sizes = iter([64 << 20])
-    assert Target("t", lambda _: bytearray(next(sizes, 0)), (), list).execute_measured(b"small")
+    with pytest.raises(FuzzFailure, match="bytes of memory"):
+        Target("t", lambda _: bytearray(next(sizes, 0)), (), list).execute_measured(b"small")

@@ -7,6 +7,7 @@ bug, and so are a failed `check` in the function, more memory than `peak_bytes` 
 from __future__ import annotations
 
 import random
+import sys
 import time
 import tracemalloc
 from collections.abc import Callable, Iterable
@@ -69,8 +70,9 @@ class Target:
     def execute_measured(self, data: bytes) -> bool:
         """Check the input's memory, and its time in a second run, because tracing is slow."""
         limit = self.few_bytes + self.bytes_per_byte * len(data)
+        modules = len(sys.modules)
         peak = self._peak_bytes(data)
-        if peak > limit:  # tracing also counts imports and other threads, which this input does not repeat
+        if len(sys.modules) > modules:  # an import can double the table of interned strings, by megabytes
             peak = self._peak_bytes(data)
         check(peak <= limit, f"{self.name}: {peak} bytes of memory for {len(data)} bytes, at most {limit}")
         return self.execute(data)

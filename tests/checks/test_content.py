@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from super_node.checks.content import Body, compare, judge
+from super_node.checks.jsonpath import compile_path
 from super_node.checks.result import Result
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import Fault, FindingCode
@@ -18,7 +19,10 @@ from super_node.ledger.measurement.findings import Fault, FindingCode
 def judged(data: bytes, content_type: bytes = b"", **options: Any) -> Result:
     body = Body(keep=True)
     body.add(data)
-    return judge(Check("", **options), 200, body, content_type)
+    check = Check("", **options)
+    for _, path in check.paths:
+        compile_path(path)  # as a probe does, so that the library's import is outside the CPU limit
+    return judge(check, 200, body, content_type)
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import date, datetime
 
 from wtforms import BooleanField, DateField, StringField
 from wtforms.validators import Optional
@@ -28,10 +28,14 @@ class FileForm(Reviewed, PayerFields):
     )
 
 
-def file_form(payout: PeriodPayout, books: BookedPayout, kind: str) -> FileForm:
-    """Return the form for a format, with the payer's details as far as they are known."""
+def file_form(payout: PeriodPayout, books: BookedPayout, kind: str, planned: date | None = None) -> FileForm:
+    """Return the form for a format, with the payer's details as far as they are known.
+
+    planned: the execution date of the file that the new file replaces."""
     settings = visit.settings.payouts
     details = downloads.known_details(visit.cluster, settings, kind, payout.plan.currency)
     if kind == "safe" and (token := downloads.token_to_approve(visit.cluster, settings, payout)):
         details["token"] = token
-    return FileForm(data=details, execute_on=None if books.is_imported else datetime.now(visit.zone).date())
+
+    today = datetime.now(visit.zone).date()
+    return FileForm(data=details, execute_on=None if books.is_imported else max(planned or today, today))

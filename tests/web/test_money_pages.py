@@ -7,6 +7,7 @@ import io
 import re
 import zipfile
 from collections.abc import Iterator
+from datetime import date, timedelta
 from pathlib import Path
 from unittest import mock
 
@@ -277,6 +278,22 @@ def test_a_second_download_is_a_confirmed_copy_or_a_reissue(club: Club, tess: Vi
     old_id, new_id = (re.findall(rb"<MsgId>(.*?)<", each.body)[0] for each in (first, reissued))
     assert old_id != new_id
     assert reissued.body == first.body.replace(b"Net e.V.", b"Other").replace(old_id, new_id)
+
+
+@pytest.mark.parametrize("days", [-3, 12])
+def test_a_reissue_keeps_the_execution_date_unless_it_has_passed(
+    club: Club, tess: Visitor, days: int
+) -> None:
+    form = click(tess, make(tess), "Get the SEPA")
+    today = date.fromisoformat(form.form(DOWNLOAD).values["execute_on"])
+    planned = today + timedelta(days)
+    first = tess.send(form, DOWNLOAD, **PAYER, execute_on=str(planned), understood="y")
+    if first.code == 422:  # a past date has a warning
+        first = tess.send(first, DOWNLOAD, understood="y")
+    assert f"<Dt>{planned}<".encode() in first.body
+
+    reissued = tess.send(click(tess, tess.get(form.url), "reissue"), DOWNLOAD, understood="y")
+    assert f"<Dt>{max(planned, today)}<".encode() in reissued.body
 
 
 def test_safe_files_in_parts_paypal_and_a_payment_by_hand(

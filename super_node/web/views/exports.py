@@ -43,15 +43,16 @@ def payment_file() -> Response:
     payout, books = booked(known)
     earlier = downloads.latest_export(books, kind)
     is_repeat = earlier is not None and "reissue" not in request.args and not books.is_imported
-    form = file_form(payout, books, kind)
+    planned = date.fromisoformat(earlier.file.execute_on) if earlier and earlier.file else None
+    form = file_form(payout, books, kind, planned)
     draft, settings, fields = None, visit.settings.payouts, {f"payouts.{each.name}": each for each in form}
     # Details that are still to be entered are no mistake.
     unasked = () if form.is_submitted() else (ConfigError,)
     with money_refusals(form, fields), suppress(*unasked):
         execute_on = form.execute_on.data
-        if earlier and earlier.file and is_repeat:
+        if earlier and planned and is_repeat:
             settings = exports.recorded_details(earlier) or settings
-            execute_on = date.fromisoformat(earlier.file.execute_on)
+            execute_on = planned
         else:
             settings = downloads.with_details(settings, payout, kind, form.data)
         reissue = not (is_repeat or books.is_imported)

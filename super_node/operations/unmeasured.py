@@ -10,8 +10,8 @@ from super_node.ledger.measurement import unmeasured
 from super_node.runtime.formatting import counted
 
 NEW_CA_FIX = (
-    "Give each owner a new access file from `follower-access NAME`, or a new cron line and ca.pem from "
-    "`fleet push NAME`"
+    "Give each owner a new access file from `follower-access NAME --new-secret`. If the service pushes, give "
+    "its owner the cluster's new ca.pem and a cron line from `fleet push NAME --replace`"
 )
 
 # Why services cannot be measured, and the fix.

@@ -22,7 +22,6 @@ from super_node.ledger.measurement import lockouts
 from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
 from super_node.machine.revocations import after_restore
-from super_node.operations.people import site_needs_ca
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.restore import directories
 from super_node.restore.errors import RestoreError
@@ -37,7 +36,6 @@ from super_node.restore.verification import LoadedFile
 from super_node.runtime.progress import Advance, Stage
 from super_node.runtime.rules import Rules
 from super_node.settings import Settings
-from super_node.settings.scopes import with_keys
 
 
 class _Recovered(NamedTuple):
@@ -86,7 +84,7 @@ def restore(
     owners = len(machine.ledger.owners)
     addresses = len(machine.ledger.notices.addresses)
     push_tokens = tuple(sorted(machine.ledger.pushes.by_key.values()))
-    locked_out = _lock_out(machine, settings, reviewed.web_url) if has_new_ca else ()
+    locked_out = _lock_out(machine) if has_new_ca else ()
     has_lockouts = bool(machine.ledger.lockouts)
 
     try:
@@ -129,10 +127,9 @@ def restore(
     )
 
 
-def _lock_out(machine: Machine, settings: Settings, web_url: str | None) -> tuple[str, ...]:
-    """Return the services that a new CA locks out, and excuse them if the backup's rules version can."""
-    has_proxy = bool(web_url) and not site_needs_ca(with_keys(settings, {"web.url": web_url}))
-    names = lockouts.affected_services(machine.ledger, has_proxy=has_proxy)
+def _lock_out(machine: Machine) -> tuple[str, ...]:
+    """Return the services that a new CA may lock out, and excuse them if the backup's rules version can."""
+    names = lockouts.affected_services(machine.ledger)
     if machine.rules >= Rules.LOCKOUTS:
         machine.ledger.lockouts = dict.fromkeys(names, _now_ms(machine))
     return tuple(names)

@@ -27,7 +27,7 @@ class Restored(msgspec.Struct, frozen=True):
     users, addresses: how many cluster users and FOLLOWER NOTIFY addresses the backup contains.
     push_tokens: the followers whose push token from the backup is valid.
     followers: with the nodes. services: without them.
-    locked_out: the services that a new CA keeps from reporting. excuses_locked_out: they are unmeasured.
+    locked_out: the services that a new CA may keep from reporting. excuses_locked_out: they are unmeasured.
     log: what was read from a data directory; None for a file.
     """
 

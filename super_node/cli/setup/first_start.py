@@ -200,7 +200,7 @@ class FirstStart:
         if not settings.notify.mail_server or not has_email:
             warn("you get no alerts or login links by mail: repeat this command with --email and --mail")
         lines = ["", "Log in with this link. It works once, within an hour:", f"  {link}"]
-        if not settings.web.url:
+        if not settings.web.url or people.site_needs_ca(settings):
             certificate = first_in_der(files_of(settings.security.tls, installation.progress().node_id).cert)
             lines.append(
                 "Without a domain, browsers warn. Continue if the certificate has this SHA-256 fingerprint:"

@@ -136,7 +136,7 @@ def _next_steps(
     stop = "Stop the old machines' nodes and any separate `notify`, now or as soon as they come back"
     old_url = restored.settings.web_url
     if urls := [*dict.fromkeys(filter(None, (new_url, old_url)))]:
-        steps.append(f"Point {listed(urls)} at this machine")
+        steps.append(f"Point {listed(urls)} at this machine, or change the setting web.url")
     if old_url:
         stop += (
             ". They stop paying by themselves only if they find this cluster at their domain or in MongoDB"
@@ -146,7 +146,7 @@ def _next_steps(
     steps.append(stop)
     steps += report.money_steps(restored, installation.how_to_vacate())
     if restored.locked_out:
-        steps.append(_lockout_step(restored))
+        steps.append(_lockout_step(restored, installation.certs / "ca.pem"))
     steps += report.config_steps(restored)
     steps += report.repeat_steps(restored, installation.config)
     steps.append(
@@ -156,9 +156,12 @@ def _next_steps(
     return steps
 
 
-def _lockout_step(restored: Restored) -> str:
+def _lockout_step(restored: Restored, ca_file: Path) -> str:
     meanwhile = "Until then they count as down, so excuse that time with `fleet excuse`"
     if restored.excuses_locked_out:
         meanwhile = f"Until then they are unmeasured, for {unmeasured.LOCKOUT_DAYS} days at most"
     names = ", ".join(restored.locked_out)
-    return f"These services cannot report, because the CA is new: {names}. {NEW_CA_FIX}. {meanwhile}"
+    return (
+        f"The CA is new ({ca_file}), so these services cannot report unless they push through a reverse "
+        f"proxy: {names}. {NEW_CA_FIX}. {meanwhile}"
+    )

@@ -1,6 +1,9 @@
 """Excuses the self-reporting services that a restore has locked out, because its CA is new.
 
-Such a service is unmeasured until its first report or push arrives, and for a week at most.
+Such a service is unmeasured until its first report or push arrives, and for a week at most. A job that
+pushes through a reverse proxy needs no CA. But a backup does not show which URL a job's cron line has, so
+every job is included.
+
 `Ledger.lockouts` has each service's id with the time of the restore. `Lineage.restored_at` cannot serve
 instead, because NODE OVERRULE and later restores change it.
 """
@@ -15,27 +18,28 @@ from super_node.ledger.measurement import counting
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.ledger.measurement.unmeasured import LOCKOUT_DAYS
 from super_node.ledger.measurement.uptime import DOWN
+from super_node.ledger.measurement.uptime_replies import PushState
 from super_node.ledger.state import Ledger
 
 
-def affected_services(ledger: Ledger, *, has_proxy: bool) -> list[str]:
-    """Return the services that need the CA to report, except those that were already down.
-
-    has_proxy: jobs push to a web.url whose certificate is not from the cluster's CA."""
+def affected_services(ledger: Ledger) -> list[str]:
+    """Return the services that may need the CA to report, except those that were already down."""
     names = []
     for follower in ledger.followers.in_order:
         if follower.state != ACTIVE or counting.is_probed(ledger, follower):
             continue
         job = ledger.pushes.jobs.get(follower.id)
-        if job is not None and (has_proxy or not job.key):
-            continue  # pushes.py excuses an unreachable web.url and a lost token
+        if job is not None and not job.key:
+            continue  # pushes.py excuses a lost token
         if ledger.timesheet_of(follower).health != DOWN:
             names.append(follower.id)
     return names
 
 
-def close_turns(ledger: Ledger, interval: OpenInterval, outcomes: Mapping[str, int]) -> list[str]:
-    """End the lockouts that are over, and return the services whose turn in this interval is excused."""
+def close_turns(
+    ledger: Ledger, interval: OpenInterval, outcomes: Mapping[str, int], push_states: Mapping[str, PushState]
+) -> list[str]:
+    """End the lockouts that are over, and return the services whose turn a lockout excuses."""
     if not ledger.lockouts:
         return []
     restored_at = next(iter(ledger.lockouts.values()))
@@ -52,6 +56,16 @@ def close_turns(ledger: Ledger, interval: OpenInterval, outcomes: Mapping[str, i
         has_reported = report is not None and interval.opened_at > restored_at
         if has_pushed or has_reported or name in ledger.terms.checked:
             del ledger.lockouts[name]
-        elif report is None and outcomes.get(name) != HIT:  # the backup may have a report or a valid push
+            continue
+
+        is_silent = report is None and outcomes.get(name) != HIT  # the backup may have a report or a push
+        if is_silent and not _has_other_excuse(ledger, push_states.get(name)):
             excused.append(name)
     return excused
+
+
+def _has_other_excuse(ledger: Ledger, state: PushState | None) -> bool:
+    """Whether the job's next push is not due yet, or web.url fails its test. The CA is then not the cause."""
+    if state == PushState.BLOCKED:
+        return ledger.pushes.ingress.is_failing
+    return state == PushState.INTERRUPTED

@@ -61,8 +61,10 @@ def decide_turns(
 
     push_states = _push_states(ledger, context, interval, outcomes)
     outcomes |= {name: pushes.OUTCOMES[state] for name, state in push_states.items()}
-    locked_out = lockouts.close_turns(ledger, interval, outcomes)
-    outcomes |= dict.fromkeys(locked_out, EXCUSED)
+    locked_out = lockouts.close_turns(ledger, interval, outcomes, push_states)
+    for name in locked_out:
+        outcomes[name] = EXCUSED
+        push_states.pop(name, None)  # the notice has a separate cause for a lockout
 
     # This only notifies the operator of unmeasured services, and changes no outcome.
     if context.rules >= Rules.OUTAGE_NOTICES:
@@ -88,8 +90,6 @@ def _unmeasured_jobs(
     ledger: Ledger, interval: OpenInterval, states: dict[str, PushState]
 ) -> tuple[dict[str, list[str]], int]:
     """Return the jobs that cannot push by cause, and how many jobs the notice counts as probed."""
-    if ledger.lockouts:  # they have a cause of their own
-        states = {name: state for name, state in states.items() if name not in ledger.lockouts}
     without_token = [name for name, state in states.items() if state == pushes.NO_TOKEN]
     blocked = _blocked_jobs(ledger, interval, states)
     count = len(states) if blocked else len(without_token)

@@ -12,6 +12,7 @@ from tests.cli.backup.backup_support import run_backup, start_restored_node
 from tests.support.local_network import LocalNetwork
 
 SILENT = ("agent", "job", "dead")
+DOMAIN = "https://fleet.example.org"
 
 
 @pytest.fixture(autouse=True)
@@ -75,9 +76,43 @@ def test_a_report_in_the_backup_does_not_end_the_excuse(local: LocalNetwork) -> 
     assert stay_silent(local, 2)["agent"] == "unknown"
 
 
-def test_a_job_that_pushes_to_the_domain_needs_no_ca(local: LocalNetwork) -> None:
-    assert local.run("settings", "set", "web.url", "https://fleet.example.org").code == 0
-    assert restore_cluster(local).locked_out == ("agent",)
+def alerts(local: LocalNetwork) -> dict[str, list[str]]:
+    """Return the services of each cause that the operator is alerted to."""
+    causes = local.cluster.machine.ledger.notices.unmeasured
+    return {cause: alert.examples for cause, alert in causes.items() if alert.is_lasting}
+
+
+@pytest.mark.parametrize("url", [DOMAIN, "https://192.0.2.1:7301"], ids=["proxy", "lost node's port"])
+def test_a_job_is_excused_whatever_the_url_is(local: LocalNetwork, url: str) -> None:
+    """The job's cron line may be older than web.url, and go to a node's own port."""
+    assert local.run("settings", "set", "web.url", url).code == 0
+    assert restore_cluster(local).locked_out == ("agent", "job")
+
+    assert stay_silent(local, 9)["job"] == "unknown"
+    assert local.cluster.ask("FOLLOWER", "INFO", "job")["penalties"] == 0
+    assert alerts(local) == {"new_ca": ["agent", "job"]}
+
+
+def test_a_domain_that_is_unreachable_is_reported_instead_of_the_ca(local: LocalNetwork) -> None:
+    assert local.run("settings", "set", "web.url", DOMAIN).code == 0
+    restore_cluster(local)
+    local.cluster.ok("~INGRESS", DOMAIN, 0)
+
+    assert stay_silent(local, 6)["job"] == "unknown"
+    assert alerts(local) == {"new_ca": ["agent"], "ingress": ["job"]}
+
+    local.cluster.ok("~INGRESS", DOMAIN)
+    assert stay_silent(local, 6)["job"] == "unknown"
+    assert alerts(local) == {"new_ca": ["agent", "job"]}
+
+
+def test_no_alert_names_a_job_before_its_push_is_overdue(local: LocalNetwork) -> None:
+    local.cluster.ok("FOLLOWER", "PUSH", "job", "EVERY", 86400, "GRACE", 86400)
+    restore_cluster(local)
+    for _ in range(10):
+        local.cluster.machine.ledger.pushes.interrupt(local.cluster.machine.at_ms)
+        stay_silent(local, 1)
+    assert alerts(local) == {"new_ca": ["agent"]}
 
 
 def test_a_restore_with_the_same_ca_excuses_nobody(local: LocalNetwork) -> None:

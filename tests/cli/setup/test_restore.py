@@ -121,18 +121,26 @@ def test_a_restore_asks_the_domain_for_the_old_cluster_and_for_a_successor(
     assert old.run("payout", "again").returncode == 0
 
 
-def test_a_job_that_pushes_to_the_nodes_own_port_is_locked_out(machines: Machines) -> None:
+def test_the_advice_for_locked_out_services_works_as_printed(machines: Machines) -> None:
     old, new = machines["Bern"], machines["Chur"]
     old.start("setup")
     old.json("settings", "set", "web.url", pages_of(new))
-    assert old.run("cli", "FOLLOWER", "SET", "job", "ENROLL").returncode == 0
+    for service in ("agent", "job"):
+        assert old.run("cli", "FOLLOWER", "SET", service, "ENROLL").returncode == 0
+    old.json("follower-access", "agent")
     old.json("fleet", "push", "job")
     old.json("backup", "old.backup")
     old.kill()
 
     printed = " ".join(new.start("setup", "--restore", "old.backup").split())
-    assert "These services cannot report, because the CA is new: job." in printed
-    assert "unmeasured, for 7 days at most" in printed
+    assert "agent, job." in printed and "unmeasured, for 7 days at most" in printed
+    assert "needs a proxy" not in printed
+    (ca_file,) = re.findall(r"\((\S+/ca\.pem)\)", printed)
+    assert (new.root / ca_file).read_text() == (new.directory / "certs/ca.pem").read_text()
+
+    for_agent, for_job = re.findall(r"`([^`]* NAME[^`]*)`", printed)
+    assert new.run(*for_agent.replace("NAME", "agent").split()).returncode == 0
+    assert "--cacert" in new.json(*for_job.replace("NAME", "job").split())["cron"]
 
 
 def test_a_repeat_says_that_it_does_not_save_a_variable(machines: Machines) -> None:

@@ -173,13 +173,11 @@ def _freeze_survivors() -> Iterator[None]:
     gc.freeze()
 
 
-@pytest.fixture(autouse=True)
-def _storage_log() -> Iterator[None]:
-    """`verify` silences the storage's log for the rest of its process: here that is the test only."""
+def pytest_runtest_teardown() -> None:
+    """`verify` and `restore` silence the storage's log for the rest of their process: here, of their test."""
     log = logging.getLogger("super_node.raft.storage")
-    level = log.level
-    yield
-    log.setLevel(level)
+    if log.level:
+        log.setLevel(logging.NOTSET)
 
 
 @pytest.fixture(name="require_tool", scope="session")

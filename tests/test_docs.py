@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -29,6 +30,7 @@ def links(page: Path) -> list[str]:
     return [each for each in re.findall(r"\]\(([^)\s]+)\)", prose(page)) if "://" not in each]
 
 
+@cache
 def anchors(page: Path) -> set[str]:
     """As GitHub makes them of the headings."""
     headings = re.findall(r"(?m)^#+ (.*)", prose(page))

@@ -85,9 +85,16 @@ class Driver:
         self.policy = policy_json(**policy)
         self.ok("~TERM", leader, self.policy, members_json(*members))
 
+    def _ok_for_each(self, ids: tuple[str, ...], command: str, *arguments: object) -> None:
+        """Run a command for each follower. The ledger is checked once, because a check reads all of them."""
+        for follower_id in ids:
+            self.index += 1
+            reply = execute(self.ledger, self.words(command, follower_id, *arguments), self.context)
+            assert str(reply).split()[0] == "OK", reply
+        check_ledger(self.ledger)
+
     def join(self, *ids: str) -> None:
-        for each in ids:
-            self.ok("FOLLOWER JOIN", each, "1.0")
+        self._ok_for_each(ids, "FOLLOWER JOIN", "1.0")
 
     def open(self, **policy: Any) -> int:
         self.interval += 1
@@ -101,8 +108,7 @@ class Driver:
         self.ok("~CLOSE", self.interval, 1, excused, *answered_members)
 
     def report(self, *ids: str, data: bytes = b"data") -> None:
-        for each in ids:
-            self.ok("FOLLOWER REPORT", each, self.interval, data)
+        self._ok_for_each(ids, "FOLLOWER REPORT", self.interval, data)
 
     def round(self, *answering: str, excused: int = 0) -> None:
         """One whole interval that only these answer (members among them by ping)."""

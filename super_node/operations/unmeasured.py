@@ -39,7 +39,8 @@ _UNMEASURED = {
     ),
     unmeasured.NEW_CA: (
         unmeasured.LOCKED_OUT,
-        f"{NEW_CA_FIX}. A silent service is down from {unmeasured.LOCKOUT_DAYS} days after the restore",
+        f"{NEW_CA_FIX}. More services may follow once their pushes are due, so check `fleet list` again. "
+        f"A silent service is down from {unmeasured.LOCKOUT_DAYS} days after the restore",
     ),
     unmeasured.INGRESS: (
         "pushes do not reach the cluster",

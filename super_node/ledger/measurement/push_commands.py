@@ -72,12 +72,19 @@ def set_push(
         job.issued_at = context.at_ms
         job.former_url = ""
         job.told_url = ""
-    if before is None or pushes.OUTCOMES[ledger.pushes.state(name, context.at_ms, ledger.terms)] != MISSED:
+    if before is None or not _counts_as_down(ledger, name, context.at_ms):
         job.steady_from = 0
         wait_ms = before.valid_ms if before and not is_new else max(1000 * pushes.SETUP_S, job.valid_ms)
         job.waits_until = max(job.waits_until, context.at_ms + wait_ms)
     _put(ledger, context, follower, job, TokenChange.NEW if is_new else TokenChange.KEPT)
     return OK
+
+
+def _counts_as_down(ledger: Ledger, name: str, at_ms: int) -> bool:
+    """Whether the job's turns are misses. A new token must not hide such an outage."""
+    if name in ledger.lockouts:
+        return False
+    return pushes.OUTCOMES[ledger.pushes.state(name, at_ms, ledger.terms)] == MISSED
 
 
 def _changed(before: Job | None, token: bytes | None, every: bytes | None, grace: bytes | None) -> Job:

@@ -67,6 +67,15 @@ def test_the_first_report_ends_the_excuse(local: LocalNetwork) -> None:
     assert set(stay_silent(local, 1).values()) == {"down"}
 
 
+def test_a_trial_push_with_the_new_token_starts_no_penalties(local: LocalNetwork) -> None:
+    restore_cluster(local)
+    stay_silent(local, 4)
+    local.cluster.ok("FOLLOWER", "PUSH", "job", "TOKEN", hash_of("new"))
+    local.cluster.ok("~PUSH", hash_of("new"))
+    assert stay_silent(local, 2)["job"] == "unknown"
+    assert stay_silent(local, 2)["job"] == "down"  # a new token is awaited for a day
+
+
 def test_a_report_in_the_backup_does_not_end_the_excuse(local: LocalNetwork) -> None:
     local.cluster.open_interval()
     number = local.cluster.machine.ledger.intervals.last

@@ -85,16 +85,9 @@ class Driver:
         self.policy = policy_json(**policy)
         self.ok("~TERM", leader, self.policy, members_json(*members))
 
-    def _ok_for_each(self, ids: tuple[str, ...], command: str, *arguments: object) -> None:
-        """Run a command for each follower. The ledger is checked once, because a check reads all of them."""
-        for follower_id in ids:
-            self.index += 1
-            reply = execute(self.ledger, self.words(command, follower_id, *arguments), self.context)
-            assert str(reply).split()[0] == "OK", reply
-        check_ledger(self.ledger)
-
     def join(self, *ids: str) -> None:
-        self._ok_for_each(ids, "FOLLOWER JOIN", "1.0")
+        for each in ids:
+            self.ok("FOLLOWER JOIN", each, "1.0")
 
     def open(self, **policy: Any) -> int:
         self.interval += 1
@@ -108,7 +101,8 @@ class Driver:
         self.ok("~CLOSE", self.interval, 1, excused, *answered_members)
 
     def report(self, *ids: str, data: bytes = b"data") -> None:
-        self._ok_for_each(ids, "FOLLOWER REPORT", self.interval, data)
+        for each in ids:
+            self.ok("FOLLOWER REPORT", each, self.interval, data)
 
     def round(self, *answering: str, excused: int = 0) -> None:
         """One whole interval that only these answer (members among them by ping)."""

@@ -44,6 +44,12 @@ def stay_silent(local: LocalNetwork, turns: int) -> dict[str, str]:
     return {name: local.cluster.ask("FOLLOWER", "INFO", name)["health"] for name in SILENT}
 
 
+def alerts(local: LocalNetwork) -> dict[str, list[str]]:
+    """Return the services of each cause that the operator is alerted to."""
+    causes = local.cluster.machine.ledger.notices.unmeasured
+    return {cause: alert.examples for cause, alert in causes.items() if alert.is_lasting}
+
+
 def test_a_locked_out_service_is_unmeasured_for_a_week(local: LocalNetwork) -> None:
     assert restore_cluster(local).locked_out == ("agent", "job")
 
@@ -53,8 +59,7 @@ def test_a_locked_out_service_is_unmeasured_for_a_week(local: LocalNetwork) -> N
         info = local.cluster.ask("FOLLOWER", "INFO", name)
         assert (info["down_s"], info["penalties"]) == (0, 0)
         assert "has replaced the cluster's CA" in local.visitor(owner="ann").get(f"/f/{name}").text
-    alert = local.cluster.machine.ledger.notices.unmeasured["new_ca"]
-    assert alert.is_lasting and alert.examples == ["agent", "job"]
+    assert alerts(local)["new_ca"] == ["agent", "job"]
 
     assert set(stay_silent(local, 2).values()) == {"down"}
 
@@ -83,12 +88,6 @@ def test_a_report_in_the_backup_does_not_end_the_excuse(local: LocalNetwork) -> 
     restore_cluster(local)
     local.cluster.ok("~CLOSE", number, 1, 0)
     assert stay_silent(local, 2)["agent"] == "unknown"
-
-
-def alerts(local: LocalNetwork) -> dict[str, list[str]]:
-    """Return the services of each cause that the operator is alerted to."""
-    causes = local.cluster.machine.ledger.notices.unmeasured
-    return {cause: alert.examples for cause, alert in causes.items() if alert.is_lasting}
 
 
 @pytest.mark.parametrize("url", [DOMAIN, "https://192.0.2.1:7301"], ids=["proxy", "lost node's port"])

@@ -32,7 +32,7 @@ from super_node.commands import (
 )
 from super_node.machine.strings import KeyValue
 from tests.machine.machine_support import RealRedis
-from tests.support.examples import examples
+from tests.support.examples import examples, for_each
 from tests.support.nodes import Nodes, through
 
 CONTRACT = (
@@ -78,7 +78,7 @@ def test_every_command_of_the_contract_is_known() -> None:
     assert {name.encode() for name in (*CONTRACT.split(), *names)} <= set(COMMANDS)
 
 
-@pytest.mark.parametrize("spec", COMMANDS.values(), ids=lambda spec: spec.name.decode())
+@for_each(COMMANDS.values(), name=lambda spec: spec.name.decode())
 def test_each_row_is_found_in_any_case_with_its_fewest_words(spec: Command) -> None:
     words = request(spec, spec.fewest)
     assert lookup(words) is spec
@@ -86,7 +86,7 @@ def test_each_row_is_found_in_any_case_with_its_fewest_words(spec: Command) -> N
     assert lookup([word.capitalize() for word in words]) is spec
 
 
-@pytest.mark.parametrize("spec", COMMANDS.values(), ids=lambda spec: spec.name.decode())
+@for_each(COMMANDS.values(), name=lambda spec: spec.name.decode())
 def test_each_row_refuses_too_few_and_too_many_words(spec: Command) -> None:
     fewest, most = spec.fewest, spec.most
     wrong = Error(f"ERR wrong number of arguments for '{spec.shown_name}' command")

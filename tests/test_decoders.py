@@ -11,7 +11,7 @@ import pytest
 
 from tests.proof.fuzz.registry import TARGETS
 from tests.proof.fuzz.target import SLOWEST_S, Feed, FuzzFailure, Target, check
-from tests.support.examples import examples
+from tests.support.examples import all_in_ci, examples
 
 CRASHES = Path(__file__).resolve().parent / "proof/fuzz"
 # The target `client-port` starts a node.
@@ -25,7 +25,7 @@ CASES = [
 def test_valid_inputs_old_finds_noise_and_mutations(target: Target) -> None:
     rng, seeds = random.Random(target.name), list(target.seeds())
     with target.around():
-        measured = examples(4 * len(seeds))  # all of them, except in `make test`
+        measured = all_in_ci(len(seeds))
         taken = [*map(target.execute_measured, seeds[:measured]), *map(target.execute, seeds[measured:])]
         assert any(taken), "the target tests nothing"
         for path in sorted((CRASHES / f"crashes-{target.name}").glob("*")):

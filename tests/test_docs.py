@@ -6,10 +6,9 @@ import re
 from functools import cache
 from pathlib import Path
 
-import pytest
-
 from docs.generate.markdown import anchor
 from tests.raft.core.test_tidy import FOLDERS, LAYERS, PACKAGE, ROOT
+from tests.support.examples import for_each
 
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")])
 TOP = "|".join((*FOLDERS, "super_node", "bench", "deploy", "docs", "tests", r"\.ci"))
@@ -43,13 +42,13 @@ def leads_somewhere(page: Path, link: str) -> bool:
     return target.exists() and (not fragment or fragment in anchors(target))
 
 
-@pytest.mark.parametrize("page", PAGES, ids=relative)
+@for_each(PAGES, name=relative)
 def test_links_lead_to_files_and_headings(page: Path) -> None:
     assert [link for link in links(page) if not leads_somewhere(page, link)] == []
 
 
 # The changelog names files where they were at the time.
-@pytest.mark.parametrize("page", [p for p in PAGES if p.name != "CHANGELOG.md"], ids=relative)
+@for_each([p for p in PAGES if p.name != "CHANGELOG.md"], name=relative)
 def test_named_files_are_there(page: Path) -> None:
     named = {each.rstrip(".") for each in PATH.findall(page.read_text(encoding="utf-8"))}
     literal = {each for each in named if each.islower()}  # capitals stand for any name: crashes-TARGET

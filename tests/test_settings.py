@@ -186,7 +186,7 @@ def test_bad_yaml_is_named_with_its_line(tmp_path: Path, text: str, line: int, w
     assert words in message
 
 
-@pytest.mark.parametrize("text", ["- 1\n", "hello\n", "5\n", "[" * 1500])
+@pytest.mark.parametrize("text", ["- 1\n", "hello\n", "5\n", pytest.param("- " * 1500, id="too deep")])
 def test_a_file_that_is_no_mapping(tmp_path: Path, text: str) -> None:
     assert refused(tmp_path, text).startswith(f"{tmp_path}/config.yaml")
 

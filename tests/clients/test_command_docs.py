@@ -17,6 +17,7 @@ from super_node.clients.command_docs import Argument, arguments
 from super_node.commands import ANY, COMMANDS, NO_KEY, Command
 from tests.clients.clients_support import Harness, Wire, resp
 from tests.machine.machine_support import RealRedis
+from tests.support.examples import for_each
 from tests.support.waiting import eventually
 
 
@@ -43,7 +44,7 @@ def role(word: Argument) -> str:
     return "numkeys" if word.name == "numkeys" else "other"
 
 
-@pytest.mark.parametrize("spec", COMMANDS.values(), ids=lambda spec: spec.name.decode())
+@for_each(COMMANDS.values(), name=lambda spec: spec.name.decode())
 def test_the_syntax_agrees_with_the_words_and_the_keys(spec: Command) -> None:
     """A new command needs its arguments behind its name, as clients/command_docs.py says."""
     named = len(spec.name.split())

@@ -7,21 +7,20 @@ import keyword
 from pathlib import Path
 from unittest import mock
 
-import pytest
-
 import super_node.machine.machine
 from super_node.commands import COMMANDS
 from super_node.ledger.handlers import BoundHandler
 from super_node.ledger.state import Ledger
 from super_node.ledger_client import LedgerClient
 from super_node.machine.logins import Directory
+from tests.support.examples import for_each
 
 PACKAGE = Path(super_node.machine.machine.__file__).parents[1]
 NAMES = sorted(name.decode() for name, command in COMMANDS.items() if command.on in (Ledger, Directory))
 SECTIONS = {name.split()[0] for name in NAMES}
 
 
-@pytest.mark.parametrize("name", NAMES)
+@for_each(NAMES)
 def test_a_command_has_a_handler_and_a_method(name: str) -> None:
     assert isinstance(COMMANDS[name.encode()].function.__self__, BoundHandler)
 

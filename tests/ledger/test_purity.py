@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.examples import for_each
+
 ROOT = Path(__file__).resolve().parents[2]
 ALLOWED = {
     "__future__",
@@ -54,9 +56,7 @@ print(book.digest(), next_batch(book.ledger, 50))
 """
 
 
-@pytest.mark.parametrize(
-    "path", sorted((ROOT / "super_node/ledger").rglob("*.py")), ids=lambda path: path.name
-)
+@for_each(sorted((ROOT / "super_node/ledger").rglob("*.py")), name=lambda path: path.name)
 def test_the_ledger_imports_nothing_that_could_differ_between_nodes(path: Path) -> None:
     for node in ast.walk(ast.parse(path.read_text())):
         names = []
@@ -68,6 +68,7 @@ def test_the_ledger_imports_nothing_that_could_differ_between_nodes(path: Path) 
             assert name in ALLOWED or name.split(".")[0] in ALLOWED, f"{path.name} imports {name}"
 
 
+@pytest.mark.process
 def test_digest_and_rows_do_not_depend_on_the_hash_seed() -> None:
     outputs = set()
     for seed in ("0", "1", "2"):

@@ -244,5 +244,6 @@ def test_an_address_waits_as_long_as_its_server_asks(asked_s: float, waited_s: f
     while "hook" not in world.take():
         if world.now() > began + 10:
             run.use(world.addresses())  # a changed file ends a back-off, but not this wait
-        world.wait(1)
+        step_s = 20 if began + 30 < world.now() < began + waited_s - 30 else 1
+        world.wait(step_s, step_s)
     assert waited_s <= world.now() - began <= waited_s + 2

@@ -16,6 +16,7 @@ from super_node.pay import bank_archives, bank_replies, sepa
 from super_node.pay.bank_replies import BankReplyError, BankReport, parse
 from super_node.pay.transfers import PaymentOrder, Transfer
 from tests.pay.payments import BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN
+from tests.support.examples import all_in_ci
 
 OWN = "NL91ABNA0417164300"
 ISO = "urn:iso:std:iso:20022:tech:xsd:"
@@ -448,8 +449,8 @@ def test_a_mutated_file_gives_clean_reports_or_the_error() -> None:
     ]
     pieces = [each for sample in samples for each in re.findall(rb"<\w+>[^<]*</\w+>", sample)]
     pieces += [b"&#10;", b"&#x9b;", b"\xff", b"<", b"9" * 600, b"<Pty>x</Pty>", b"<Ntry/>", b"<TxDtls/>"]
-    read = 0
-    for _ in range(3000):
+    read, mutations = 0, all_in_ci(3000)
+    for _ in range(mutations):
         tokens = re.findall(rb"<\w+>[^<]*</\w+>|<[^>]*>|[^<]+", rng.choice(samples))
         for _ in range(rng.randint(1, 3)):
             place = rng.randrange(len(tokens))
@@ -466,4 +467,4 @@ def test_a_mutated_file_gives_clean_reports_or_the_error() -> None:
             assert all(each.isprintable() and len(each.encode()) <= 200 for each in texts)
             assert re.fullmatch(r"(\d+(\.\d+)?)?", report.amount)
             assert not (report.whole_file and report.payment_id)
-    assert read > 500
+    assert read > mutations / 6

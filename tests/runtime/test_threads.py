@@ -29,6 +29,7 @@ sys.exit(super_node.main())
 """
 
 
+@pytest.mark.process
 @pytest.mark.parametrize("exit_code", [0, 1])
 def test_a_command_exits_normally_while_threads_use_openssl(exit_code: int) -> None:
     for _ in range(4):  # a crash depends on timing

@@ -14,6 +14,7 @@ import sys
 import threading
 from argparse import ArgumentParser
 from collections.abc import Callable, Collection, Mapping, Sequence
+from copy import deepcopy
 from functools import cache
 from pathlib import Path
 from types import SimpleNamespace
@@ -40,7 +41,7 @@ from super_node.remote.cluster import ClusterClient, try_nodes
 from super_node.remote.link import OPEN
 from super_node.runtime.rules import NEWEST, Rules
 from super_node.runtime.zones import zone_named
-from super_node.settings import PayoutSettings
+from super_node.settings import PayoutSettings, parse_yaml
 from tests.machine.machine_support import as_bytes
 from tests.support.policy import POLICY, START_MS, members_json
 
@@ -83,6 +84,9 @@ def run_program(*words: str | Path) -> Result:
 def _parser(command: str) -> ArgumentParser:
     """Return a shared parser, because building one takes a third of a command's time."""
     return build_parser([command])
+
+
+_parsed_yaml = cache(parse_yaml)  # the commands of a test read the same config.yaml
 
 
 def is_read(words: Sequence[str]) -> bool:
@@ -173,7 +177,11 @@ class LocalCluster(ClusterClient):
 
     def command(self, *words: str | Path, config: str | Path = os.devnull) -> Result:
         """Run a command line whose connection to the cluster is this client."""
-        with self.connected(), mock.patch("super_node.cli.main.build_parser", lambda _: _parser(words[0])):
+        with (
+            self.connected(),
+            mock.patch("super_node.cli.main.build_parser", lambda _: _parser(words[0])),
+            mock.patch("super_node.settings.files.parse_yaml", lambda text: deepcopy(_parsed_yaml(text))),
+        ):
             return run_program(*words, "--config", config)
 
     def connected(self) -> contextlib.AbstractContextManager[object]:

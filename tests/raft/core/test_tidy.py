@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.examples import for_each
+
 ROOT = Path(__file__).resolve().parents[3]
 PACKAGE = ROOT / "super_node"
 FOLDERS = sorted(path.parent.name for path in PACKAGE.glob("*/__init__.py"))
@@ -171,17 +173,22 @@ PROCESS_STATE = {
     *("os.environ", "os.environb", "os.getenv", "os.path.expandvars"),
     *("sys.argv", "sys.exit", "sys.stdin", "sys.stdout", "sys.stderr"),
 }
+LAST_NAMES = {name.rpartition(".")[2] for name in PROCESS_STATE}
 
 
 def sources_in(*folders: str) -> list[Path]:
     return sorted(path for folder in folders for path in (PACKAGE / folder).rglob("*.py"))
 
 
-@pytest.mark.parametrize("path", sources_in("operations", "pay", "restore"), ids=name_of)
+@for_each(sources_in("operations", "pay", "restore"), name=name_of)
 def test_an_operation_uses_neither_the_terminal_nor_the_environment(path: Path) -> None:
     tree = parse(path)
-    used = {ast.unparse(node) for node in ast.walk(tree) if isinstance(node, ast.Attribute)}
-    used |= {ast.unparse(node.func) for node in ast.walk(tree) if isinstance(node, ast.Call)}
+    used = set()
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Attribute) and node.attr in LAST_NAMES:
+            used.add(ast.unparse(node))
+        elif isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
+            used.add(node.func.id)
     for module, names in imports(tree):
         used |= {module.partition(".")[0], *(f"{module}.{name}" for name in names)}
     assert used & {"argparse", "rich", "print", "input", *PROCESS_STATE} == set()

@@ -26,6 +26,7 @@ from super_node.raft.peers.frames import (
     FrameType,
     encode_frame,
 )
+from tests.support.examples import for_each
 
 FRAMES = [(FrameType.HELLO, b"hello"), (FrameType.MESSAGE, b""), (FrameType.MESSAGE, bytes(range(50)))]
 STREAM = b"".join(encode_frame(*frame) for frame in FRAMES)
@@ -54,7 +55,7 @@ def test_the_wire_format_is_the_documented_one() -> None:
     assert HEADER_BYTES == 20
 
 
-@pytest.mark.parametrize("position", range(len(STREAM) + 1))
+@for_each(range(len(STREAM) + 1))
 def test_split_at_every_byte(position: int) -> None:
     decoder = FrameDecoder()
     assert decoder.feed(STREAM[:position]) + decoder.feed(STREAM[position:]) == FRAMES
@@ -73,7 +74,7 @@ def test_any_payloads_split_anywhere(payloads: list[bytes], rng: random.Random) 
     assert got == frames
 
 
-@pytest.mark.parametrize("position", range(len(STREAM)))
+@for_each(range(len(STREAM)))
 def test_every_single_byte_corruption_is_detected(position: int) -> None:
     for mask in (*(1 << bit for bit in range(8)), 0xFF):
         damaged = bytearray(STREAM)

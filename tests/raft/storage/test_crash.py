@@ -19,6 +19,7 @@ from super_node.raft.storage.log_store import LogStore
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import make_disk, make_entries, open_store, read_log, reopen
+from tests.support.examples import all_in_ci
 
 
 @dataclass
@@ -147,7 +148,7 @@ def test_power_loss_at_every_operation(scenario: Callable[[Driver], None], secto
         disk = make_disk(sector)
         disk.power_fails_at = point
         model, finished = run_until(disk, scenario)
-        for after in disk.power_loss_choices(seed=point, limit=16):
+        for after in disk.power_loss_choices(seed=point, limit=all_in_ci(16)):
             state = what_matters(after, model)
             if state not in seen:
                 seen.add(state)
@@ -172,7 +173,7 @@ def test_a_full_disk_and_a_power_loss_at_every_operation() -> None:
         disk = make_disk()
         disk.power_fails_at = point
         model, finished = run_until(disk, scenario)
-        for after in disk.power_loss_choices(seed=point, limit=16):
+        for after in disk.power_loss_choices(seed=point, limit=all_in_ci(16)):
             check_and_go_on(after, model, rng)
         if finished:
             return

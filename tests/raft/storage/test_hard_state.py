@@ -17,6 +17,7 @@ from super_node.raft.storage.hard_state import HardStateFile, decode_hard_state,
 from tests.raft.storage.faulty_disk import FaultyDisk
 from tests.raft.storage.memory_disk import PowerLoss
 from tests.raft.storage.storage_helpers import DIRECTORY, make_disk
+from tests.support.examples import for_each
 
 PATH = DIRECTORY / "hard-state"
 
@@ -96,7 +97,7 @@ def test_what_was_read_once_does_not_vanish_with_a_later_power_loss() -> None:
         assert load(after) == HardState(4, 2)
 
 
-@pytest.mark.parametrize("position", range(40))
+@for_each(range(40))
 def test_any_bit_flipped_is_refused(position: int) -> None:
     for bit in range(8):
         content = bytearray(encode_hard_state(HardState(5, 2)))

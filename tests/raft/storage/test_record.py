@@ -23,6 +23,7 @@ from super_node.raft.storage.record import (
     scan_segment,
 )
 from tests.raft.storage.storage_helpers import make_entries
+from tests.support.examples import for_each
 
 
 def blob_of(entries: list[Entry], synced: int = 0, zeros: int = 64) -> bytes:
@@ -59,7 +60,7 @@ def test_a_header_of_another_version_names_it() -> None:
     assert caught.value.found == 9
 
 
-@pytest.mark.parametrize("position", range(HEADER_SIZE))
+@for_each(range(HEADER_SIZE))
 def test_a_header_with_any_bit_flipped_is_refused(position: int) -> None:
     for bit in range(8):
         header = bytearray(encode_header(1, 0))

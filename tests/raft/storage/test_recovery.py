@@ -22,6 +22,7 @@ from tests.raft.storage.storage_helpers import (
     segment_firsts,
     segment_path,
 )
+from tests.support.examples import for_each
 
 
 def written_log(last: int = 9, segment_bytes: int = 4096, step: int = 1) -> tuple[FaultyDisk, list[Entry]]:
@@ -104,7 +105,7 @@ def test_the_last_batch_cannot_be_told_from_a_torn_one() -> None:
     assert reopen(disk) == entries[:5]
 
 
-@pytest.mark.parametrize("offset", range(HEADER_SIZE))
+@for_each(range(HEADER_SIZE))
 def test_a_damaged_segment_header_is_refused(offset: int) -> None:
     disk, _ = written_log(last=12, segment_bytes=300)
     last = segment_firsts(disk)[-1]

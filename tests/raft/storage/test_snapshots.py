@@ -35,6 +35,7 @@ from tests.raft.storage.storage_helpers import (
     snapshot_path,
     take_snapshot,
 )
+from tests.support.examples import all_in_ci
 
 
 def with_snapshots(*indexes: int) -> FaultyDisk:
@@ -395,7 +396,7 @@ def test_power_loss_at_every_operation_leaves_a_whole_snapshot(
             finished = True
         except PowerLoss:
             finished = False
-        for after in disk.power_loss_choices(seed=point, limit=12):
+        for after in disk.power_loss_choices(seed=point, limit=all_in_ci(12)):
             again = after.copy()
             again.power_fails_at = rng.randrange(4)
             try:

@@ -202,9 +202,11 @@ class FakeNetwork:
 
     def take(self, kind: type[Kind], peer: int | None = None) -> list[Kind]:
         """Remove and return the messages of a kind (to a peer) that were sent so far."""
-        found = [(to, m) for to, m in self.sent if isinstance(m, kind) and peer in (None, to)]
-        self.sent = [each for each in self.sent if each not in found]
-        return [m for _, m in found]
+        found, others = [], []
+        for each in self.sent:
+            (found if isinstance(each[1], kind) and peer in (None, each[0]) else others).append(each)
+        self.sent = others
+        return [message for _, message in found]
 
 
 class Waiter:

@@ -34,6 +34,7 @@ from tests.raft.worker.install_support import (
     memory_disk,
 )
 from tests.raft.worker.runtime_support import Bench
+from tests.support.examples import all_in_ci
 
 
 class Gate:
@@ -376,7 +377,7 @@ def test_a_power_loss_at_every_operation_leaves_what_can_be_started() -> None:
         except PowerLoss:
             follower.wait_for_loader()
         digests = {before.machine.digest(), source.machine.digest()}
-        for after in follower.disk.power_loss_choices(seed=point, limit=8):
+        for after in follower.disk.power_loss_choices(seed=point, limit=all_in_ci(8)):
             again = Follower(after)
             assert again.machine.digest() in (digests if not finished else {source.machine.digest()})
             assert leftovers(again) == []

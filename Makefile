@@ -5,6 +5,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.requirements-installed
 DEMO_STAMP := $(VENV)/.demo-requirements-installed
+BUILD_STAMP := $(VENV)/.build-installed
 
 .DEFAULT_GOAL := help
 .PHONY: help setup installed release lock run test test-processes test-stand-in test-released smoke test-python released proof proof-readme proof-clusters proof-search libraries check reference bench bench-peers bench-quick sim chaos chaos-mixes mishaps year fuzz mutants model
@@ -37,6 +38,11 @@ $(DEMO_STAMP): requirements.lock | $(BIN)/pip
 	$(BIN)/pip install --disable-pip-version-check --no-compile -c requirements.lock -r super_node/demo/requirements.txt
 	@touch $@
 
+# `make dist` needs only this package, so CI builds the wheel while it installs the others.
+$(BUILD_STAMP): requirements.lock | $(BIN)/pip
+	$(BIN)/pip install --quiet --disable-pip-version-check --no-compile -c requirements.lock build
+	@touch $@
+
 lock:  ## update requirements.lock to the newest allowed versions, for Python 3.11 and later
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && $(PYTHON) -m venv "$$directory" && \
 	"$$directory/bin/pip" install --quiet --disable-pip-version-check uv && \
@@ -59,7 +65,7 @@ test: setup  ## run the tests that a change is likely to break; for more generat
 	$(BIN)/python -m pytest -m "not proof and not process" $(SUITE) -n 4 -p tests.scheduling --no-loadscope-reorder
 
 test-processes: setup  ## run the tests that need several real processes: nodes, browsers and servers
-	$(call pytest,6,process and not proof,$(SUITE))
+	$(call pytest,4,process and not proof,$(SUITE))
 
 WITHOUT_TOOLS := env -u SUPER_NODE_REQUIRE_TOOLS PATH="$(abspath $(BIN))"
 test-stand-in: setup  ## run the tests that can use MongoDB's stand-in, with the optional programs hidden: TESTS=
@@ -69,7 +75,7 @@ test-stand-in: setup  ## run the tests that can use MongoDB's stand-in, with the
 test-released: setup  ## test that the data, interfaces and cron jobs of every release still work
 	$(BIN)/python -m pytest -n 2 tests/released
 
-smoke: dist  ## install the wheel, and test the path from a sheet to a payment file while the leader is killed
+smoke: setup dist  ## install the wheel, and test the path from a sheet to a payment file while the leader is killed
 	$(BIN)/python -m pytest tests/proof/release/test_main_job.py -k wheel
 
 test-python:  ## test the setup, the demo and version-sensitive code on another Python: PYTHON=python3.14
@@ -114,7 +120,7 @@ reference: setup  ## regenerate docs/reference/ from the code
 
 # Builds the source package, and then the wheel from it, as pip does for a user: in an environment without our libraries.
 # The wheel is compiled if there is a C compiler.
-dist: $(STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*.pth' \) ! -path 'tests/*' ! -path 'bench/*') \
+dist: $(BUILD_STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*.pth' \) ! -path 'tests/*' ! -path 'bench/*') \
       pyproject.toml requirements.txt config.yaml super_node/web/openapi.json $(wildcard super_node/web/static/* deploy/*) \
       $(shell find super_node/templates -type f)
 	directory=$$(mktemp -d) && trap 'rm -rf "$$directory"' EXIT && export PIP_COMPILE=0 && \
@@ -123,7 +129,7 @@ dist: $(STAMP) $(shell find * -type f \( -name '*.py' -o -name '*.c' -o -name '*
 	$(BIN)/pip --python "$$directory/empty" wheel --quiet --disable-pip-version-check --no-cache-dir --no-deps --wheel-dir "$$directory/dist" "$$directory"/dist/*.tar.gz && \
 	rm -rf dist *.egg-info && mv "$$directory/dist" dist
 
-release: dist  ## build the source package and the wheel in dist/, and test each installation method
+release: setup dist  ## build the source package and the wheel in dist/, and test each installation method
 	$(BIN)/python -m pytest tests/proof/release
 	@ls dist/*
 

@@ -34,6 +34,7 @@ from super_node.ledger.measurement.findings import (
     join_position,
 )
 from tests.checks.support import results, setup
+from tests.support.examples import all_in_ci
 from tests.support.services import service
 
 
@@ -164,7 +165,8 @@ def test_tests_are_spread_and_all_are_back_in_time(world: World, length_s: float
 
 @pytest.mark.parametrize("length_s", [1, 60])
 def test_each_turn_has_one_probe_and_all_time_is_sampled_alike(world: World, length_s: int) -> None:
-    checks = named([taking(0.001, status=n, within_ms=20_000 if n % 2 else None) for n in range(400)])
+    count = all_in_ci(400)
+    checks = named([taking(0.001, status=n, within_ms=20_000 if n % 2 else None) for n in range(count)])
     starts = []
     for interval in range(21):
         opened = world.now
@@ -177,7 +179,7 @@ def test_each_turn_has_one_probe_and_all_time_is_sampled_alike(world: World, len
     reported = sorted(each for each in starts if each[1] < last_opened - 0.0005)
     assert len(probed) - 5 <= len(reported) <= len(probed) + 5  # rounding at the last opening
     tenths = Counter(int(at / length_s % 1 * 10) for at, _ in world.probed if length_s <= at < last_opened)
-    expected = 19 * 400 / 10
+    expected = 19 * count / 10
     assert len(tenths) == 10 and all(abs(n - expected) < 4 * expected**0.5 for n in tenths.values())
 
 

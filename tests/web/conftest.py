@@ -55,7 +55,7 @@ def serve(fatal: Queue[BaseException]) -> Iterator[Serve]:
     assert fatal.empty()
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="package")
 def browser() -> Iterator[Browser]:
     expect.set_options(timeout=30_000)  # on a busy machine, a page may give up a request and ask again
     shell = shutil.which("chromium-headless-shell")  # the fastest, because it builds no window

@@ -109,7 +109,7 @@ def python(tree: Path, *words: str) -> subprocess.CompletedProcess[str]:
 
 def first_failure(tree: Path, *tests: str) -> str:
     """The first of these tests that fails."""
-    run = python(tree, "-m", "pytest", "-x", *tests)
+    run = python(tree, "-m", "pytest", "-x", "--tb=no", "--assert=plain", *tests)
     failed = re.search(r"^(?:FAILED|ERROR) (tests/.*?)(?: - .*)?$", run.stdout, re.MULTILINE)
     return failed[1] if failed else ""
 

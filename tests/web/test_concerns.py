@@ -330,6 +330,16 @@ def test_both_interfaces_show_each_concern(
         check(None, desk.pay("second", *(["--safe", "b.csv"] if steps else [])))
 
 
+def test_nobody_is_asked_to_confirm_an_account_that_was_replaced_again(desk: Desk, otto: Visitor) -> None:
+    desk.do(NEW_ACCOUNT, day(), make())
+    assert f"confirm {NEW_IBAN}" in desk.printed
+
+    desk.do(f"OWNER SET o-2 ACCOUNT {WALLET}")
+    desk.pay("second")
+    for text in (desk.printed, otto.get(PAYOUT).text):
+        assert f"confirm {WALLET}" in text and f"confirm {NEW_IBAN}" not in text
+
+
 def test_the_payments_page_settles_a_late_rejection(desk: Desk, tess: Visitor) -> None:
     desk.do(debit("200", 1), reject, day())
     payment = LedgerClient(desk.club).money.all_payments()[-1]

@@ -28,12 +28,16 @@ from super_node.runtime.wording import moment_label, owner_label, payout_label, 
 _MAX_ASKED = 200  # owners whose payments are read one by one; for more, all payments are read
 
 
-def warnings(result: PayoutResult) -> Iterator[Concern]:
-    """Yield the accounts that have changed lately, and the amounts that have no account to go to."""
+def warnings(result: PayoutResult, booked: Iterable[ListedPayment] = ()) -> Iterator[Concern]:
+    """Yield the accounts that have changed lately, and the amounts that have no account to go to.
+
+    booked: the payout's payments. If one is due to a newer account, only `due_payments` warns about it."""
+    due_accounts = {each.owner: each.account for each in booked if each.state == PaymentState.DUE}
     services = []
     owners = []
     for payment in result.payments:
-        if payment.account_changed_at and not is_zero(payment.amount):
+        is_current = due_accounts.get(payment.owner, payment.account) == payment.account
+        if payment.account_changed_at and is_current and not is_zero(payment.amount):
             yield _changed(payment.owner, payment.name, payment.account, payment.account_changed_at)
         if payment.held != HoldReason.NO_ACCOUNT:
             continue

@@ -8,6 +8,7 @@ Both read one request in JSON from each line of standard input, and reply with o
 
 from __future__ import annotations
 
+import gc
 import json
 import os
 import runpy
@@ -22,6 +23,7 @@ import time_machine
 
 IDLE_ITERATIONS = 3  # after which the node has done all that is due
 PRELOADED = ("cli.payouts.payout", "cli.fleet.command", "cli.fleet.apply")
+LIBRARIES = ("iso4217", "jinja2", "rich.progress", "rich.table")  # the commands import these late
 
 
 def module(name: str, *, in_0_9: str = "") -> Any:
@@ -119,6 +121,9 @@ def serve_commands() -> None:
     """Reply to each request with its exit code. Forking saves the imports, which take most of the time."""
     for name in PRELOADED:
         module(name)
+    for name in LIBRARIES:
+        import_module(name)
+    gc.freeze()  # or else each child's collections copy all of its parent's memory
     for line in sys.stdin:
         request = json.loads(line)
         if (child := os.fork()) == 0:

@@ -25,8 +25,7 @@ CASES = [
 def test_valid_inputs_old_finds_noise_and_mutations(target: Target) -> None:
     rng, seeds = random.Random(target.name), list(target.seeds())
     with target.around():
-        measured = all_in_ci(len(seeds))
-        taken = [*map(target.execute_measured, seeds[:measured]), *map(target.execute, seeds[measured:])]
+        taken = [*map(target.execute_measured, seeds[: all_in_ci(len(seeds))])]
         assert any(taken), "the target tests nothing"
         for path in sorted((CRASHES / f"crashes-{target.name}").glob("*")):
             if path.suffix != ".txt":

@@ -294,12 +294,12 @@ def test_an_open_problem_is_repeated_daily_with_its_current_cause() -> None:
     world = World()
     world.start()
     world.troubles = ["Disk: 900 MB"]
-    world.wait(DAY_S // 2, 60)
+    world.wait(DAY_S // 2, 200)
     world.restart()
-    world.wait(DAY_S // 2 - 100, 60)
+    world.wait(DAY_S // 2 - 100, 100)
     assert world.take() == {"ops": ["Disk"]}
     world.troubles = ["Disk: 5 MB"]
-    world.wait(DAY_S + 600, 60)
+    world.wait(DAY_S + 600, 200)
     assert world.take() == {"ops": ["Reminder: Disk"] * 2} and "5 MB" in world.bodies["ops"]
     world.troubles = []
     world.wait(2 * DAY_S, 600)

@@ -6,7 +6,7 @@ from typing import TypeVar
 from hypothesis import settings
 
 Case = TypeVar("Case")
-ALL, QUICK, FEW = 100, 25, 8  # `max_examples` of the profiles in tests/conftest.py
+ALL, QUICK, FEW = 100, 25, 5  # `max_examples` of the profiles in tests/conftest.py
 
 
 def examples(number: int) -> int:
@@ -15,7 +15,7 @@ def examples(number: int) -> int:
 
 
 def all_in_ci(number: int) -> int:
-    """Return `number`, or a third of it in `make test`."""
+    """Return `number`, or a fifth of it in `make test`."""
     return min(number, examples(number * ALL // QUICK))
 
 

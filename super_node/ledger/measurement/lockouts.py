@@ -14,7 +14,7 @@ from collections.abc import Mapping
 
 from super_node.ledger.enrollment.followers import ACTIVE, HIT
 from super_node.ledger.field_types import DAY_MS
-from super_node.ledger.measurement import counting
+from super_node.ledger.measurement import counting, pushes
 from super_node.ledger.measurement.intervals import OpenInterval
 from super_node.ledger.measurement.unmeasured import LOCKOUT_DAYS
 from super_node.ledger.measurement.uptime import DOWN
@@ -34,6 +34,15 @@ def affected_services(ledger: Ledger) -> list[str]:
         if ledger.timesheet_of(follower).health != DOWN:
             names.append(follower.id)
     return names
+
+
+def note_push(ledger: Ledger, job: pushes.Job, at_ms: int) -> None:
+    """Before a push is recorded: a job's first push may be a trial, so wait for regular pushes."""
+    restored_at = ledger.lockouts.get(ledger.pushes.by_key[job.key])
+    if restored_at is not None and (job.pushed_at or 0) <= restored_at:
+        until = min(at_ms + 1000 * pushes.SETUP_S, restored_at + LOCKOUT_DAYS * DAY_MS)
+        job.waits_until = max(job.waits_until, until)
+        job.steady_from = 0
 
 
 def close_turns(
@@ -59,13 +68,13 @@ def close_turns(
             continue
 
         is_silent = report is None and outcomes.get(name) != HIT  # the backup may have a report or a push
-        if is_silent and not _has_other_excuse(ledger, push_states.get(name)):
+        if is_silent and not (job and _has_other_excuse(ledger, job, push_states.get(name))):
             excused.append(name)
     return excused
 
 
-def _has_other_excuse(ledger: Ledger, state: PushState | None) -> bool:
+def _has_other_excuse(ledger: Ledger, job: pushes.Job, state: PushState | None) -> bool:
     """Whether the job's next push is not due yet, or web.url fails its test. The CA is then not the cause."""
     if state == PushState.BLOCKED:
         return ledger.pushes.ingress.is_failing
-    return state == PushState.INTERRUPTED
+    return state == PushState.INTERRUPTED and not job.was_overdue

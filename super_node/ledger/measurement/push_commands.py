@@ -17,7 +17,7 @@ from super_node.ledger.enrollment.followers import LEFT, MISSED, Follower
 from super_node.ledger.enrollment.parameters import KnownOutsideFollower
 from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import WithLedger, handler
-from super_node.ledger.measurement import counting, pushes
+from super_node.ledger.measurement import counting, lockouts, pushes
 from super_node.ledger.measurement.push_urls import host_of, url_in
 from super_node.ledger.measurement.pushes import Job, TokenChange, default_grace_s
 from super_node.ledger.notification.notice_kinds import MovedNotice
@@ -178,6 +178,7 @@ def _record(ledger: Ledger, context: Context, job: Job, host: str | None, *, is_
     if host is not None and ledger.pushes.former_urls:
         ledger.pushes.note_host(job, host_of(host), _web_url(ledger), context.at_ms)
 
+    lockouts.note_push(ledger, job, context.at_ms)
     if context.rules >= Rules.PUSH_SETUP:
         job.note_setup(context.at_ms)
     else:

@@ -64,21 +64,31 @@ def test_a_locked_out_service_is_unmeasured_for_a_week(local: LocalNetwork) -> N
     assert set(stay_silent(local, 2).values()) == {"down"}
 
 
-def test_the_first_report_ends_the_excuse(local: LocalNetwork) -> None:
+def test_the_first_report_or_regular_pushes_end_the_excuse(local: LocalNetwork) -> None:
     restore_cluster(local)
-    stay_silent(local, 2)
-    local.cluster.ok("~PUSH", hash_of("job"))
+    for _ in range(2):
+        stay_silent(local, 1)
+        local.cluster.ok("~PUSH", hash_of("job"))
     local.cluster.run_interval(down=["job", "dead"])
     assert set(stay_silent(local, 1).values()) == {"down"}
 
 
-def test_a_trial_push_with_the_new_token_starts_no_penalties(local: LocalNetwork) -> None:
+@pytest.mark.parametrize(("token", "late_turns"), [("new", 0), ("new", 4), ("job", 0)])
+def test_a_trial_push_starts_no_penalties(local: LocalNetwork, token: str, late_turns: int) -> None:
     restore_cluster(local)
     stay_silent(local, 4)
-    local.cluster.ok("FOLLOWER", "PUSH", "job", "TOKEN", hash_of("new"))
-    local.cluster.ok("~PUSH", hash_of("new"))
+    local.cluster.ok("FOLLOWER", "PUSH", "job", "TOKEN", hash_of(token))
+    stay_silent(local, late_turns)
+    local.cluster.ok("~PUSH", hash_of(token))
     assert stay_silent(local, 2)["job"] == "unknown"
-    assert stay_silent(local, 2)["job"] == "down"  # a new token is awaited for a day
+    assert stay_silent(local, 2)["job"] == "down"  # regular pushes are awaited for a day
+
+
+def test_a_trial_push_does_not_extend_the_week(local: LocalNetwork) -> None:
+    restore_cluster(local)
+    stay_silent(local, 3 * unmeasured.LOCKOUT_DAYS - 1)
+    local.cluster.ok("~PUSH", hash_of("job"))
+    assert stay_silent(local, 2)["job"] == "down"
 
 
 def test_a_report_in_the_backup_does_not_end_the_excuse(local: LocalNetwork) -> None:
@@ -121,6 +131,18 @@ def test_no_alert_names_a_job_before_its_push_is_overdue(local: LocalNetwork) ->
         local.cluster.machine.ledger.pushes.interrupt(local.cluster.machine.at_ms)
         stay_silent(local, 1)
     assert alerts(local) == {"new_ca": ["agent"]}
+
+
+def test_a_restart_does_not_end_the_alert(local: LocalNetwork) -> None:
+    local.cluster.ok("FOLLOWER", "PUSH", "job", "EVERY", 86400, "GRACE", 86400)
+    restore_cluster(local)
+    stay_silent(local, 10)
+    assert alerts(local) == {"new_ca": ["agent", "job"]}
+
+    local.cluster.machine.ledger.pushes.interrupt(local.cluster.machine.at_ms)
+    for _ in range(4):
+        stay_silent(local, 1)
+        assert alerts(local) == {"new_ca": ["agent", "job"]}
 
 
 def test_a_restore_with_the_same_ca_excuses_nobody(local: LocalNetwork) -> None:

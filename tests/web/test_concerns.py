@@ -27,7 +27,7 @@ from super_node.pay.bank_replies import BankReply, BankReport
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST
 from tests.pay import test_bank_replies as bank
-from tests.support.local_cluster import IBAN
+from tests.support.local_cluster import IBAN, OTHER_IBAN
 from tests.support.visitors import Document, Network, Visitor
 from tests.web.browsing import assert_accessible, log_in
 from tests.web.test_money_pages import BOB, DOWNLOAD, MAKE, NEW_IBAN, PAYER, WALLET, Club, click
@@ -334,10 +334,11 @@ def test_nobody_is_asked_to_confirm_an_account_that_was_replaced_again(desk: Des
     desk.do(NEW_ACCOUNT, day(), make())
     assert f"confirm {NEW_IBAN}" in desk.printed
 
-    desk.do(f"OWNER SET o-2 ACCOUNT {WALLET}")
-    desk.pay("second")
-    for text in (desk.printed, otto.get(PAYOUT).text):
-        assert f"confirm {WALLET}" in text and f"confirm {NEW_IBAN}" not in text
+    desk.do(f"OWNER SET o-2 ACCOUNT {OTHER_IBAN}")
+    for options in ([], ["--sepa", "second.xml"], []):
+        desk.pay("second", *options)
+        for text in (desk.printed, otto.get(PAYOUT).text):
+            assert f"confirm {OTHER_IBAN}" in text and f"confirm {NEW_IBAN}" not in text, options
 
 
 def test_the_payments_page_settles_a_late_rejection(desk: Desk, tess: Visitor) -> None:

@@ -31,14 +31,17 @@ _MAX_ASKED = 200  # owners whose payments are read one by one; for more, all pay
 def warnings(result: PayoutResult, booked: Iterable[ListedPayment] = ()) -> Iterator[Concern]:
     """Yield the accounts that have changed lately, and the amounts that have no account to go to.
 
-    booked: the payout's payments. If one is due to a newer account, only `due_payments` warns about it."""
-    due_accounts = {each.owner: each.account for each in booked if each.state == PaymentState.DUE}
+    booked: the payout's payments, which may go to a newer account than the result has."""
+    booked_by_owner = {each.owner: each for each in booked}
     services = []
     owners = []
     for payment in result.payments:
-        is_current = due_accounts.get(payment.owner, payment.account) == payment.account
-        if payment.account_changed_at and is_current and not is_zero(payment.amount):
-            yield _changed(payment.owner, payment.name, payment.account, payment.account_changed_at)
+        if payment.account_changed_at and not is_zero(payment.amount):
+            transfer = booked_by_owner.get(payment.owner)
+            if transfer is None or transfer.account == payment.account:
+                yield _changed(payment.owner, payment.name, payment.account, payment.account_changed_at)
+            elif transfer.state != PaymentState.DUE:  # `due_payments` warns about the others
+                yield warning(ConcernCode.CHANGED_ACCOUNT, _replaced(payment.name, transfer), [payment.owner])
         if payment.held != HoldReason.NO_ACCOUNT:
             continue
         if payment.owner.startswith(UNOWNED):
@@ -60,6 +63,11 @@ def _changed(owner: str, name: str, account: str, at_ms: int) -> Concern:
     return warning(ConcernCode.CHANGED_ACCOUNT, text, [owner])
 
 
+def _replaced(name: str, payment: ListedPayment) -> str:
+    account = payment.account or "a new account"
+    return f"the account of {name} has changed since the payout was made: confirm {account} with the owner"
+
+
 def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
     """Yield what has happened to a complete payout's payments that are still due."""
     rows = {row.owner: row for row in payout.result.payments}
@@ -68,10 +76,7 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
         row = rows[payment.owner]
         if payment.account == row.account:
             continue
-        text = (
-            f"the account of {row.name} has changed since the payout was made: confirm "
-            f"{payment.account or 'a new account'} with the owner"
-        )
+        text = _replaced(row.name, payment)
         if row.account.startswith(OTHER):
             text += f". If you have already paid {row.account}, enter it again until the payment is confirmed"
         yield warning(ConcernCode.REPLACED_ACCOUNT, text, [payment.owner])

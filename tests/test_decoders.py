@@ -25,8 +25,9 @@ CASES = [
 def test_valid_inputs_old_finds_noise_and_mutations(target: Target) -> None:
     rng, seeds = random.Random(target.name), list(target.seeds())
     with target.around():
-        taken = [*map(target.execute_measured, seeds[: all_in_ci(len(seeds))])]
-        assert any(taken), "the target tests nothing"
+        for seed in seeds[: all_in_ci(len(seeds))]:
+            target.execute_measured(seed)
+        assert any(map(target.execute, seeds)), "the target tests nothing"
         for path in sorted((CRASHES / f"crashes-{target.name}").glob("*")):
             if path.suffix != ".txt":
                 target.execute(path.read_bytes())

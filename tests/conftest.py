@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 ROOT = Path(__file__).resolve().parent.parent
 MOST_CPU_S = 60  # twice what any needs on a busy machine with a slow processor
-# The limit for a hung test in `make test-processes`. Six workers and their children share two cores there,
+# The limit for a hung test in `make test-processes`. Four workers and their children share two cores there,
 # so a test within MOST_CPU_S can take several times as long.
 PROCESS_TIMEOUT_S = 420
 STARTING_PROCESSES = {"browser", "any_mongodb"}  # fixtures

@@ -615,7 +615,7 @@ def run_examples(server: EmbeddedServer, number: int, office: type[FaultyOffice]
     return cases
 
 
-@pytest.mark.timeout(420)  # all examples take over a minute of CPU, and six workers share the cores
+@pytest.mark.timeout(420)  # all examples take over a minute of CPU, and four workers share the cores
 def test_the_books_agree_with_the_model_after_every_step(server: EmbeddedServer) -> None:
     cases = run_examples(server, max(examples(40), FEWEST_EXAMPLES))
     assert [each for each in COMMON_CASES if not cases[each]] == []

@@ -202,11 +202,16 @@ class FakeNetwork:
 
     def take(self, kind: type[Kind], peer: int | None = None) -> list[Kind]:
         """Remove and return the messages of a kind (to a peer) that were sent so far."""
-        found, others = [], []
-        for each in self.sent:
-            (found if isinstance(each[1], kind) and peer in (None, each[0]) else others).append(each)
-        self.sent = others
-        return [message for _, message in found]
+        taken = []
+        remaining = []
+        for receiver, message in self.sent:
+            if isinstance(message, kind) and peer in (None, receiver):
+                taken.append(message)
+            else:
+                remaining.append((receiver, message))
+
+        self.sent = remaining
+        return taken
 
 
 class Waiter:

@@ -32,12 +32,12 @@ def warnings(result: PayoutResult, booked: Iterable[ListedPayment] = ()) -> Iter
     """Yield the accounts that have changed lately, and the amounts that have no account to go to.
 
     booked: the payout's payments, which may go to a newer account than the result has."""
-    booked_by_owner = {each.owner: each for each in booked}
+    transfers = {transfer.owner: transfer for transfer in booked}
     services = []
     owners = []
     for payment in result.payments:
         if payment.account_changed_at and not is_zero(payment.amount):
-            transfer = booked_by_owner.get(payment.owner)
+            transfer = transfers.get(payment.owner)
             if transfer is None or transfer.account == payment.account:
                 yield _changed(payment.owner, payment.name, payment.account, payment.account_changed_at)
             elif transfer.state != PaymentState.DUE:  # `due_payments` warns about the others

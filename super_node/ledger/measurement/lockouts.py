@@ -1,8 +1,8 @@
 """Excuses the self-reporting services that a restore has locked out, because its CA is new.
 
-Such a service is unmeasured until its first report or push arrives, and for a week at most. A job that
-pushes through a reverse proxy needs no CA. But a backup does not show which URL a job's cron line has, so
-every job is included.
+Such a service is unmeasured until its first report arrives or its pushes are regular, and for a week at
+most. A job that pushes through a reverse proxy needs no CA. But a backup does not show which URL a job's cron
+line has, so every job is included.
 
 `Ledger.lockouts` has each service's id with the time of the restore. `Lineage.restored_at` cannot serve
 instead, because NODE OVERRULE and later restores change it.
@@ -36,12 +36,11 @@ def affected_services(ledger: Ledger) -> list[str]:
     return names
 
 
-def note_push(ledger: Ledger, job: pushes.Job, at_ms: int) -> None:
+def note_push(ledger: Ledger, job: pushes.Job) -> None:
     """Before a push is recorded: a job's first push may be a trial, so wait for regular pushes."""
     restored_at = ledger.lockouts.get(ledger.pushes.by_key[job.key])
     if restored_at is not None and (job.pushed_at or 0) <= restored_at:
-        until = min(at_ms + 1000 * pushes.SETUP_S, restored_at + LOCKOUT_DAYS * DAY_MS)
-        job.waits_until = max(job.waits_until, until)
+        job.waits_until = max(job.waits_until, restored_at + LOCKOUT_DAYS * DAY_MS)
         job.steady_from = 0
 
 
@@ -62,13 +61,18 @@ def close_turns(
             continue
         job = ledger.pushes.jobs.get(name)
         has_pushed = job is not None and (job.pushed_at or 0) > restored_at
+        is_regular = has_pushed and job is not None and not job.waits_until
         has_reported = report is not None and interval.opened_at > restored_at
-        if has_pushed or has_reported or name in ledger.terms.checked:
+        if is_regular or has_reported or name in ledger.terms.checked:
             del ledger.lockouts[name]
             continue
 
+        state = push_states.get(name)
+        if has_pushed and state != PushState.WAITING:
+            continue  # its push is still valid, or has reported a failure
+
         is_silent = report is None and outcomes.get(name) != HIT  # the backup may have a report or a push
-        if is_silent and not (job and _has_other_excuse(ledger, job, push_states.get(name))):
+        if is_silent and not (job and _has_other_excuse(ledger, job, state)):
             excused.append(name)
     return excused
 

@@ -178,7 +178,7 @@ def _record(ledger: Ledger, context: Context, job: Job, host: str | None, *, is_
     if host is not None and ledger.pushes.former_urls:
         ledger.pushes.note_host(job, host_of(host), _web_url(ledger), context.at_ms)
 
-    lockouts.note_push(ledger, job, context.at_ms)
+    lockouts.note_push(ledger, job)
     if context.rules >= Rules.PUSH_SETUP:
         job.note_setup(context.at_ms)
     else:

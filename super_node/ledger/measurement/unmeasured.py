@@ -21,7 +21,7 @@ LASTING_TURNS = 3  # with a cause until it is announced, and without it until it
 EXCUSED_IN_ROW = 3  # intervals that too many have missed, until the operator is notified
 EXAMPLES = 5
 LOCKOUT_DAYS = 7  # for how long NEW_CA excuses a service: see lockouts.py
-LOCKED_OUT = "a restore has replaced the cluster's CA, and no report has arrived since"
+LOCKED_OUT = "a restore has replaced the cluster's CA, and no regular reports have arrived since"
 # A large fleet always has a few turns that are undecided by chance, so these causes need a share of it.
 _BY_CHANCE, _MIN_PERCENT = (DARK, OVERLOADED, SPLIT), 5
 _CAUSES: dict[int, str] = {

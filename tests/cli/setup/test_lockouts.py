@@ -80,8 +80,26 @@ def test_a_trial_push_starts_no_penalties(local: LocalNetwork, token: str, late_
     local.cluster.ok("FOLLOWER", "PUSH", "job", "TOKEN", hash_of(token))
     stay_silent(local, late_turns)
     local.cluster.ok("~PUSH", hash_of(token))
+
+    assert stay_silent(local, 8)["job"] == "unknown"
+    assert local.cluster.ask("FOLLOWER", "INFO", "job")["penalties"] == 0
+    assert alerts(local) == {"new_ca": ["agent", "job"]}
+    assert "has replaced the cluster's CA" in local.visitor(owner="ann").get("/f/job").text
+
+
+def test_a_pushed_failure_is_not_excused(local: LocalNetwork) -> None:
+    restore_cluster(local)
+    stay_silent(local, 1)
+    local.cluster.ok("~PUSHDOWN", hash_of("job"))
+    assert stay_silent(local, 2)["job"] == "down"
+
+
+def test_a_new_token_on_the_last_day_has_a_day_for_its_installation(local: LocalNetwork) -> None:
+    restore_cluster(local)
+    stay_silent(local, 3 * unmeasured.LOCKOUT_DAYS)
+    local.cluster.ok("FOLLOWER", "PUSH", "job", "TOKEN", hash_of("new"))
     assert stay_silent(local, 2)["job"] == "unknown"
-    assert stay_silent(local, 2)["job"] == "down"  # regular pushes are awaited for a day
+    assert stay_silent(local, 2)["job"] == "down"
 
 
 def test_a_trial_push_does_not_extend_the_week(local: LocalNetwork) -> None:

@@ -142,6 +142,7 @@ def payout_page(form: Reviewed, payout: PeriodPayout | None, **more: object) -> 
         absent=sorted(earned_before.keys() - {row.owner for row in payout.result.payments}),
         paged=paged,
         payments=payments,
+        redirected=payout.redirected,
         holders=holders,
         difference=reviews.difference,
         name_of=owner_label,

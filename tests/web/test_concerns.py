@@ -339,6 +339,7 @@ def test_nobody_is_asked_to_confirm_an_account_that_was_replaced_again(desk: Des
         desk.pay("second", *options)
         for text in (desk.printed, otto.get(PAYOUT).text):
             assert f"confirm {OTHER_IBAN}" in text and f"confirm {NEW_IBAN}" not in text, options
+        assert f"{OTHER_IBAN} changed since the payout was made" in otto.get(PAYOUT).text
 
 
 def test_the_payments_page_settles_a_late_rejection(desk: Desk, tess: Visitor) -> None:

@@ -94,16 +94,25 @@ class PeriodPayout(NamedTuple):
         return holders
 
     @property
+    def redirected(self) -> dict[str, ListedPayment]:
+        """By owner, the payments whose account was replaced after the payout was made."""
+        recorded = {row.owner: row.account for row in self.result.payments}
+        redirected = {}
+        for payment in self.payments:
+            if payment.account != recorded.get(payment.owner, payment.account):
+                redirected[payment.owner] = payment
+        return redirected
+
+    @property
     def listed(self) -> PayoutResult:
-        """The result with the accounts that the payments go to, which an owner may have replaced since."""
-        accounts = {payment.owner: payment.account for payment in self.payments}
+        """The result with the accounts that the payments go to."""
+        redirected = self.redirected
         rows = []
         for row in self.result.payments:
-            account = accounts.get(row.owner, row.account)
-            if account == row.account:
-                rows.append(row)
+            if row.owner in redirected:
+                rows.append(msgspec.structs.replace(row, account=redirected[row.owner].account))
             else:
-                rows.append(msgspec.structs.replace(row, account=account))
+                rows.append(row)
         return msgspec.structs.replace(self.result, payments=rows)
 
 

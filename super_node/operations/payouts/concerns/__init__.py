@@ -66,7 +66,7 @@ def concerns_in(scope: Scope, progress: Progress, *, with_actions: bool) -> list
     """As `concerns`, for a caller that reads more of the scope."""
     payout = scope.payout
     all_concerns = list(amounts.warnings(payout))
-    all_concerns += payees.warnings(payout.result, payout.payments)
+    all_concerns += payees.warnings(payout.result, payout.redirected)
     all_concerns += payout.noted
 
     if scope.is_open:

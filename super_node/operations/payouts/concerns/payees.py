@@ -28,17 +28,16 @@ from super_node.runtime.wording import moment_label, owner_label, payout_label, 
 _MAX_ASKED = 200  # owners whose payments are read one by one; for more, all payments are read
 
 
-def warnings(result: PayoutResult, booked: Iterable[ListedPayment] = ()) -> Iterator[Concern]:
+def warnings(result: PayoutResult, redirected: Mapping[str, ListedPayment]) -> Iterator[Concern]:
     """Yield the accounts that have changed lately, and the amounts that have no account to go to.
 
-    booked: the payout's payments, which may go to a newer account than the result has."""
-    transfers = {transfer.owner: transfer for transfer in booked}
+    redirected: see PeriodPayout."""
     services = []
     owners = []
     for payment in result.payments:
         if payment.account_changed_at and not is_zero(payment.amount):
-            transfer = transfers.get(payment.owner)
-            if transfer is None or transfer.account == payment.account:
+            transfer = redirected.get(payment.owner)
+            if transfer is None:
                 yield _changed(payment.owner, payment.name, payment.account, payment.account_changed_at)
             elif transfer.state != PaymentState.DUE:  # `due_payments` warns about the others
                 yield warning(ConcernCode.CHANGED_ACCOUNT, _replaced(payment.name, transfer), [payment.owner])
@@ -71,16 +70,16 @@ def _replaced(name: str, payment: ListedPayment) -> str:
 def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
     """Yield what has happened to a complete payout's payments that are still due."""
     rows = {row.owner: row for row in payout.result.payments}
-    due = [payment for payment in payout.payments if payment.state == PaymentState.DUE]
-    for payment in due:
-        row = rows[payment.owner]
-        if payment.account == row.account:
+    for payment in payout.redirected.values():
+        if payment.state != PaymentState.DUE:
             continue
+        row = rows[payment.owner]
         text = _replaced(row.name, payment)
         if row.account.startswith(OTHER):
             text += f". If you have already paid {row.account}, enter it again until the payment is confirmed"
         yield warning(ConcernCode.REPLACED_ACCOUNT, text, [payment.owner])
 
+    due = [payment for payment in payout.payments if payment.state == PaymentState.DUE]
     if due and payout.recorded and payout.recorded.paid_at:
         named = [
             f"{rows[payment.owner].name} {display(payment.amount, payment.currency)} ({payment.id})"

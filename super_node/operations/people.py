@@ -151,8 +151,13 @@ def invite(cluster: BatchAsker, users: Sequence[str], progress: Progress = quiet
 
 def site_url(settings: Settings, node: Member) -> str:
     """Return the URL of the pages: web.url, or else this node's."""
+    return settings.web.url or node_url(settings, node)
+
+
+def node_url(settings: Settings, node: Member) -> str:
+    """Return the URL of the pages at a node's own port."""
     scheme = "https" if settings.security.client_tls else "http"
-    return settings.web.url or f"{scheme}://{shown_address((node.host, node.http_port))}"
+    return f"{scheme}://{shown_address((node.host, node.http_port))}"
 
 
 def site_needs_ca(settings: Settings) -> bool:

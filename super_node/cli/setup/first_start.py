@@ -10,6 +10,7 @@ import hashlib
 import time
 from contextlib import closing
 from typing import NamedTuple
+from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
@@ -109,7 +110,9 @@ class FirstStart:
             if is_new or installation.is_service or not (admin and admin.logged_in_at):
                 pages = people.site_url(settings, own.member(progress.node_id))
                 link = people.make_link(cluster, pages, ADMIN, LINK_S)
-                self._print_next_steps(settings, link, has_email=bool(admin and admin.email))
+                has_email = bool(admin and admin.email)
+                is_restore = is_new and bool(progress.backup)
+                self._print_next_steps(settings, link, has_email=has_email, is_restore=is_restore)
 
     def _set_shared(self, cluster: Asker, own: Settings, *, is_new: bool) -> None:
         before = _in_force(cluster, own)
@@ -195,21 +198,21 @@ class FirstStart:
         line = typed_here(self._installation, *command)
         warn(f"--{name} is ignored, because the cluster has another value. To change it: {line}")
 
-    def _print_next_steps(self, settings: Settings, link: str, *, has_email: bool) -> None:
+    def _print_next_steps(self, settings: Settings, link: str, *, has_email: bool, is_restore: bool) -> None:
         installation = self._installation
         if not settings.notify.mail_server or not has_email:
             warn("you get no alerts or login links by mail: repeat this command with --email and --mail")
         lines = ["", "Log in with this link. It works once, within an hour:", f"  {link}"]
-        if not settings.web.url or people.site_needs_ca(settings):
-            certificate = first_in_der(files_of(settings.security.tls, installation.progress().node_id).cert)
-            lines.append(
-                "Without a domain, browsers warn. Continue if the certificate has this SHA-256 fingerprint:"
-            )
-            lines.append(f"  {hashlib.sha256(certificate).hexdigest()}")
-        elif not installation.is_service:
-            lines.append(f"The link needs a proxy, such as `caddy run --watch` in {installation.data}/caddy.")
-        elif not self._uses_caddy:
-            lines.append("The link needs your proxy: docs/operating/tls.md describes its configuration.")
+        url = settings.web.url
+        if not url or people.site_needs_ca(settings):
+            lines += self._fingerprint_advice(settings)
+        else:
+            lines += self._proxy_advice()
+            if is_restore:  # web.url may still point at the lost machine
+                member = settings.member(installation.progress().node_id)
+                direct = people.node_url(settings, member) + urlsplit(url).path
+                lines.append(f"Until {url} reaches this machine, replace that part of the link with {direct}")
+                lines += self._fingerprint_advice(settings)
         lines += [
             "",
             f"Another link:    {typed_here(installation, 'login-link', ADMIN)}",
@@ -221,6 +224,22 @@ class FirstStart:
         if not settings.notify.heartbeat_url:
             lines.append("Set notify.heartbeat_url: no mail can report that mail fails or all nodes stop.")
         print("\n".join(lines), flush=True)
+
+    def _fingerprint_advice(self, settings: Settings) -> list[str]:
+        node_id = self._installation.progress().node_id
+        certificate = first_in_der(files_of(settings.security.tls, node_id).cert)
+        return [
+            "Without a domain, browsers warn. Continue if the certificate has this SHA-256 fingerprint:",
+            f"  {hashlib.sha256(certificate).hexdigest()}",
+        ]
+
+    def _proxy_advice(self) -> list[str]:
+        installation = self._installation
+        if not installation.is_service:
+            return [f"The link needs a proxy, such as `caddy run --watch` in {installation.data}/caddy."]
+        if not self._uses_caddy:
+            return ["The link needs your proxy: docs/operating/tls.md describes its configuration."]
+        return []
 
 
 def _in_force(cluster: Asker, own: Settings) -> Settings:

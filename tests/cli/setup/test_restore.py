@@ -13,6 +13,7 @@ from unittest import mock
 from urllib.parse import urlsplit
 
 import pytest
+import requests
 import yaml
 
 from super_node.cli.setup.answers import Answers
@@ -141,6 +142,26 @@ def test_the_advice_for_locked_out_services_works_as_printed(machines: Machines)
     for_agent, for_job = re.findall(r"`([^`]* NAME[^`]*)`", printed)
     assert new.run(*for_agent.replace("NAME", "agent").split()).returncode == 0
     assert "--cacert" in new.json(*for_job.replace("NAME", "job").split())["cron"]
+
+
+def test_the_operator_can_log_in_while_the_url_points_at_the_lost_machine(machines: Machines) -> None:
+    old, new = machines["Bern"], machines["Chur"]
+    old.start("setup")
+    old.json("settings", "set", "web.url", pages_of(old))
+    old.json("backup", "old.backup")
+    old.kill()
+
+    printed = new.start("setup", "--restore", "old.backup")
+    (printed_link,) = re.findall(r"\S+/login/\S+", printed)
+    (direct,) = re.findall(r"replace that part of the link with (\S+)", printed)
+    link = printed_link.replace(pages_of(old), direct)
+
+    ca_file = str(new.directory / "certs/ca.pem")
+    with requests.Session() as browser:
+        browser.trust_env = False
+        form = browser.get(link, verify=ca_file, timeout=20).text
+        (token,) = re.findall(r'name="csrf_token"[^>]* value="([^"]+)"', form)
+        assert "Log out" in browser.post(link, {"csrf_token": token}, verify=ca_file, timeout=20).text
 
 
 def test_a_repeat_says_that_it_does_not_save_a_variable(machines: Machines) -> None:

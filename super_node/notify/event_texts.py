@@ -13,6 +13,7 @@ from super_node.ledger.enrollment.requests import RequestKind, RequestState
 from super_node.ledger.measurement.descriptions import REDIRECT_STATUSES
 from super_node.ledger.measurement.findings import FindingCode, split_position
 from super_node.ledger.measurement.push_urls import KEPT_DAYS
+from super_node.ledger.measurement.unmeasured import LOCKOUT_DAYS, NEW_CA
 from super_node.ledger.measurement.uptime import REPORTED_DOWN, split_reason
 from super_node.ledger.notification import notices
 from super_node.ledger.notification.notice_kinds import (
@@ -70,6 +71,7 @@ _UNEXPECTED = "If you did not expect this, contact the operator before the perio
 _HOW_TO_MOVE = (
     "On the service's machine, run `crontab -e`, and replace the part before /push/ with the new address. "
     "Keep the token after /push/ as it is. If the line already has the new address, you need not change it.",
+    "If the line has --cacert, ask the operator whether you also need a new ca.pem.",
     "The former address works until the operator turns it off. A service that still uses it is then "
     f"unmeasured for up to {KEPT_DAYS} days, and afterwards counts as down.",
 )
@@ -474,6 +476,14 @@ def _loss(notice: OutboxNotice | DroppedNotices) -> Letter:
 
 
 def _measured(notice: MeasuredNotice) -> Letter:
+    if notice.cause == NEW_CA:  # this cause also ends when the time is up
+        advice = [
+            "No service is unmeasured now because of the restore's new CA. Check `fleet list` all the same:",
+            f"A service that is still silent {LOCKOUT_DAYS} days after the restore counts as down. A service "
+            "that has sent only a trial push becomes unmeasured again when that push expires.",
+        ]
+        return Letter("Check that all services report again after the restore", advice, CLUSTER_PAGE)
+
     cause, _ = explain_unmeasured(notice.cause)
     paragraphs = [
         f"Services are measured again. Before, {cause}.",

@@ -8,12 +8,14 @@ import pytest
 from super_node.ledger.measurement.findings import FindingCode
 from super_node.ledger.measurement.uptime import reason_of
 from super_node.ledger.money.payments import ResultPage, Sums
-from super_node.ledger.notification.notice_kinds import NoticeKind
+from super_node.ledger.notification.notice_kinds import MeasuredNotice, NoticeKind
 from super_node.ledger.notification.notice_replies import NoticeRow
+from super_node.ledger.state import Context
 from super_node.notify import messages
 from super_node.notify.events import Event
 from super_node.notify.network import NetworkFacts
 from super_node.runtime.asking import NoPermissionError
+from super_node.runtime.rules import NEWEST
 from super_node.settings import NotifySettings
 from tests.ledger import periods_support
 from tests.ledger.findings_support import check, close, judge
@@ -289,6 +291,17 @@ def test_the_operator_is_notified_of_a_forbidden_address_and_of_the_end(world: W
     assert address == "ops" and "1 of 3 services cannot be measured" in title
     assert "a1" in world.bodies["ops"] and "checks.networks" in world.bodies["ops"]
     assert "measured again" in run(world, "+++")["ops"][0] and "/f/" not in world.bodies["ops"]
+
+
+def test_the_end_of_the_alert_about_a_new_ca_is_no_all_clear(world: World) -> None:
+    """That alert also ends when the silent services begin to count as down."""
+    world.start()
+    context = Context(index=1, term=1, at_ms=world.book.at_ms, rules=NEWEST)
+    world.book.ledger.notices.announce(context, MeasuredNotice("new_ca"))
+
+    (title,) = run(world, "+")["ops"]
+    assert "measured again" not in title
+    assert "counts as down" in world.bodies["ops"] and "fleet list" in world.bodies["ops"]
 
 
 def pay_period(world: World, owner_of_b: str = "bob") -> None:

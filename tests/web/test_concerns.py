@@ -342,6 +342,16 @@ def test_nobody_is_asked_to_confirm_an_account_that_was_replaced_again(desk: Des
         assert f"{OTHER_IBAN} changed since the payout was made" in otto.get(PAYOUT).text
 
 
+@pytest.mark.parametrize("options", [["--sepa", "second.xml"], ["--paid"]], ids=["export", "paid by hand"])
+def test_an_account_that_changed_after_the_payout_is_named_once_it_is_used(
+    desk: Desk, options: list[str]
+) -> None:
+    desk.do(day(), make(), NEW_ACCOUNT)
+    for words in (options, []):
+        desk.pay("second", *words)
+        assert f"confirm {NEW_IBAN}" in desk.printed
+
+
 def test_the_payments_page_settles_a_late_rejection(desk: Desk, tess: Visitor) -> None:
     desk.do(debit("200", 1), reject, day())
     payment = LedgerClient(desk.club).money.all_payments()[-1]

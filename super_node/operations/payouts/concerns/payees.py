@@ -35,12 +35,14 @@ def warnings(result: PayoutResult, redirected: Mapping[str, ListedPayment]) -> I
     services = []
     owners = []
     for payment in result.payments:
-        if payment.account_changed_at and not is_zero(payment.amount):
-            transfer = redirected.get(payment.owner)
-            if transfer is None:
+        transfer = redirected.get(payment.owner)
+        if transfer is None:
+            if payment.account_changed_at and not is_zero(payment.amount):
                 yield _changed(payment.owner, payment.name, payment.account, payment.account_changed_at)
-            elif transfer.state != PaymentState.DUE:  # `due_payments` warns about the others
-                yield warning(ConcernCode.CHANGED_ACCOUNT, _replaced(payment.name, transfer), [payment.owner])
+        elif transfer.state != PaymentState.DUE:  # `due_payments` warns about the others
+            text = _replaced(payment.name, transfer)
+            is_warning = bool(payment.account_changed_at)  # see Concern
+            yield Concern(ConcernCode.CHANGED_ACCOUNT, text, [payment.owner], is_warning)
         if payment.held != HoldReason.NO_ACCOUNT:
             continue
         if payment.owner.startswith(UNOWNED):

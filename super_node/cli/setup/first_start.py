@@ -31,6 +31,7 @@ from super_node.runtime.asking import Asker, OldRulesError
 from super_node.runtime.threads import DaemonThreads
 from super_node.security.pem import first_in_der
 from super_node.security.tls import files_of
+from super_node.server.caddy_site import served_name
 from super_node.settings import Settings
 from super_node.settings.shared import with_values
 
@@ -207,7 +208,7 @@ class FirstStart:
         if not url or people.site_needs_ca(settings):
             lines += self._fingerprint_advice(settings)
         else:
-            lines += self._proxy_advice()
+            lines += self._proxy_advice(url)
             if is_restore:  # web.url may still point at the lost machine
                 member = settings.member(installation.progress().node_id)
                 direct = people.node_url(settings, member) + urlsplit(url).path
@@ -233,9 +234,10 @@ class FirstStart:
             f"  {hashlib.sha256(certificate).hexdigest()}",
         ]
 
-    def _proxy_advice(self) -> list[str]:
+    def _proxy_advice(self, url: str) -> list[str]:
         installation = self._installation
-        if not installation.is_service:
+        has_caddy_site = served_name(url) is not None
+        if has_caddy_site and not installation.is_service:
             return [f"The link needs a proxy, such as `caddy run --watch` in {installation.data}/caddy."]
         if not self._uses_caddy:
             return ["The link needs your proxy: docs/operating/tls.md describes its configuration."]

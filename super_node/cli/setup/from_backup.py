@@ -136,7 +136,8 @@ def _next_steps(
     stop = "Stop the old machines' nodes and any separate `notify`, now or as soon as they come back"
     old_url = restored.settings.web_url
     if urls := [*dict.fromkeys(filter(None, (new_url, old_url)))]:
-        steps.append(f"Point {listed(urls)} at this machine, or change the setting web.url")
+        set_url = typed_here(installation, "settings", "set", "web.url", "URL")
+        steps.append(f"Point {listed(urls)} at this machine, or run `{set_url}`")
     if old_url:
         stop += (
             ". They stop paying by themselves only if they find this cluster at their domain or in MongoDB"

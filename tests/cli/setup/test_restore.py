@@ -152,6 +152,7 @@ def test_the_operator_can_log_in_while_the_url_points_at_the_lost_machine(machin
     old.kill()
 
     printed = new.start("setup", "--restore", "old.backup")
+    assert "caddy run" not in printed  # no site is generated for such a URL
     (printed_link,) = re.findall(r"\S+/login/\S+", printed)
     (direct,) = re.findall(r"replace that part of the link with (\S+)", printed)
     link = printed_link.replace(pages_of(old), direct)

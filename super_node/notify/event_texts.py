@@ -71,8 +71,9 @@ _UNEXPECTED = "If you did not expect this, contact the operator before the perio
 _HOW_TO_MOVE = (
     "On the service's machine, run `crontab -e`, and replace the part before /push/ with the new address. "
     "Keep the token after /push/ as it is. If the line already has the new address, you need not change it.",
-    "If the line has --cacert, ask the operator whether you also need a new ca.pem.",
-    "The former address works until the operator turns it off. A service that still uses it is then "
+    "Run the line's command once. If curl reports a certificate problem, ask the operator for a new line and "
+    "the current ca.pem.",
+    "The former address may stop working at any time. A service that still uses it is then "
     f"unmeasured for up to {KEPT_DAYS} days, and afterwards counts as down.",
 )
 # What has happened to a service, and what follows from it.

@@ -532,3 +532,4 @@ def test_an_owner_gets_one_message_about_a_new_push_url(world: World) -> None:
     assert world.take() == {"ann": ["Please change the push URL of 2 services"]}
     assert world.bodies["ann"].count("replace https://old.test with https://new.test") == 2
     assert world.bodies["ann"].count("crontab -e") == 1
+    assert "ca.pem" in world.bodies["ann"]  # the new URL may be a node's own port

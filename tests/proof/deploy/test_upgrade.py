@@ -233,7 +233,13 @@ def install(network: Network, node_id: int, program: str) -> None:
     host.type(f"cd /usr/local/bin; cp {program} super-node; systemctl restart super-node@{node_id}")
     network.cause_mail()
     eventually(lambda: network.operator("status"), "a good status", 90)
-    eventually(lambda: host.type(f"{OLD} cli RAFT TRANSFER {node_id}"), "the transfer", 60)
+
+    def leads() -> bool:
+        if network.info(node_id)["role"] != "leader":  # it may have won the election after its restart
+            host.type(f"{OLD} cli RAFT TRANSFER {node_id}")
+        return network.info(node_id)["role"] == "leader"
+
+    eventually(leads, "the transfer", 60)
 
 
 def upgrade(network: Network, corrected: str) -> None:

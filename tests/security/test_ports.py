@@ -40,7 +40,9 @@ def test_a_port_outlives_errors_of_accept_and_logs_one_line(
     accepted = []
 
     def failing(listener: socket.socket) -> Any:
-        if codes and listener.getsockname() == address:
+        if listener.getsockname() != address:  # an earlier test may have left a connection there
+            return real(listener)
+        if codes:
             code = codes.pop()
             raise OSError(code, os.strerror(code))
         accepted.append(real(listener))

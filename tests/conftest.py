@@ -165,6 +165,16 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
         pytest.fail(f"took {used:.1f} s of processor time; over {MOST_CPU_S} s it belongs to tests/proof")
 
 
+@pytest.hookimpl(specname="pytest_collection_finish")
+def pytest_share_templates(session: pytest.Session) -> None:
+    """Let the workers of one run share the pages' compiled templates, which take seconds to compile."""
+    if hasattr(session.config, "workerinput") and (app := sys.modules.get("super_node.web.app")):
+        from jinja2 import FileSystemBytecodeCache
+
+        run_directory = Path(session.config.option.basetemp).parent
+        app.flask_app().jinja_env.bytecode_cache = FileSystemBytecodeCache(str(run_directory))
+
+
 @pytest.fixture(autouse=True, scope="module")
 def _freeze_survivors() -> Iterator[None]:
     """Keep what a file has imported or cached out of the collections of later tests."""

@@ -19,8 +19,8 @@ from super_node.runtime.program import PACKAGE
 Tree: TypeAlias = dict[str, Any]
 
 OPENAPI: Tree = json.loads((PACKAGE / "web/openapi.json").read_text(encoding="utf-8"))
-_LOADER = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
-DATA: Tree = yaml.load(Path(__file__).with_name("fields.yaml").read_bytes(), _LOADER)
+YAML_LOADER = yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader
+DATA: Tree = yaml.load(Path(__file__).with_name("fields.yaml").read_bytes(), YAML_LOADER)
 
 
 class Field(NamedTuple):

@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 
 import super_node
-from docs.generate.fields import DATA, of_entry
+from docs.generate.fields import DATA, YAML_LOADER, of_entry
 from docs.generate.markdown import Blocks, code, code_block, escaped, link, sentence, table
 from super_node.database import client
 from super_node.raft import RaftNode
@@ -41,7 +41,7 @@ Creates MongoDB clients with the node's timeouts and write concern. Import this 
 
 
 def page() -> Blocks:
-    promised = yaml.safe_load((ROOT / "tests/released/surface.yaml").read_text(encoding="utf-8"))["python"]
+    promised = yaml.load((ROOT / "tests/released/surface.yaml").read_bytes(), YAML_LOADER)["python"]
     yield _INTRODUCTION
     yield "\n".join(f"- {link(each)}" for each in ("super_node", "RaftNode", "NodeStatus", "database.client"))
     yield "## super_node"

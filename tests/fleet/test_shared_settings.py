@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from functools import cache
 from typing import Any
 
 import msgspec
@@ -321,6 +322,7 @@ def cluster_since(rules: int) -> Members:
     return members
 
 
+@cache
 def shipped() -> Settings:
     return load_settings(shipped_file(), {})
 

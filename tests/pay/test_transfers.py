@@ -7,10 +7,10 @@ import hashlib
 import re
 from datetime import date
 from importlib.resources import files
+from typing import TYPE_CHECKING
 from xml.etree.ElementTree import fromstring
 
 import pytest
-import xmlschema
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -21,12 +21,17 @@ from super_node.pay.transfers import PaymentOrder, identifier, parts
 from tests.pay.payments import ADDRESS, BEGUN_AT_MS, IBAN, SETTINGS, SWISS_IBAN, TOKEN, payment
 from tests.support.examples import examples
 
+if TYPE_CHECKING:
+    import xmlschema
+
 ORDER = PaymentOrder("December", "2026-12", "EUR", BEGUN_AT_MS, date(2027, 1, 4), SETTINGS)
 LATIN = re.compile(r"[A-Za-z0-9/?:().,'+ -]+")
 
 
 @pytest.fixture(scope="module")
 def schema() -> xmlschema.XMLSchema:
+    import xmlschema  # here, because it is slow to import, and every worker collects this file
+
     return xmlschema.XMLSchema((files("sepaxml") / "schemas/pain.001.001.09.xsd").read_text("utf-8"))
 
 

@@ -14,11 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import schemathesis
 from hypothesis import HealthCheck, given
 from hypothesis import settings as how
 from msgspec.structs import replace
-from schemathesis.generation import GenerationMode
 
 from super_node.ledger.measurement.descriptions import describe
 from super_node.ledger.measurement.findings import FindingCode
@@ -116,6 +114,8 @@ def test_the_overview_sums_up_the_ledger(node: RaftNode) -> None:
 
 
 def test_a_checked_follower_is_as_described(node: RaftNode) -> None:
+    import schemathesis  # here, because it is slow to import, and every worker collects this file
+
     """Its service is this node's own HTTP port, which checks.networks does not allow."""
     url = f"http://127.0.0.1:{node.member.http_port}/health/live"
     through(
@@ -147,6 +147,9 @@ def test_a_checked_follower_is_as_described(node: RaftNode) -> None:
 @pytest.mark.proof
 def test_the_description_is_true(node: RaftNode) -> None:
     """schemathesis asks what the description allows, and what it does not."""
+    import schemathesis
+    from schemathesis.generation import GenerationMode
+
     address = f"http://{node.member.host}:{node.member.http_port}/api/v1"
     schema = schemathesis.openapi.from_url(f"{address}/openapi.json")
     asked = 0

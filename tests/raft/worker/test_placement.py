@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from super_node.raft.core.messages import AppendEntriesResponse, RequestVote, RequestVoteResponse, TimeoutNow
+from super_node.raft.core.messages import (
+    AppendEntries,
+    AppendEntriesResponse,
+    RequestVote,
+    RequestVoteResponse,
+    TimeoutNow,
+)
 from super_node.raft.core.state import Role
 from super_node.raft.peers.messages import Ping, Pong, Standing
 from super_node.raft.worker import link_history
@@ -31,6 +37,7 @@ def one_second(
     ahead_ms: how far their wall clocks are ahead. fsync_ms: of the nodes that have synced lately."""
     began, figures = bench.clock.now, {n: Figures(fsync_p99_ms=(fsync_ms or {}).get(n)) for n in (1, 2, 3)}
     bench.node.meter.figures = figures[1]
+    bench.network.take(AppendEntries)  # or else they pile up, and each `take` reads them all
     for peer in (2, 3):
         bench.node.send_ping_request(peer)
     pings = {peer: bench.network.take(Ping, peer)[-1] for peer in (2, 3)}

@@ -114,9 +114,9 @@ def test_the_overview_sums_up_the_ledger(node: RaftNode) -> None:
 
 
 def test_a_checked_follower_is_as_described(node: RaftNode) -> None:
+    """Its service is this node's own HTTP port, which checks.networks does not allow."""
     import schemathesis  # here, because it is slow to import, and every worker collects this file
 
-    """Its service is this node's own HTTP port, which checks.networks does not allow."""
     url = f"http://127.0.0.1:{node.member.http_port}/health/live"
     through(
         node,

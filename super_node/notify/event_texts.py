@@ -62,6 +62,7 @@ from super_node.notify.letters import (
 from super_node.notify.markup import as_text
 from super_node.notify.network import NetworkFacts
 from super_node.notify.outage_mail import IF_NOT_THEIR_FAULT
+from super_node.operations.pushes import CA_FILE
 from super_node.operations.unmeasured import UnmeasuredServices, explain_unmeasured
 from super_node.operations.wide_outages import EXCUSE_LINK
 from super_node.runtime.formatting import capitalized, counted, short_duration
@@ -69,10 +70,15 @@ from super_node.runtime.titles import period_title
 
 _UNEXPECTED = "If you did not expect this, contact the operator before the period is paid."
 _HOW_TO_MOVE = (
-    "On the service's machine, run `crontab -e`, and replace the part before /push/ with the new address. "
-    "Keep the token after /push/ as it is. If the line already has the new address, you need not change it.",
-    "Run the line's command once. If curl reports a certificate problem, ask the operator for a new line and "
-    "the current ca.pem.",
+    "Test the new address first. On the service's machine, copy the curl command from `crontab -l`. Replace "
+    "the part before /push/ with the new address, keep the token after it, and run the copy. It prints "
+    "nothing if it succeeds.",
+    "While the test fails, keep the line as it is, because a line that fails counts as downtime. After a "
+    "certificate problem, test without --cacert and its file, if the command has them. If the problem "
+    f"remains, ask the operator for the cluster's ca.pem, save it as `~/{CA_FILE}`, and test with "
+    f"`--cacert ~/{CA_FILE}` after the word curl. Report any other error to the operator.",
+    "Once the test succeeds, run `crontab -e`, and make the same changes there. If the line already has the "
+    "new address and works, you need not change it.",
     "The former address may stop working at any time. A service that still uses it is then "
     f"unmeasured for up to {KEPT_DAYS} days, and afterwards counts as down.",
 )

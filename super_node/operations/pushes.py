@@ -57,7 +57,7 @@ class Issued(NamedTuple):
     def advice(self) -> str:
         """Return what to do with the cron line, or else with the command."""
         use = "Add this line with crontab -e" if self.cron else "Run this command once in each period"
-        ca = f" Copy the cluster's ca.pem to ~/{CA_FILE} there." if self.ca_file else ""
+        ca = f" Copy the cluster's ca.pem (security.tls.ca) to ~/{CA_FILE} there." if self.ca_file else ""
         return f"{use} on the service's machine.{ca} The token is secret, and cannot be shown again."
 
 

@@ -14,6 +14,7 @@ import logging
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
+from urllib.parse import urlsplit
 
 import msgspec
 
@@ -299,8 +300,10 @@ def _effect_on_pushes(before: Shared, after: Shared) -> list[str]:
         "the generated Caddy site keeps serving /push/ there; with your own proxy, keep that route. If it "
         "stops working, those services are unmeasured"
     )
-    if after.values.get(WEB_URL) != "null":
+    if url := msgspec.json.decode(after.values.get(WEB_URL, "null")):
         effect += ". Their owners are notified of the new URL once it works"
+        if url.startswith("https:") and urlsplit(url).port:
+            effect += ". If that is a node's own port, send them the cluster's ca.pem (security.tls.ca)"
     return [*_former_urls(after), f"{effect}. `settings show web.url` shows how many are left"]
 
 

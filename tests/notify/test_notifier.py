@@ -532,4 +532,8 @@ def test_an_owner_gets_one_message_about_a_new_push_url(world: World) -> None:
     assert world.take() == {"ann": ["Please change the push URL of 2 services"]}
     assert world.bodies["ann"].count("replace https://old.test with https://new.test") == 2
     assert world.bodies["ann"].count("crontab -e") == 1
-    assert "ca.pem" in world.bodies["ann"]  # the new URL may be a node's own port
+
+    # An edited line that fails is downtime, so the owner tests a copy first.
+    before_the_edit = world.bodies["ann"].partition("crontab -e")[0]
+    assert "run the copy" in before_the_edit and "keep the line as it is" in before_the_edit
+    assert "--cacert ~/super-node-ca.pem" in before_the_edit  # the new URL may be a node's own port

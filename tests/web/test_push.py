@@ -198,3 +198,6 @@ def test_a_job_keeps_pushing_to_a_former_url_until_it_moves(
         assert "1 service still use http://localhost:1/fleet" in warnings("show", "web.url")
         push("localhost:2", "")
         assert not warnings("show", "web.url")
+        assert "ca.pem" not in warnings("set", "web.url", "http://localhost:3")
+        assert "ca.pem" in warnings("set", "web.url", "https://localhost:4")
+        assert "notified" not in warnings("set", "web.url", "null")

@@ -277,6 +277,8 @@ class Handover:
                 waiting[peer_id] = connection
         if stale is not None:
             stale.sock.close()
+        if isinstance(stale, Outgoing):  # a replaced dialer may finish after its successor, which must redial
+            stale.dialer.broken(0.0)
 
     def put_refused(self, peer_id: int) -> None:
         """Nobody listens at the peer's address (ECONNREFUSED)."""

@@ -5,12 +5,15 @@ from __future__ import annotations
 import socket
 from types import SimpleNamespace
 from typing import Any
+from unittest import mock
 
 import pytest
 
+from super_node.raft.peers.dialer import Dialer, Outgoing
 from super_node.raft.peers.handshake import PeerAddress, RefusedByPeerError
 from tests.raft.peers.transport_helpers import HOST, accept_raw, dial_raw, drive, members
 from tests.support.ports import free_ports
+from tests.support.waiting import eventually
 
 
 def test_nodes_that_have_swapped_their_places_find_each_other(net: SimpleNamespace) -> None:
@@ -19,6 +22,19 @@ def test_nodes_that_have_swapped_their_places_find_each_other(net: SimpleNamespa
     one, two = net.make(1, {1: b}, **known), net.make(2, {2: a}, **known)
     drive([one, two], lambda: one.connected(2) and two.connected(1))
     assert one.peers.reached and two.peers.reached
+
+
+def test_a_dialer_dials_again_if_a_replaced_dialers_late_connection_displaces_its_own(
+    net: SimpleNamespace, listener: socket.socket
+) -> None:
+    (a,) = free_ports(1)
+    one = net.make(1, {1: a, 2: listener.getsockname()[1]})
+    with accept_raw(listener, 2):
+        eventually(lambda: not one._handover.empty, "the connection waits for the worker")
+        replaced = mock.Mock(spec=Dialer, peer_id=2)
+        one._handover.put(2, Outgoing(replaced, "raw", socket.socket()))
+        with accept_raw(listener, 2):
+            drive([one], lambda: one.connected(2))
 
 
 def test_another_data_directory_at_the_listed_address_is_not_taken(net: SimpleNamespace) -> None:

@@ -120,7 +120,7 @@ def _set(cluster: Asker, own: Settings, options: argparse.Namespace) -> int:
         elif findings.failure:
             warnings.append(f"{key} is saved, but fails its check from this machine: {findings.failure}")
 
-    changed = shared.change(cluster, key, value)
+    changed = shared.change(cluster, key, value, own)
     warnings += changed.warnings
     for warning in warnings:
         warn(warning)

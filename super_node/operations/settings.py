@@ -14,7 +14,6 @@ import logging
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
-from urllib.parse import urlsplit
 
 import msgspec
 
@@ -39,6 +38,7 @@ from super_node.ledger.settings import (
 from super_node.ledger.settings_replies import DifferingFile, SettingRow, SettingsReply
 from super_node.ledger.state import Ledger
 from super_node.ledger_client import LedgerClient
+from super_node.operations.people import site_needs_ca
 from super_node.operations.plans import find_plan
 from super_node.pay import sepa
 from super_node.pay.plan import in_words
@@ -288,7 +288,7 @@ def _former_urls(shared: Shared) -> list[str]:
     ]
 
 
-def _effect_on_pushes(before: Shared, after: Shared) -> list[str]:
+def _effect_on_pushes(before: Shared, after: Shared, own: Settings | None) -> list[str]:
     """Return the warnings after a change of web.url."""
     if before.values.get(WEB_URL, "null") in ("null", after.values.get(WEB_URL)):
         return []
@@ -300,10 +300,10 @@ def _effect_on_pushes(before: Shared, after: Shared) -> list[str]:
         "the generated Caddy site keeps serving /push/ there; with your own proxy, keep that route. If it "
         "stops working, those services are unmeasured"
     )
-    if url := msgspec.json.decode(after.values.get(WEB_URL, "null")):
+    if (url := after.values.get(WEB_URL, "null")) != "null":
         effect += ". Their owners are notified of the new URL once it works"
-        if url.startswith("https:") and urlsplit(url).port:
-            effect += ". If that is a node's own port, send them the cluster's ca.pem (security.tls.ca)"
+        if own and site_needs_ca(with_values(own, {WEB_URL: url})):
+            effect += f". It is a node's own port, so send them the cluster's CA file, {own.security.tls.ca}"
     return [*_former_urls(after), f"{effect}. `settings show web.url` shows how many are left"]
 
 
@@ -325,8 +325,10 @@ class Changed(NamedTuple):
     warnings: list[str]
 
 
-def change(cluster: Asker, key: str, value: Any) -> Changed:
-    """Set a key to a valid value. Also raises ConfigError."""
+def change(cluster: Asker, key: str, value: Any, own: Settings | None = None) -> Changed:
+    """Set a key to a valid value. Also raises ConfigError.
+
+    own: the caller's settings, which tell whether a new web.url needs the cluster's CA file."""
     shared = read_shared(cluster)
     text = to_json(value)
     warnings = []
@@ -346,7 +348,7 @@ def change(cluster: Asker, key: str, value: Any) -> Changed:
     LedgerClient(cluster).settings.set(key, text)
 
     if key == WEB_URL:
-        warnings += _effect_on_pushes(shared, read_shared(cluster))
+        warnings += _effect_on_pushes(shared, read_shared(cluster), own)
     if key in (PERIOD, TIMEZONE) and not _wait_for_calendar(cluster):
         warnings.append(
             f"{key} is saved, but the periods do not follow it yet: check them before you set a plan"
@@ -389,7 +391,7 @@ def change_all(cluster: Asker, settings: Settings, given: Mapping[str, Any]) -> 
             raise ConfigError(f"payouts.{error.key}", error.problem) from error
     # The IBAN goes first, because the node may reject its checksum.
     keys = sorted(values, key=lambda key: key != PAYER_IBAN)
-    return [warning for key in keys for warning in change(cluster, key, values[key]).warnings]
+    return [warning for key in keys for warning in change(cluster, key, values[key], settings).warnings]
 
 
 def _plan_with(key: str, text: str, shared: Shared, planned: PeriodPlan) -> PlanFile:

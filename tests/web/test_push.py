@@ -198,6 +198,23 @@ def test_a_job_keeps_pushing_to_a_former_url_until_it_moves(
         assert "1 service still use http://localhost:1/fleet" in warnings("show", "web.url")
         push("localhost:2", "")
         assert not warnings("show", "web.url")
-        assert "ca.pem" not in warnings("set", "web.url", "http://localhost:3")
-        assert "ca.pem" in warnings("set", "web.url", "https://localhost:4")
         assert "notified" not in warnings("set", "web.url", "null")
+
+
+@pytest.mark.process
+def test_only_a_new_url_on_a_node_s_own_port_needs_the_ca_file(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    def move_to(url: str) -> str:
+        assert main(["settings", "set", "web.url", url, "--json", "--config", str(net.config)]) == 0
+        return " ".join(json.loads(capsys.readouterr().out)["warnings"])
+
+    with network(tmp_path, secure=True) as net:
+        node = net.settings.member(1)
+        move_to("https://localhost:1")
+        net.cluster.ask("FOLLOWER", "SET", "barn", "ENROLL")
+        pushes.issue(net.cluster, net.settings, "barn")
+
+        behind_a_proxy = move_to("https://localhost:2")
+        assert "/push/" in behind_a_proxy and "ca.pem" not in behind_a_proxy
+        assert net.settings.security.tls.ca in move_to(f"https://{node.host}:{node.http_port}")

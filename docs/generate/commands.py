@@ -11,6 +11,7 @@ from super_node.security.users import categories
 USERS_PAGE = "commands.md"
 INTERNAL_PAGE = "internal-commands.md"
 _PAGE_BY_SENDER = {"users": USERS_PAGE, "program": INTERNAL_PAGE}
+_CATEGORIES = sorted(categories().items())
 
 # The commands that Redis does not have, by their first word.
 OWN = {
@@ -249,7 +250,7 @@ def _permission(command: Command) -> str:
     """Return the ACL rules that grant the command, without the broad categories @fast and @slow."""
     if command.reach is Reach.OPEN:
         return "none"
-    granting = [name for name, members in sorted(categories().items()) if command.shown_name in members]
+    granting = [name for name, members in _CATEGORIES if command.shown_name in members]
     granting = ["admin"] if command.admin else [name for name in granting if name not in ("fast", "slow")]
     names = filter(None, (command.shown_name, command.granted_with, *(f"@{name}" for name in granting)))
     rules = listed([code(f"+{name}") for name in names])

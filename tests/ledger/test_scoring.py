@@ -12,7 +12,6 @@ from super_node.ledger import timekeeping
 from super_node.ledger.enrollment.terms import AllTerms
 from super_node.ledger.measurement import observations
 from super_node.ledger.measurement.findings import FINDING, FindingCode
-from super_node.ledger.measurement.intervals import PIECE
 from super_node.ledger.measurement.why import Why
 from tests.ledger.findings_support import allow_maintenance, check, close
 from tests.ledger.ledger_driver import Driver
@@ -71,7 +70,8 @@ def close_slowly(book: Driver) -> None:
 
 
 def test_a_slow_close_keeps_the_shortcut_for_its_own_turns(monkeypatch: pytest.MonkeyPatch) -> None:
-    names = [f"w{number}" for number in range(PIECE + 1)]
+    monkeypatch.setattr("super_node.ledger.turns.interval_commands.PIECE", 10)
+    names = [f"w{number}" for number in range(11)]
     quick, general = Driver(), Driver()
     for book in (quick, general):
         book.take_office()

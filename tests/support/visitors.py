@@ -24,6 +24,7 @@ from tests.support.local_cluster import Result, run_program
 from tests.support.waiting import eventually
 
 BROWSER = {"Accept": "text/html,*/*;q=0.8", "Upgrade-Insecure-Requests": "1"}
+_BOUNDARY = "form-7c1e4b9a0d52"  # the server compiles two patterns for each new one
 
 
 @dataclass
@@ -118,8 +119,8 @@ class Visitor:
             files = {
                 k: FileStorage(io.BytesIO(v[1]), v[0]) for k, v in values.items() if isinstance(v, tuple)
             }
-            boundary, body = encode_multipart({k: v for k, v in values.items() if v is not None} | files)
-            headers["Content-Type"] = f"multipart/form-data; boundary={boundary}"
+            _, body = encode_multipart({k: v for k, v in values.items() if v is not None} | files, _BOUNDARY)
+            headers["Content-Type"] = f"multipart/form-data; boundary={_BOUNDARY}"
         with nullcontext(self._kept) if self._kept else closing(self._connection()) as connection:
             connection.request(method, url, body, headers)
             page = Document(url, connection.getresponse())

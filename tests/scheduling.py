@@ -19,14 +19,11 @@ WAITING_FILES = {
     "tests/checks/test_websocket.py",
     "tests/cli/shell/test_shell.py",
     "tests/database/test_report.py",
-    "tests/fleet/test_shared_settings.py",
     "tests/follower/test_pool.py",
     "tests/notify/test_delivery.py",
     "tests/notify/test_server_check.py",
     "tests/raft/test_node.py",
-    "tests/raft/worker/test_snapshots.py",
     "tests/test_main_job.py",  # conftest.py puts it among the first files, and with it this whole group
-    "tests/web/test_public.py",
 }
 
 

@@ -11,13 +11,13 @@ import pytest
 
 from tests.proof.fuzz.registry import TARGETS
 from tests.proof.fuzz.target import SLOWEST_S, Feed, FuzzFailure, Target, check
-from tests.support.examples import all_in_ci, examples
+from tests.support.examples import all_in_ci, examples, sample
 
 CRASHES = Path(__file__).resolve().parent / "proof/fuzz"
-# The target `client-port` starts a node.
+WITH_NODE = "client-port"
 CASES = [
-    pytest.param(target, id=name, marks=[pytest.mark.process] if name == "client-port" else [])
-    for name, target in TARGETS.items()
+    *sample(pytest.param(target, id=name) for name, target in TARGETS.items() if name != WITH_NODE),
+    pytest.param(TARGETS[WITH_NODE], id=WITH_NODE, marks=pytest.mark.process),
 ]
 
 

@@ -15,6 +15,8 @@ from super_node.settings import load_settings
 from tests.conftest import require_tool
 from tests.support.cluster import ROOT
 
+pytestmark = pytest.mark.process
+
 DEPLOY = ROOT / "deploy"
 MANUAL = (ROOT / "docs/operating/containers.md").read_text(encoding="utf-8")
 

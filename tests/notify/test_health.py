@@ -23,6 +23,7 @@ from super_node.settings import NotifySettings
 from super_node.status.problems import Code, Problem
 from tests.notify.test_logins import ANN, Office
 from tests.notify.test_notifier import DAY_S, World
+from tests.support.examples import sample
 from tests.support.inboxes import MailServer, Webhook, inbox
 from tests.support.policy import members_json, policy_json
 
@@ -306,7 +307,7 @@ def test_an_open_problem_is_repeated_daily_with_its_current_cause() -> None:
     assert world.take() == {"ops": ["Resolved: Disk"]}
 
 
-@pytest.mark.parametrize("code", [Code.UNMEASURED, Code.INTERVALS_EXCUSED])
+@pytest.mark.parametrize("code", sample([Code.UNMEASURED, Code.INTERVALS_EXCUSED]))
 def test_a_problem_that_notices_announce_is_only_repeated(code: Code) -> None:
     (alert,) = alerts_of([Problem(code=code, text="text", fix="fix")])
     world = World()

@@ -12,6 +12,7 @@ from super_node.operations.effects import earned
 from super_node.pay.what_if import WhatIf
 from tests.operations.histories import PLANS, History
 from tests.operations.test_corrections import Fleet
+from tests.support.examples import sample
 
 
 def paid_fleet(**plan: Any) -> Fleet:
@@ -201,7 +202,7 @@ def test_a_balance_that_passes_to_a_new_owner_is_a_row_and_a_concern() -> None:
     assert any(concern["code"] == "move" and "spare" in concern["text"] for concern in payout["concerns"])
 
 
-@pytest.mark.parametrize("seed", range(2 * len(PLANS)))
+@pytest.mark.parametrize("seed", sample(range(2 * len(PLANS))))
 def test_the_effect_of_one_service_is_that_of_computing_everything_again(seed: int) -> None:
     history = History(seed)
     history.wander(12)

@@ -280,9 +280,9 @@ def test_a_notification_is_read_like_a_statement() -> None:
 
 
 def test_a_statement_of_several_megabytes_is_read_whole() -> None:
-    entries = (entry("DBIT", at("NtryDtls", transfer(f"id-{number}"))) for number in range(15_000))
-    ids = [each.payment_id for each in parse(statement(*entries)).reports]
-    assert ids == [f"id-{number}" for number in range(15_000)]
+    ids = [f"id-{number}" for number in range(all_in_ci(15_000))]
+    entries = (entry("DBIT", at("NtryDtls", transfer(each))) for each in ids)
+    assert [each.payment_id for each in parse(statement(*entries)).reports] == ids
 
 
 WITH_ENTITY = '<!DOCTYPE Document [<!ENTITY e "a">]>' + DEBIT.decode().replace(">a<", ">&e;<")

@@ -20,6 +20,7 @@ from super_node.server.successor_watch import SuccessorWatch
 from super_node.settings import load_settings
 from tests.support.asking import connect, word
 from tests.support.cluster import Cluster
+from tests.support.examples import sample
 from tests.support.nodes import Nodes, through
 from tests.support.waiting import eventually
 
@@ -314,7 +315,7 @@ BROKEN = {
 }
 
 
-@pytest.mark.parametrize("thread", BROKEN)
+@pytest.mark.parametrize("thread", sample(BROKEN))
 def test_an_exception_in_any_thread_ends_the_node(
     tmp_path: Path, thread: str, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -27,6 +27,7 @@ from super_node.pay.bank_replies import BankReply, BankReport
 from super_node.runtime.asking import NoPermissionError
 from super_node.runtime.rules import NEWEST
 from tests.pay import test_bank_replies as bank
+from tests.support.examples import sample
 from tests.support.local_cluster import IBAN, OTHER_IBAN
 from tests.support.visitors import Document, Network, Visitor
 from tests.web.browsing import assert_accessible, log_in
@@ -299,7 +300,7 @@ AS_A_CHANGE = {
 }
 
 
-@pytest.mark.parametrize("code", ConcernCode)
+@pytest.mark.parametrize("code", sample(ConcernCode))
 def test_both_interfaces_show_each_concern(
     desk: Desk, tess: Visitor, otto: Visitor, code: ConcernCode
 ) -> None:

@@ -16,7 +16,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations import people
 from super_node.operations.plans import find_plan
 from super_node.web import gate
-from tests.support.examples import all_in_ci, examples
+from tests.support.examples import examples, sample
 from tests.support.local_network import local_network
 from tests.support.visitors import Document, Network, Visitor
 from tests.web.lone_user import OWN_IBAN, OWN_TOKEN, TOKEN, LoneUser
@@ -77,7 +77,7 @@ def try_alone(net: Network, role: str, maker: str, seed: int, rounds: int) -> Lo
 PAIRS = [("operator", "treasurer"), ("operator", "operator"), ("treasurer", "treasurer")]
 
 
-@pytest.mark.parametrize(("role", "maker"), PAIRS[: all_in_ci(len(PAIRS))])
+@pytest.mark.parametrize(("role", "maker"), sample(PAIRS))
 def test_no_sequence_of_forms_gives_one_user_a_new_file(net: Network, role: str, maker: str) -> None:
     user = try_alone(net, role, maker, seed=1, rounds=1 + examples(8))
     assert user.transfers <= APPROVED

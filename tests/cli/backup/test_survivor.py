@@ -22,6 +22,7 @@ from tests.cli.backup.backup_support import POLICY, TERM, FilledMachine, write_s
 from tests.cli.backup.test_restore import opened, run, settings_of, tree
 from tests.cli.backup.test_roll_forward import Lost
 from tests.released.kept import HERE
+from tests.support.examples import sample
 from tests.support.policy import START_MS
 
 
@@ -109,7 +110,7 @@ def test_a_tail_that_another_leader_replaced_is_left_out(
 
 
 @pytest.mark.parametrize(
-    "name", sorted(each.name for each in HERE.glob("*.tar.gz") if PRERELEASE not in each.name)
+    "name", sample(sorted(each.name for each in HERE.glob("*.tar.gz") if PRERELEASE not in each.name))
 )
 def test_the_directory_of_every_release_is_restored(tmp_path: Path, name: str) -> None:
     with tarfile.open(HERE / name) as archive:

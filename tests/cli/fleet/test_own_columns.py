@@ -11,6 +11,7 @@ from super_node.machine.machine import Machine
 from super_node.operations.fleet.roster import read_roster
 from super_node.runtime.rules import NEWEST
 from tests.cli.fleet.fleet_support import Admin
+from tests.support.examples import sample
 from tests.support.local_cluster import LocalCluster
 
 ROW = "a,https://127.0.0.1:9/,Ann,$.height 5"
@@ -34,7 +35,7 @@ def upgraded(folder: Path, *versions: int) -> Admin:
     return admin
 
 
-@pytest.mark.parametrize(("plain", "explicit", "cell"), COLUMNS)
+@pytest.mark.parametrize(("plain", "explicit", "cell"), sample(COLUMNS))
 def test_a_service_of_0_9_changes_only_on_request(
     tmp_path: Path, plain: str, explicit: str, cell: str
 ) -> None:

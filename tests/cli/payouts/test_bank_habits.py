@@ -16,6 +16,7 @@ from tests.cli.payouts.test_period_payout import office as office
 from tests.cli.payouts.test_reconcile import exported as exported
 from tests.cli.payouts.test_reconcile import paid_to_bob
 from tests.pay.test_bank_replies import at, entry, statement, transfer
+from tests.support.examples import sample
 
 
 def debit_of_bob(office: Office, status: str = "BOOK") -> str:
@@ -81,7 +82,7 @@ def test_a_booking_that_was_dated_by_its_written_day_is_known(
     assert len(office.ledger.books.journal) == transactions
 
 
-@pytest.mark.parametrize("order", [*permutations(range(3))])
+@pytest.mark.parametrize("order", sample([*permutations(range(3))]))
 @pytest.mark.parametrize("times", [[NIGHT], [NIGHT, MORNING]], ids=["once", "twice"])
 def test_a_time_and_its_local_day_are_one_booking(
     office: Office, order: tuple[int, ...], times: list[str]

@@ -37,6 +37,7 @@ from super_node.raft.worker.disk_writer import RETRY_S as DISK_FULL_RETRY_S
 from super_node.raft.worker.forwarding import RETRY_MS
 from super_node.raft.worker.writes import GATHER_MS
 from tests.raft.worker.runtime_support import TIMEOUT_MAX, Bench, following, is_error, leading, passed_on
+from tests.support.examples import sample
 
 SET = [b"SET", b"a", b"1"]
 
@@ -375,7 +376,7 @@ ODD: list[PeerMessage] = [
 ]
 
 
-@pytest.mark.parametrize("message", ODD, ids=lambda m: f"{type(m).__name__}{ODD.index(m)}")
+@pytest.mark.parametrize("message", sample(ODD), ids=lambda m: f"{type(m).__name__}{ODD.index(m)}")
 @pytest.mark.parametrize("role", ["leader", "follower", "candidate"])
 def test_no_odd_message_ends_the_worker(role: str, message: PeerMessage) -> None:
     bench = Bench()

@@ -163,8 +163,16 @@ def node_url(settings: Settings, node: Member) -> str:
 def site_needs_ca(settings: Settings) -> bool:
     """Whether the pages have a certificate from the cluster's CA, because no proxy is in front of them."""
     url = urlsplit(settings.web.url or "")
-    nodes = {(each.host.lower(), each.http_port) for each in settings.cluster.nodes}
-    return settings.security.client_tls and (not url.netloc or (url.hostname, url.port) in nodes)
+    if not settings.security.client_tls or url.scheme == "http":
+        return False
+    nodes = {_endpoint(each.host, each.http_port) for each in settings.cluster.nodes}
+    return not url.hostname or _endpoint(url.hostname, url.port) in nodes
+
+
+def _endpoint(host: str, port: int | None) -> tuple[str, int | None]:
+    """Every node's certificate is valid for both localhost and 127.0.0.1."""
+    host = host.lower()
+    return "127.0.0.1" if host == "localhost" else host, port
 
 
 def open_pages_warning(settings: Settings) -> str:

@@ -78,10 +78,8 @@ class Site:
 
     @property
     def settings(self) -> Settings:
-        """The settings that are in force now. A managed cluster's members change without a restart."""
+        """The settings that are in force now. Members join and move without a restart of this node."""
         settings = self.current_settings()
-        if not settings.cluster.managed:
-            return settings
         return replace(settings, cluster=replace(settings.cluster, nodes=self.status().members))
 
     def node_name(self, node: int) -> str:

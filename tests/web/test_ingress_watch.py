@@ -17,11 +17,13 @@ from urllib.parse import urlsplit
 import pytest
 
 from super_node.ledger.measurement.pushes import Ingress, Job, Pushes
+from super_node.operations.people import site_needs_ca
 from super_node.runtime.rules import NEWEST
 from super_node.settings import ClusterSettings, Member, SecuritySettings, Settings, TlsSettings, WebSettings
 from super_node.web import url_probe
 from super_node.web.former_url_watch import FormerUrlWatch
-from super_node.web.ingress_watch import IDLE_PAUSES, IngressWatch, certificate_problems
+from super_node.web.ingress_watch import IDLE_PAUSES, IngressWatch, SiteTest, certificate_problems
+from super_node.web.site import Site
 from tests.support.certificates import Authority
 from tests.support.services import page, service
 from tests.support.waiting import eventually
@@ -90,6 +92,41 @@ def test_the_clusters_ca_is_trusted_only_on_a_nodes_own_port(tmp_path: Path) -> 
         member = Member(1, urlsplit(url).hostname, 1, 2, urlsplit(url).port)
         assert World().codes(url, security=security, cluster=ClusterSettings(nodes=(member,))) == []
         assert World().codes(url, security=security) == ["site_down"]
+
+
+def test_the_clusters_ca_is_trusted_on_the_new_port_of_a_node_that_has_moved(tmp_path: Path) -> None:
+    files = Authority(tmp_path).files("site", "urn:site")
+    with service(page(b"ours"), files) as node:
+        url = node.url("https")
+        host, port = urlsplit(url).hostname, urlsplit(url).port
+        at_start = Settings(
+            security=SecuritySettings(tls=TlsSettings(ca=str(files.ca)), client_tls=True),
+            cluster=ClusterSettings(nodes=(Member(1, host, 1, 2, 3),)),
+        )
+        moved = status(cluster_id="ours", members=(Member(1, host, 1, 2, port),))
+        site = Site(lambda: moved, current_settings=lambda: at_start)
+        assert SiteTest(site, url, lambda: 0.0).run() is None
+
+
+@pytest.mark.parametrize(
+    ("host", "url", "needs_ca"),
+    [
+        ("a.example", None, True),
+        ("A.example", "https://a.EXAMPLE:7301/fleet", True),
+        ("127.0.0.1", "https://localhost:7301", True),
+        ("localhost", "https://127.0.0.1:7301", True),
+        ("127.0.0.1", "https://127.0.0.2:7301", False),
+        ("a.example", "https://a.example:8443", False),
+        ("a.example", "http://a.example:7301", False),
+    ],
+)
+def test_which_urls_are_a_nodes_own_https_port(host: str, url: str | None, needs_ca: bool) -> None:
+    settings = Settings(
+        security=SecuritySettings(client_tls=True),
+        cluster=ClusterSettings(nodes=(Member(1, host, 7101, 7201, 7301),)),
+        web=WebSettings(url=url),
+    )
+    assert site_needs_ca(settings) == needs_ca
 
 
 @pytest.mark.parametrize("hours", [12, 160, 45 * 24, 90 * 24])

@@ -142,6 +142,7 @@ class Rules(IntEnum):
 
     NOTICE_DETAILS = 12  # a notice has details; an excuse, a new address and a new colleague have notices
     SOLE_AUTHORS = 12  # the user who alone has changed an approved payout's accounts is not asked to approve
+    UNKNOWN_MAKERS = 12  # two users approve a payout whose maker a restore has lost
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

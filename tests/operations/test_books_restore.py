@@ -14,6 +14,8 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.books import read_totals
 from super_node.operations.payouts.owed_payout import pay_owed
 from super_node.operations.payouts.period_payout import pay_period
+from super_node.operations.plans import set_plan
+from super_node.runtime.asking import ClusterError
 from super_node.runtime.rules import NEWEST
 from super_node.settings import PayoutSettings
 from tests.operations.books_cluster import FragileCluster
@@ -69,6 +71,37 @@ def test_the_owners_whose_entries_may_be_missing_are_named(
     assert (changes.money_adjustments, changes.open_payouts) == (fault not in lost, ("first",))
     cluster.ok("REWARD", "PAID", "first")
     assert "maybe sent" not in dict(LedgerClient(cluster).money.all_doubts())
+
+
+@pytest.mark.parametrize("approvers", [("tina", "otto"), ("otto", "tina"), ("otto", "zoe")])
+def test_two_users_approve_a_payout_whose_maker_is_lost(
+    server: EmbeddedServer, approvers: tuple[str, str]
+) -> None:
+    def is_approved_by(user: str) -> bool:
+        cluster.user = user
+        money.approve("first", money.payout("first").fingerprint)
+        return not money.payout("first").lacks_approval
+
+    with new_client(server.uri) as client:
+        cluster = FragileCluster(NEWEST, server.uri, client)
+        set_plan(cluster, {"payouts": {"currency": "EUR", "pool": "300", "approval": True}}, "test")
+        cluster.ok("OWNER", "SET", "ann", "ACCOUNT", "other:cash")
+        cluster.ok("FOLLOWER", "SET", "a", "ENROLL", "OWNER", "ann")
+        cluster.close_period()
+        cluster.user = "tina"
+        pay_period(cluster, PayoutSettings(), "first", LedgerClient(cluster).period.all_periods()[1].name)
+        cluster.user = ""
+        cluster.project()
+        client["books_model"]["journal"].delete_many({})
+        cluster.restore()
+    money, (first, second) = LedgerClient(cluster).money, approvers
+
+    assert not is_approved_by(first)
+    cluster.restart()
+    assert not is_approved_by(first)
+    with pytest.raises(ClusterError, match="two approvals"):
+        cluster.ask("REWARD", "PAID", "first")
+    assert is_approved_by(second)
 
 
 def test_payouts_without_claims_are_named(server: EmbeddedServer) -> None:

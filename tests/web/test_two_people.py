@@ -12,6 +12,8 @@ from unittest import mock
 import pytest
 
 from super_node import main
+from super_node.ledger.money import booking
+from super_node.ledger.money.journal import CATCHING_UP
 from super_node.ledger_client import LedgerClient
 from super_node.operations import people
 from super_node.operations.plans import find_plan
@@ -116,6 +118,20 @@ def test_a_new_account_and_a_reopened_payment_need_both_of_their_authors(net: Ne
     money.approve(to_wes["payout"], money.payout(to_wes["payout"]).fingerprint)
 
     assert "Approve the payout" not in tina.get("/").text
+    assert "Approve the payout" in otto.get("/").text
+    assert "Get the SEPA" in otto.send(payout, "Approve the payout", understood="y").text
+
+
+def test_a_payout_whose_maker_a_restore_has_lost_needs_two_approvals(net: Network) -> None:
+    otto, tina = net.visitor("operator"), net.visitor("treasurer")
+    net.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
+    open_book = booking._open
+    with mock.patch.object(booking, "_open", lambda it, at, *rest: open_book(it, at.by(CATCHING_UP), *rest)):
+        payout = tina.send("/payouts/owed", "Make the payout", understood="y").url
+
+    waiting = tina.send(payout, "Approve the payout", understood="y").text
+    assert "other than treasurer" in waiting and "Get the SEPA" not in waiting
+    assert "two approvals" in otto.get(payout).text and "has changed" not in otto.get(payout).text
     assert "Approve the payout" in otto.get("/").text
     assert "Get the SEPA" in otto.send(payout, "Approve the payout", understood="y").text
 

@@ -8,7 +8,8 @@
 | a Safe file's token | whoever approves that token, and whoever exports the file |
 
 So an approval does not cover the approver's own changes. It is then recorded as APPROVE_PART, and any other
-user completes it, even the maker. Two users are therefore always enough.
+user completes it, even the maker. Two users are therefore always enough. If the maker is unknown, the first
+approval is recorded in the same way, because it may be the maker's.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from typing import NamedTuple
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.money.books import BookedPayment, PayoutBook
-from super_node.ledger.money.journal import Transaction
+from super_node.ledger.money.journal import CATCHING_UP, Transaction
 from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -88,6 +89,8 @@ def require_approval(ledger: Ledger, context: Context, book: PayoutBook) -> None
 
     if book.approved and book.was_reopened_after(book.approved):
         reason = "a payment was reopened since its approval"
+    elif not book.approved and _has_unknown_maker(context, book):
+        reason = "a restore has lost who made it, so it needs two approvals"
     elif book.approvals:
         reason = "an account has changed since its approval"
     else:
@@ -118,6 +121,16 @@ def sole_author(ledger: Ledger, context: Context, book: PayoutBook) -> str:
     if len(authors) != 1 or _UNKNOWN in authors:
         return ""
     return authors.pop()
+
+
+def may_be_unknown_maker(context: Context, book: PayoutBook, user: str) -> bool:
+    """Whether the user may have made the payout, and no other user has approved it."""
+    return _has_unknown_maker(context, book) and _latest_review_by_another(book, user) is book.opened
+
+
+def _has_unknown_maker(context: Context, book: PayoutBook) -> bool:
+    """A restore books a payout by itself if MongoDB had its record, but not yet its journal."""
+    return context.rules >= Rules.UNKNOWN_MAKERS and book.opened.user == CATCHING_UP and not book.is_imported
 
 
 def has_own_changes(ledger: Ledger, book: PayoutBook, user: str) -> bool:

@@ -12,7 +12,14 @@ from typing import NamedTuple
 import msgspec
 
 from super_node.ledger.enrollment.owners import Address
-from super_node.ledger.money.journal import WITH_OWN_IDS, Booking, JournalEntry, PaymentFile, Transaction
+from super_node.ledger.money.journal import (
+    CATCHING_UP,
+    WITH_OWN_IDS,
+    Booking,
+    JournalEntry,
+    PaymentFile,
+    Transaction,
+)
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.money.transfer_count import PaymentEvent
@@ -202,6 +209,11 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     def was_approved(self) -> bool:
         """Whether any user has approved the payout, or an earlier state of it."""
         return bool(self.approved or (self.approval and self.approval.users))
+
+    @property
+    def awaits_second_approval(self) -> bool:
+        """Whether a restore has lost the maker, and only one user has approved the payout."""
+        return self.opened.user == CATCHING_UP and self.was_approved and self.approved is None
 
     @property
     def excluded_approver(self) -> str:

@@ -40,7 +40,6 @@ from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
 
 _WORK = 500  # entries after which a command begins no further page
-_CATCHING_UP = "(ledger)"  # the user of work whose command is not known
 
 
 def post_transaction(
@@ -139,7 +138,7 @@ def _advance(ledger: Ledger, context: Context) -> None:
 
 def continue_work(ledger: Ledger, context: Context) -> None:
     """Do the next pieces of work that another command has begun."""
-    _advance(ledger, context.by(_CATCHING_UP))
+    _advance(ledger, context.by(journal.CATCHING_UP))
 
 
 def _post_next(ledger: Ledger, context: Context, record: PayoutRecord) -> bool:

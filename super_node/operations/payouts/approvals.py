@@ -18,6 +18,8 @@ from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import worded
 
+_LOST_MAKER = "a restore has lost who made the payout"
+
 
 def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, token: str = "") -> str:
     """Approve the amounts and accounts that the user has seen in `payout`, and a token if they have seen one.
@@ -41,7 +43,8 @@ def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, to
     after = money.payout(payout.name)
     if after is None or not after.lacks_approval:
         return ""
-    return f"nobody else has seen the latest change yet, so {after.next_approver} must approve too"
+    why = _LOST_MAKER if after.awaits_second_approval else "nobody else has seen the latest change yet"
+    return f"{why}, so {after.next_approver} must approve too"
 
 
 def approve_token(cluster: Asker, books: BookedPayout, token: str) -> None:
@@ -88,7 +91,9 @@ def require_approval(books: BookedPayout) -> None:
     if not books.lacks_approval:
         return
     why = "payouts require an approval"
-    if books.was_approved:
+    if books.awaits_second_approval:
+        why = _LOST_MAKER
+    elif books.was_approved:
         why = "an account has changed since the approval, or a payment was reopened"
     fix = worded("run `payout NAME --approve`; then repeat this command", page="approve the payout")
     if books.is_paid_as_approved:  # its page offers no approval

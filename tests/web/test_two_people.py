@@ -122,13 +122,16 @@ def test_a_new_account_and_a_reopened_payment_need_both_of_their_authors(net: Ne
     assert "Get the SEPA" in otto.send(payout, "Approve the payout", understood="y").text
 
 
-def test_a_payout_whose_maker_a_restore_has_lost_needs_two_approvals(net: Network) -> None:
+def test_a_payout_whose_maker_a_restore_has_lost_needs_two_approvals(net: Network, tmp_path: Path) -> None:
     otto, tina = net.visitor("operator"), net.visitor("treasurer")
     net.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
     open_book = booking._open
     with mock.patch.object(booking, "_open", lambda it, at, *rest: open_book(it, at.by(CATCHING_UP), *rest)):
         payout = tina.send("/payouts/owed", "Make the payout", understood="y").url
 
+    assert "two approvals" in tina.get(payout).text
+    (name,) = net.cluster.machine.ledger.books.payouts
+    assert "two different users" in net.run("payout", name, "--safe", str(tmp_path / "a.csv")).err
     waiting = tina.send(payout, "Approve the payout", understood="y").text
     assert "other than treasurer" in waiting and "Get the SEPA" not in waiting
     assert "two approvals" in otto.get(payout).text and "has changed" not in otto.get(payout).text

@@ -211,9 +211,9 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
         return bool(self.approved or (self.approval and self.approval.users))
 
     @property
-    def awaits_second_approval(self) -> bool:
-        """Whether a restore has lost the maker, and only one user has approved the payout."""
-        return self.opened.user == CATCHING_UP and self.was_approved and self.approved is None
+    def needs_two_approvals(self) -> bool:
+        """Whether a restore has lost the maker, and two users have not approved the payout yet."""
+        return self.opened.user == CATCHING_UP and self.lacks_approval and self.approved is None
 
     @property
     def excluded_approver(self) -> str:
@@ -226,6 +226,8 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     def next_approver(self) -> str:
         """Who must approve, as the subject of a sentence."""
         excluded = self.excluded_approver
+        if self.needs_two_approvals and excluded in ("", CATCHING_UP):
+            return "two different users"
         return f"a user other than {excluded}" if excluded else "a user who has not made that change"
 
     @property

@@ -43,7 +43,7 @@ def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, to
     after = money.payout(payout.name)
     if after is None or not after.lacks_approval:
         return ""
-    why = _LOST_MAKER if after.awaits_second_approval else "nobody else has seen the latest change yet"
+    why = _LOST_MAKER if after.needs_two_approvals else "nobody else has seen the latest change yet"
     return f"{why}, so {after.next_approver} must approve too"
 
 
@@ -91,7 +91,7 @@ def require_approval(books: BookedPayout) -> None:
     if not books.lacks_approval:
         return
     why = "payouts require an approval"
-    if books.awaits_second_approval:
+    if books.needs_two_approvals:
         why = _LOST_MAKER
     elif books.was_approved:
         why = "an account has changed since the approval, or a payment was reopened"

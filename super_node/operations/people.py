@@ -160,13 +160,15 @@ def node_url(settings: Settings, node: Member) -> str:
     return f"{scheme}://{shown_address((node.host, node.http_port))}"
 
 
-def site_needs_ca(settings: Settings) -> bool:
-    """Whether the pages have a certificate from the cluster's CA, because no proxy is in front of them."""
-    url = urlsplit(settings.web.url or "")
-    if not settings.security.client_tls or url.scheme == "http":
+def site_needs_ca(settings: Settings, url: str = "") -> bool:
+    """Whether the pages have a certificate from the cluster's CA, because no proxy is in front of them.
+
+    url: of the pages, if it is not web.url."""
+    site = urlsplit(url or settings.web.url or "")
+    if not settings.security.client_tls or site.scheme == "http":
         return False
-    nodes = {_endpoint(each.host, each.http_port) for each in settings.cluster.nodes}
-    return not url.hostname or _endpoint(url.hostname, url.port) in nodes
+    nodes = {_endpoint(member.host, member.http_port) for member in settings.cluster.nodes}
+    return not site.hostname or _endpoint(site.hostname, site.port) in nodes
 
 
 def _endpoint(host: str, port: int | None) -> tuple[str, int | None]:

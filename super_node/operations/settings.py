@@ -302,7 +302,7 @@ def _effect_on_pushes(before: Shared, after: Shared, own: Settings | None) -> li
     )
     if (url := after.values.get(WEB_URL, "null")) != "null":
         effect += ". Their owners are notified of the new URL once it works"
-        if own and site_needs_ca(with_values(own, {WEB_URL: url})):
+        if own and site_needs_ca(own, msgspec.json.decode(url)):
             effect += f". It is a node's own port, so send them the cluster's CA file, {own.security.tls.ca}"
     return [*_former_urls(after), f"{effect}. `settings show web.url` shows how many are left"]
 

@@ -17,8 +17,6 @@ from functools import cached_property
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from msgspec.structs import replace
-
 from super_node.commands import RefusedError
 from super_node.ledger.measurement.pushes import Pushes
 from super_node.ledger_client import LedgerClient
@@ -74,7 +72,7 @@ class SiteTest:
 
     def _tls(self) -> ssl.SSLContext:
         settings = self._site.settings
-        if not site_needs_ca(replace(settings, web=replace(settings.web, url=self.probe.url))):
+        if not site_needs_ca(settings, self.probe.url):
             return self._public_tls
         return ssl.create_default_context(
             cafile=for_openssl(Path(settings.security.tls.ca or ""), "certificate")

@@ -20,7 +20,7 @@ def all_in_ci(number: int) -> int:
 
 
 def sample(cases: Iterable[Case]) -> list[Case]:
-    """Return the cases, or every fifth in `make test`. Use it only for a series that takes seconds."""
+    """Return the cases, or every fifth in `make test`. Use it only for a slow test."""
     return list(cases)[:: QUICK // FEW if settings().max_examples < QUICK else 1]
 
 

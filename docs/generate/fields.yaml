@@ -1253,7 +1253,8 @@ commands:
         [transactions](mongodb.md#journal) `opened`, `approved` and `exports`. The JSON is `null` if the books do not have
         the payout. Since rules version 11, a payout that 0.9.0 made has `has_unrecorded_files`, and `approval` has
         `is_required`, `is_complete`, the `users` who have approved, the user who is `excluded` from the next approval, and `tokens`.
-        Since rules version 12, `approval` has `sole_author` if one user has made all changes that wait for approval
+        Since rules version 12, `approval` has `sole_author` if one user has made all changes that wait for approval,
+        and `has_unknown_maker` if a restore has lost who made the payout
     errors: *invalid
   MONEY PAGE:
     sent by: program

@@ -26,7 +26,7 @@ from super_node.database.client import new_client
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.money import book_commands, book_queries, booking
 from super_node.ledger.money.books import PayoutBook
-from super_node.ledger.money.journal import CATCHING_UP
+from super_node.ledger.money.journal import LEDGER_USER
 from super_node.ledger_client import LedgerClient
 from super_node.operations import books, reconcile
 from super_node.operations.payouts import approvals, exports, period_payout, runs
@@ -408,7 +408,7 @@ class Office(FaultyOffice):
             if self.model.has_rules_11:  # test_approval.py has the maker's approval of later changes
                 user = "checker"
             # Only a restore that was cut short loses the maker: see test_books_restore.py.
-            if not payout.is_old and self._payout(payout).books.opened.user == CATCHING_UP:
+            if not payout.is_old and self._payout(payout).books.opened.user == LEDGER_USER:
                 assert self.cases["fault: restore cut short"]
                 self.cluster.user, user = "deputy", "checker"
                 approvals.approve(self.cluster, self._payout(payout))

@@ -13,12 +13,14 @@ import pytest
 
 from super_node import main
 from super_node.ledger.money import booking
-from super_node.ledger.money.journal import CATCHING_UP
+from super_node.ledger.money.journal import LEDGER_USER
 from super_node.ledger_client import LedgerClient
 from super_node.operations import people
 from super_node.operations.plans import find_plan
+from super_node.runtime.rules import Rules
 from super_node.web import gate
 from tests.support.examples import examples, sample
+from tests.support.local_cluster import LocalCluster
 from tests.support.local_network import local_network
 from tests.support.visitors import Document, Network, Visitor
 from tests.web.lone_user import OWN_IBAN, OWN_TOKEN, TOKEN, LoneUser
@@ -28,12 +30,12 @@ APPROVED = {("10.00", "ann", IBAN), (TOKEN, WALLET, "10.00")}
 
 
 @contextmanager
-def small_network(directory: Path) -> Iterator[Network]:
+def small_network(directory: Path, cluster: LocalCluster | None = None) -> Iterator[Network]:
     """One operator, one treasurer, and two owners who are owed 10 EUR each."""
     payouts = {"currency": "EUR", "pool": 100, "token": TOKEN}
     with (
         mock.patch.object(gate, "FORMS_A_MINUTE", 100_000),
-        local_network(directory, payouts=payouts) as made,
+        local_network(directory, cluster, payouts=payouts) as made,
     ):
         for role in ("operator", "treasurer"):
             people.add_staff(made.admin, role, role, f"{role}@example.org")
@@ -122,12 +124,24 @@ def test_a_new_account_and_a_reopened_payment_need_both_of_their_authors(net: Ne
     assert "Get the SEPA" in otto.send(payout, "Approve the payout", understood="y").text
 
 
-def test_a_payout_whose_maker_a_restore_has_lost_needs_two_approvals(net: Network, tmp_path: Path) -> None:
-    otto, tina = net.visitor("operator"), net.visitor("treasurer")
+def payout_without_maker(net: Network, maker: Visitor) -> str:
     net.cluster.ask("SETTINGS", "SET", "payouts.approval", "true")
     open_book = booking._open
-    with mock.patch.object(booking, "_open", lambda it, at, *rest: open_book(it, at.by(CATCHING_UP), *rest)):
-        payout = tina.send("/payouts/owed", "Make the payout", understood="y").url
+    with mock.patch.object(booking, "_open", lambda it, at, *rest: open_book(it, at.by(LEDGER_USER), *rest)):
+        return maker.send("/payouts/owed", "Make the payout", understood="y").url
+
+
+def test_the_page_announces_no_second_approval_under_rules_that_need_none(tmp_path: Path) -> None:
+    with small_network(tmp_path, LocalCluster(Rules.UNKNOWN_MAKERS - 1)) as net:
+        tina = net.visitor("treasurer")
+        payout = payout_without_maker(net, tina)
+        assert "two approvals" not in tina.get(payout).text
+        assert "Get the SEPA" in tina.send(payout, "Approve the payout", understood="y").text
+
+
+def test_a_payout_whose_maker_a_restore_has_lost_needs_two_approvals(net: Network, tmp_path: Path) -> None:
+    otto, tina = net.visitor("operator"), net.visitor("treasurer")
+    payout = payout_without_maker(net, tina)
 
     assert "two approvals" in tina.get(payout).text
     (name,) = net.cluster.machine.ledger.books.payouts

@@ -21,7 +21,7 @@ from typing import NamedTuple
 from super_node.commands import RefusedError
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.money.books import BookedPayment, PayoutBook
-from super_node.ledger.money.journal import CATCHING_UP, Transaction
+from super_node.ledger.money.journal import LEDGER_USER, Transaction
 from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -89,7 +89,7 @@ def require_approval(ledger: Ledger, context: Context, book: PayoutBook) -> None
 
     if book.approved and book.was_reopened_after(book.approved):
         reason = "a payment was reopened since its approval"
-    elif not book.approved and _has_unknown_maker(context, book):
+    elif not book.approved and has_unknown_maker(context, book):
         reason = "a restore has lost who made it, so it needs two approvals"
     elif book.approvals:
         reason = "an account has changed since its approval"
@@ -123,19 +123,17 @@ def sole_author(ledger: Ledger, context: Context, book: PayoutBook) -> str:
     return authors.pop()
 
 
-def may_be_unknown_maker(context: Context, book: PayoutBook, user: str) -> bool:
-    """Whether the user may have made the payout, and no other user has approved it."""
-    return _has_unknown_maker(context, book) and _latest_review_by_another(book, user) is book.opened
-
-
-def _has_unknown_maker(context: Context, book: PayoutBook) -> bool:
+def has_unknown_maker(context: Context, book: PayoutBook) -> bool:
     """A restore books a payout by itself if MongoDB had its record, but not yet its journal."""
-    return context.rules >= Rules.UNKNOWN_MAKERS and book.opened.user == CATCHING_UP and not book.is_imported
+    return context.rules >= Rules.UNKNOWN_MAKERS and book.opened.user == LEDGER_USER and not book.is_imported
 
 
-def has_own_changes(ledger: Ledger, book: PayoutBook, user: str) -> bool:
+def has_own_changes(ledger: Ledger, book: PayoutBook, user: str, *, may_be_maker: bool = False) -> bool:
     """Whether the payout has a change that this user may be the only one to have seen."""
     review = _latest_review_by_another(book, user)
+    if may_be_maker and review is book.opened:
+        return True
+
     for reopening in book.reopened:
         if reopening.user == user and reopening.serial > review.serial:
             return True

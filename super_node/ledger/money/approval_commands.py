@@ -58,7 +58,7 @@ def approve(ledger: Ledger, context: Context, book: LiveBook, fingerprint: Looku
 
     if is_approved or user == approval.excluded_user(ledger, context, book):
         return OK
-    if approval.has_own_changes(ledger, book, user) or approval.may_be_unknown_maker(context, book, user):
+    if approval.has_own_changes(ledger, book, user, may_be_maker=approval.has_unknown_maker(context, book)):
         _record_approval(ledger, context, JournalAction.APPROVE_PART, book, fingerprint)
     else:
         _record_approval(ledger, context, JournalAction.APPROVE, book, fingerprint)

@@ -257,6 +257,7 @@ def _approval_status(ledger: Ledger, context: Context, book: PayoutBook) -> Appr
         excluded="" if is_complete else approval.excluded_user(ledger, context, book),
         tokens=[ApprovedToken(token=approved.key, user=approved.user) for approved in book.tokens],
         sole_author="" if is_complete else approval.sole_author(ledger, context, book),
+        has_unknown_maker=approval.has_unknown_maker(context, book),
     )
 
 

@@ -13,7 +13,7 @@ import msgspec
 
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.money.journal import (
-    CATCHING_UP,
+    LEDGER_USER,
     WITH_OWN_IDS,
     Booking,
     JournalEntry,
@@ -151,6 +151,7 @@ class ApprovalStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     excluded: str
     tokens: list[ApprovedToken]
     sole_author: str = ""  # the user who has made all changes that wait for approval
+    has_unknown_maker: bool = False  # whether a restore has lost who made the payout
 
     def users_of(self, token: str) -> list[str]:
         """Return the users who have approved this token."""
@@ -213,7 +214,8 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     @property
     def needs_two_approvals(self) -> bool:
         """Whether a restore has lost the maker, and two users have not approved the payout yet."""
-        return self.opened.user == CATCHING_UP and self.lacks_approval and self.approved is None
+        has_unknown_maker = self.approval is not None and self.approval.has_unknown_maker
+        return has_unknown_maker and self.lacks_approval and self.approved is None
 
     @property
     def excluded_approver(self) -> str:
@@ -226,7 +228,7 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
     def next_approver(self) -> str:
         """Who must approve, as the subject of a sentence."""
         excluded = self.excluded_approver
-        if self.needs_two_approvals and excluded in ("", CATCHING_UP):
+        if self.needs_two_approvals and excluded in ("", LEDGER_USER):
             return "two different users"
         return f"a user other than {excluded}" if excluded else "a user who has not made that change"
 

@@ -138,7 +138,7 @@ def _advance(ledger: Ledger, context: Context) -> None:
 
 def continue_work(ledger: Ledger, context: Context) -> None:
     """Do the next pieces of work that another command has begun."""
-    _advance(ledger, context.by(journal.CATCHING_UP))
+    _advance(ledger, context.by(journal.LEDGER_USER))
 
 
 def _post_next(ledger: Ledger, context: Context, record: PayoutRecord) -> bool:

@@ -31,7 +31,7 @@ from super_node.runtime.rules import Rules
 WITH_DUE = "with due"  # the key of a MARK that also covers the payments in no recorded file
 UNDO_OF = "undo of entry "  # with a serial number, the key of the ADJUST or MOVE that undoes another
 WITH_OWN_IDS = "/own-ids"  # in the run of an export whose file has own ids
-CATCHING_UP = "(ledger)"  # the user of work whose command is not known
+LEDGER_USER = "(ledger)"  # the user of work whose command is not known
 
 MAX_EXPORTS = 100  # of one payout
 ENTRIES_A_PAGE = 500

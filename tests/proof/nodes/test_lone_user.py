@@ -11,7 +11,7 @@ from tests.web.test_two_people import APPROVED, small_network, try_alone
 SEEDS = range(2, 8)
 FAULTS: dict[str, dict[str, object]] = {
     "none": {},
-    "own account": {"ledger.money.approval.has_own_changes": lambda *_: False},
+    "own account": {"ledger.money.approval.has_own_changes": lambda *_, **__: False},
     "any token": {"ledger.money.approval_commands._require_token": lambda *_: None},
     "second self": {"machine.logins._needs_second_user": lambda *_: False},
     "colleague's link": {"machine.logins.Directory.is_colleague": lambda *_: False},

@@ -11,7 +11,7 @@ from super_node.ledger.enrollment.account_syntax import MAIL
 from super_node.ledger.enrollment.login_replies import LoginState
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.notify.server_check import SettingCheckResult, check_new_server
-from super_node.operations.people import read_people
+from super_node.operations.people import read_people, site_needs_ca
 from super_node.operations.settings import in_force
 from super_node.runtime.asking import Asker, NoPermissionError, OldRulesError
 from super_node.runtime.threads import DaemonThreads
@@ -53,6 +53,9 @@ def _check_domain(url: str, own: Settings) -> SettingCheckResult:
         return SettingCheckResult(
             f"Caddy cannot serve {url}. Give a URL with https:// and a domain, without a port"
         )
+    with_tls = url.replace("http://", "https://", 1)
+    if url != with_tls and site_needs_ca(own, with_tls):
+        return SettingCheckResult(f"that is a node's own port, which requires TLS. Give {with_tls}")
     try:
         if own.cluster.managed:
             warnings = domain.check_name_of_cluster(url, [member.host for member in own.cluster.nodes])

@@ -218,3 +218,6 @@ def test_only_a_new_url_on_a_node_s_own_port_needs_the_ca_file(
         behind_a_proxy = move_to("https://localhost:2")
         assert "/push/" in behind_a_proxy and "ca.pem" not in behind_a_proxy
         assert net.settings.security.tls.ca in move_to(f"https://{node.host}:{node.http_port}")
+
+        assert "requires TLS" not in move_to("http://localhost:3")
+        assert f"Give https://localhost:{node.http_port}" in move_to(f"http://localhost:{node.http_port}")

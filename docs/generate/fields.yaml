@@ -172,6 +172,9 @@ outputs:
       sha256: (string or null) The hash of the record file; null in a dry run
       warnings: (array) The texts of the concerns about the plan, changed accounts and paying twice
       needs_approval: (boolean) Whether another user must approve the payout before its export
+      approval: >-
+        (object or null) While it needs approval: the `users` who have approved it before, the user who is `excluded` from the next
+        approval or null, and `has_unknown_maker`, which is true if a restore has lost the maker, so that two users must approve
       payments: (array) The payments with their ids and states, as in [`money payments`](#money-payments)
       payment_files: (object) The `files` that were written, the owners `left_out`, and `warnings`; only with such an option
       statements: (object) The `directory`, the number of `statements`, the files `record` and `anonymous`, and `warnings`; only with `--statements`

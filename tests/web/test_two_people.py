@@ -105,7 +105,9 @@ def test_the_maker_approves_an_account_that_the_approver_has_entered(net: Networ
     assert "other than operator" in waiting
     assert "Approve the payout" not in waiting and "Get the SEPA" not in waiting
     assert OWN_IBAN in tina.get(payout).text
-    assert "Get the SEPA" in tina.send(payout, "Approve the payout", understood="y").text
+    assert "a user other than operator must run" in net.run("payout", listed["name"]).out
+    approved = tina.send(payout, "Approve the payout", understood="y").text
+    assert "Get the SEPA" in approved and "Approve by operator and treasurer" in approved
 
 
 def test_a_new_account_and_a_reopened_payment_need_both_of_their_authors(net: Network) -> None:
@@ -151,6 +153,27 @@ def test_a_payout_whose_maker_a_restore_has_lost_needs_two_approvals(net: Networ
     assert "two approvals" in otto.get(payout).text and "has changed" not in otto.get(payout).text
     assert "Approve the payout" in otto.get("/").text
     assert "Get the SEPA" in otto.send(payout, "Approve the payout", understood="y").text
+
+
+def test_every_interface_names_who_must_approve_a_payout_without_a_maker(net: Network) -> None:
+    otto, tina = net.visitor("operator"), net.visitor("treasurer")
+    payout = payout_without_maker(net, tina)
+    (name,) = net.cluster.machine.ledger.books.payouts
+
+    printed = net.run("payout", name).out
+    assert "a restore has lost" in printed and "two different users must run" in printed
+    assert "two different users must run" in net.run("payout", name, "--paid").err
+    waiting = {"users": [], "excluded": None, "has_unknown_maker": True}
+    assert net.run("payout", name, "--json").json["approval"] == waiting
+
+    tina.send(payout, "Approve the payout", understood="y")
+    assert "The first is by treasurer" in otto.get(payout).text
+    assert "a user other than treasurer must run" in net.run("payout", name).out
+    waiting |= {"users": ["treasurer"], "excluded": "treasurer"}
+    assert net.run("payout", name, "--json").json["approval"] == waiting
+
+    otto.send(payout, "Approve the payout", understood="y")
+    assert net.run("payout", name, "--json").json["approval"] is None
 
 
 def test_another_token_is_proposed_by_a_download_and_approved_on_the_page(net: Network) -> None:

@@ -102,7 +102,8 @@ def _print_payouts(payouts: Sequence[PayoutDescription], steps: dict[str, Payout
     next_steps = {
         PayoutStatus.TO_PAY: f"to pay: `{command}` prints the list; "
         f"once the money is sent, `{command} --paid`",
-        "to approve": f"to approve: before any money is sent, a second user must run `{command} --approve`",
+        "to approve": f"to approve: send no money before `{command} --approve`; "
+        f"`{command}` says who must run that",
         "returned": "returned: all payments went back to the owners' balances, so there is nothing to send",
         PayoutStatus.INTERRUPTED: "broken off: the payout was interrupted or is still running; "
         f"`{command}` resumes it",

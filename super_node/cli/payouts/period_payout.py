@@ -30,7 +30,7 @@ from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
 from super_node.database.report import to_csv
 from super_node.ledger.measurement.uptime import percent
-from super_node.ledger.money.journal import is_zero
+from super_node.ledger.money.journal import LEDGER_USER, is_zero
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import Line
 from super_node.ledger.points.payout_replies import PayoutDescription
@@ -133,6 +133,7 @@ def run(
         }
         shown |= {
             "needs_approval": payout.needs_approval,
+            "approval": _approval_as_json(payout),
             "payments": [*map(payment_as_json, payout.payments)],
         }
         print_json(shown | money_list.json_fields(payout.period, payout.plan, payout.listed))
@@ -166,6 +167,18 @@ def _approve(
     return with_books(cluster, payout)
 
 
+def _approval_as_json(payout: PeriodPayout) -> dict[str, object] | None:
+    """Return how far the approval has come; None unless the payout waits for one."""
+    books = payout.books
+    if books is None or not payout.needs_approval:
+        return None
+    return {
+        "users": books.approval.users if books.approval else [],
+        "excluded": None if books.excluded_approver in ("", LEDGER_USER) else books.excluded_approver,
+        "has_unknown_maker": books.approval is not None and books.approval.has_unknown_maker,
+    }
+
+
 def _with_shared(shared: Shared, own: Settings, request: FileRequest) -> tuple[Settings, FileRequest]:
     keep = keys_in(os.environ)
     taken = shared.taken_by(own, keep)
@@ -180,8 +193,10 @@ def _with_shared(shared: Shared, own: Settings, request: FileRequest) -> tuple[S
 
 def _print_next_steps(options: argparse.Namespace, payout: PeriodPayout, export: Export | None) -> None:
     command, when = command_line(options.config, "payout", payout.name), "once the money is sent"
-    if payout.needs_approval:
-        print(f"before the export, another user must run: {command} --approve")
+    if payout.books and payout.needs_approval:
+        if payout.books.needs_two_approvals:
+            print(f"{approvals.LOST_MAKER}, so it needs two approvals")
+        print(printable(f"before the export, {payout.books.next_approver} must run: {command} --approve"))
     elif options.approve:
         print(f"to export it, add a file's option to: {command}")
     has_file = bool(payout.books and payout.books.exports) or bool(

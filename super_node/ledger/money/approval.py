@@ -98,6 +98,8 @@ def require_approval(ledger: Ledger, context: Context, book: PayoutBook) -> None
 
     excluded = excluded_user(ledger, context, book)
     approver = f"a user other than {excluded}" if excluded else "a user who has not changed it"
+    if has_unknown_maker(context, book) and not book.approvals:
+        approver = "two different users"
     raise RefusedError(
         f"ERR payout '{book.name}' is not approved, and {reason}: {approver} must run `payout NAME --approve`"
     )

@@ -18,7 +18,7 @@ from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.progress import Progress, quiet
 from super_node.runtime.wording import worded
 
-_LOST_MAKER = "a restore has lost who made the payout"
+LOST_MAKER = "a restore has lost who made the payout"
 
 
 def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, token: str = "") -> str:
@@ -43,7 +43,7 @@ def approve(cluster: Asker, payout: PeriodPayout, progress: Progress = quiet, to
     after = money.payout(payout.name)
     if after is None or not after.lacks_approval:
         return ""
-    why = _LOST_MAKER if after.needs_two_approvals else "nobody else has seen the latest change yet"
+    why = LOST_MAKER if after.needs_two_approvals else "nobody else has seen the latest change yet"
     return f"{why}, so {after.next_approver} must approve too"
 
 
@@ -92,7 +92,7 @@ def require_approval(books: BookedPayout) -> None:
         return
     why = "payouts require an approval"
     if books.needs_two_approvals:
-        why = _LOST_MAKER
+        why = LOST_MAKER
     elif books.was_approved:
         why = "an account has changed since the approval, or a payment was reopened"
     fix = worded("run `payout NAME --approve`; then repeat this command", page="approve the payout")

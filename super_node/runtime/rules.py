@@ -144,6 +144,9 @@ class Rules(IntEnum):
     SOLE_AUTHORS = 12  # the user who alone has changed an approved payout's accounts is not asked to approve
     UNKNOWN_MAKERS = 12  # two users approve a payout whose maker a restore has lost
 
+    WEBHOOK_TITLES = 13  # the ledger knows whether the cluster was upgraded from before version 12
+    PAYMENT_DATES = 13  # MONEY CONFIRM takes the date of the payments
+
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))
 

@@ -4089,7 +4089,7 @@ JSON in logged commands:
     configured: PlanFile
     values: dict[str, str]
     plan: PlanFile | None
-state in a snapshot 14:
+state in a snapshot 14: &id001
   applied_index: int
   applied_term: int
   kv.at_ms: int
@@ -4944,3 +4944,4 @@ state in a snapshot 14:
     kept: tuple[tuple[int, int], ...]
   IntervalRecord.outcomes: list[tuple[str, int, int, int, bytes | None] | tuple[str, int, int, int, bytes | None,
     bytes]]
+state in a snapshot 15: *id001

@@ -279,9 +279,10 @@ def checkpoint_document(
     cluster_id: str = "",
     *,
     look_again: bool = False,
+    projected_index: int = 0,
 ) -> Document:
     """The document of `projection`: everything up to log index applied_index is in MongoDB, which belongs to
-    the cluster of that random id (releases before 0.3.0 did not say). look_again: see Checkpoint."""
+    the cluster of that random id (releases before 0.3.0 did not say). Checkpoint has the other fields."""
     document = {
         "_id": cluster_name,
         "applied_index": Int64(applied_index),
@@ -289,6 +290,7 @@ def checkpoint_document(
         "at": to_date(at_ms),
         "format": FORMAT,
         "look_again": look_again,
+        "projected_index": Int64(projected_index),
     }
     return document | {"cluster_id": cluster_id} if cluster_id else document
 

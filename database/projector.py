@@ -6,7 +6,8 @@ trimmed. Whatever fails in between, the same rows are written again; LedgerWrite
 
 At the start of every leadership and after every outage the checkpoint in MongoDB is compared with the ledger,
 and before every batch with what was found last. Behind it, MongoDB was wiped, restored or disabled: all that
-the ledger keeps is written anew. Ahead of it, or another cluster's: nothing is written there.
+the ledger keeps is written anew. Ahead of it, or another cluster's: nothing is written there. A checkpoint
+of this cluster that is ahead shows that the cluster has returned to an older state: see ledger/lineage.py.
 """
 
 from __future__ import annotations
@@ -30,9 +31,11 @@ from super_node.database.writer import (
     NewerFormatError,
     RefusedDocumentError,
 )
+from super_node.ledger.lineage import StoredHistory
 from super_node.ledger.outbox import Pause, ProjectionBatch
 from super_node.settings import redact_uri
 from super_node.status.meter import DATABASE, Meter
+from super_node.status.problems import FOREIGN_FIX
 
 logger = logging.getLogger(__name__)
 
@@ -125,6 +128,7 @@ class Projector:
         self._monotonic_s = monotonic_s
 
         self.successor_id = ""  # of the restored cluster that has taken the database over
+        self.later_history: StoredHistory | None = None  # of this cluster; the ledger decides if it is later
         self._stopping = threading.Event()
         self._thread: threading.Thread | None = None
 
@@ -266,10 +270,11 @@ class Projector:
                 f"its checkpoint belongs to the cluster with the id {checkpoint.cluster_id}, not to "
                 f"{cluster_id}, {_author(checkpoint)}"
             )
-        if checkpoint is not None and stored > applied:
+        if checkpoint is not None and checkpoint.history().is_ahead_of(applied, projected):
+            self._note_later_history(checkpoint)
             raise ForeignDataError(
-                f"its checkpoint is at log index {stored}, {_author(checkpoint)}, but this cluster's log has "
-                f"only {applied}"
+                f"its checkpoint is at log index {stored}, {_author(checkpoint)}, but this cluster has "
+                f"written only up to {projected}, and its log ends at {applied}"
             )
         if writer.has_reward_beyond(applied):
             raise ForeignDataError(f"it has followers changed after this cluster's last log index {applied}")
@@ -287,6 +292,10 @@ class Projector:
         self._checkpoint = checkpoint
         self._in_contact = ours or self._write_checkpoint(writer, stored, checkpoint)
         return self._in_contact
+
+    def _note_later_history(self, checkpoint: Checkpoint | None, *, differs: bool = False) -> None:
+        if checkpoint is not None and checkpoint.cluster_id == self._source.cluster_id():
+            self.later_history = checkpoint.history(differs=differs)
 
     def _lacks_pause(self, checkpoint: Checkpoint | None) -> bool:
         stored = 0 if checkpoint is None else checkpoint.applied_index
@@ -313,15 +322,14 @@ class Projector:
     def _write(self, writer: LedgerWriter, batch: ProjectionBatch) -> bool:
         """Write a batch in the order that a crash forgives. False: the checkpoint was not as expected."""
         was_paused = self._pauses() != self._known_pauses
-        if was_paused or _place(writer.read_checkpoint()) != _place(self._checkpoint):
+        checkpoint = writer.read_checkpoint()
+        if was_paused or _place(checkpoint) != _place(self._checkpoint):
             # MongoDB was disabled, wiped or restored meanwhile, or has another writer: compare it again.
             self._in_contact = False
             return False
         upto = batch.upto_index
         if self._rewriting is None:
-            writer.insert_outcomes(batch.intervals, [record.interval for record in batch.records])
-            writer.write_rows(batch.rows)
-            writer.write_rewards(batch.rewards)
+            self._write_queued(writer, batch, checkpoint)
         else:
             if self._rewriting == 0:
                 writer.announce_rewrite(upto)
@@ -345,13 +353,33 @@ class Projector:
         self._source.written(upto)
         return True
 
+    def _write_queued(
+        self, writer: LedgerWriter, batch: ProjectionBatch, checkpoint: Checkpoint | None
+    ) -> None:
+        """Write the rows from the outbox. Raises ForeignDataError if MongoDB contradicts them."""
+        summaries = [record.interval for record in batch.records]
+        try:
+            if checkpoint is not None and checkpoint.applied_index > self._source.projected_index():
+                writer.compare_summaries(summaries)  # a replay must not mix two histories
+            writer.insert_outcomes(batch.intervals, summaries)
+            writer.write_rows(batch.rows)
+        except ForeignDataError:
+            self._note_later_history(checkpoint, differs=True)
+            raise
+        writer.write_rewards(batch.rewards)
+
     def _plan_look(self) -> None:
         self._look_again_s = self._monotonic_s() + self._looks_s.pop(0) if self._looks_s else None
 
     def _write_checkpoint(self, writer: LedgerWriter, upto: int, expected: Checkpoint | None) -> bool:
         cluster_id, look_again = self._source.cluster_id(), self._look_again_s is not None
         if not writer.write_checkpoint(
-            upto, self._wall_ms(), expected=expected, cluster_id=cluster_id, look_again=look_again
+            upto,
+            self._wall_ms(),
+            expected=expected,
+            cluster_id=cluster_id,
+            look_again=look_again,
+            projected_index=self._source.projected_index(),
         ):
             return False
         stored = upto if expected is None else max(upto, expected.applied_index)
@@ -370,6 +398,7 @@ class Projector:
     def _end_outage(self) -> None:
         self._outage_since_s = None
         self._suspected_since_s = None
+        self.later_history = None
         self._retry_s = FIRST_RETRY_S
         self._meter.database_state = "ok"
 
@@ -398,16 +427,17 @@ class Projector:
         remaining_s = self._suspected_since_s + self._foreign_confirm_s - now_s
         if remaining_s > 0:
             return min(remaining_s, LAST_RETRY_S)
-        fix = (
-            "set database.name to a new name on every node, or delete the old data (mongosh: "
-            f"db.getSiblingDB({self._database_name!r}).dropDatabase())"
-        )
+        whose = "the ledger of another or an earlier cluster"
+        fix = FOREIGN_FIX
         if self.successor_id:
-            fix = "that cluster was restored from this one, so do not delete its data: see `status`"
+            fix = "That cluster was restored from this one, so do not delete its data: see `status`"
+        elif self.later_history is not None:
+            whose = "a later history of this cluster"
+            fix = "It may have the only record of a payout, so keep it: `status` names the fix"
         self._report(
             "foreign",
-            f"MongoDB at {self._address}: database {self._database_name} holds the ledger of another or an "
-            f"earlier cluster: {problem}. Writes to MongoDB are paused; {fix}",
+            f"MongoDB at {self._address}: database {self._database_name} holds {whose}: {problem}. Writes to "
+            f"MongoDB are paused. {fix}",
         )
         return self._back_off()
 

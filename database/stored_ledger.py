@@ -7,14 +7,17 @@ from typing import NamedTuple
 from super_node.database import driver
 from super_node.database.client import DatabaseConfigError, new_client
 from super_node.database.documents import retention_days
+from super_node.database.writer import Checkpoint, RefusedDocumentError
+from super_node.ledger.lineage import StoredHistory
 from super_node.settings import DatabaseSettings
 
 
 class StoredLedger(NamedTuple):
-    """Whose ledger a database has, and for how many days it keeps turns."""
+    """Whose ledger a database has, for how many days it keeps turns, and how far its history reaches."""
 
     cluster_id: str = ""
     retention_days: int = 0
+    history: StoredHistory | None = None
 
 
 def stored_ledger(settings: DatabaseSettings, cluster_name: str) -> StoredLedger:
@@ -22,9 +25,10 @@ def stored_ledger(settings: DatabaseSettings, cluster_name: str) -> StoredLedger
     try:
         with new_client(settings.uri) as client:
             database = client.get_database(settings.name, read_preference=driver.ReadPreference.PRIMARY)
-            checkpoint = database["projection"].find_one({"_id": cluster_name})
-            if checkpoint is None:
+            document = database["projection"].find_one({"_id": cluster_name})
+            if document is None:
                 return StoredLedger()
-            return StoredLedger(str(checkpoint.get("cluster_id") or ""), retention_days(database))
-    except (DatabaseConfigError, driver.errors.PyMongoError):
+            checkpoint = Checkpoint.of(document)
+            return StoredLedger(str(checkpoint.cluster_id), retention_days(database), checkpoint.history())
+    except (DatabaseConfigError, RefusedDocumentError, driver.errors.PyMongoError):
         return StoredLedger()

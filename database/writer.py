@@ -36,6 +36,7 @@ from super_node.database.documents import (
     ensure_indexes,
     pause_document,
     paused_day_document,
+    plain,
     retention_days,
     row_document,
     summary_document,
@@ -47,6 +48,7 @@ from super_node.ledger.enrollment.followers import Follower
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Terms
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.lineage import StoredHistory
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.intervals import ClosedInterval
 from super_node.ledger.money.tally import FiguresRow
@@ -91,6 +93,31 @@ class Checkpoint(msgspec.Struct, frozen=True):
     at: datetime | None
     cluster_id: str = ""  # "": a release before 0.3.0 has written it
     look_again: bool = False  # MongoDB was set back, and may lack something that was written anew
+    projected_index: int = 0  # of the writer's ledger; 0 before 0.13.0
+
+    @classmethod
+    def of(cls, document: Document) -> Checkpoint:
+        """Return the checkpoint in a document. Raises RefusedDocumentError if the document is none."""
+        applied_index = document.get("applied_index")
+        if not isinstance(applied_index, int):
+            raise RefusedDocumentError(
+                f"the document {document['_id']!r} in collection `projection` is not a checkpoint: "
+                f"its applied_index is {applied_index!r}; delete that document"
+            )
+        projected_index = document.get("projected_index")
+        return cls(
+            applied_index=applied_index,
+            written_by=document.get("written_by"),
+            at=document.get("at"),
+            cluster_id=document.get("cluster_id") or "",
+            look_again=bool(document.get("look_again")),
+            projected_index=projected_index if isinstance(projected_index, int) else 0,
+        )
+
+    def history(self, *, differs: bool = False) -> StoredHistory:
+        """Return what the ledger compares with its own state."""
+        written_at = plain(self.at) if isinstance(self.at, datetime) else 0
+        return StoredHistory(int(self.applied_index), int(self.projected_index), written_at, differs)
 
 
 class LedgerWriter:
@@ -156,23 +183,20 @@ class LedgerWriter:
             if other is not None:
                 raise ForeignDataError(f"it belongs to the cluster {other['_id']!r}")
             return None
-        applied_index = found.get("applied_index")
-        if not isinstance(applied_index, int):
-            raise RefusedDocumentError(
-                f"the document {self._cluster_name!r} in collection `projection` is not a checkpoint: "
-                f"its applied_index is {applied_index!r}; delete that document"
-            )
+        checkpoint = Checkpoint.of(found)
         written_in = found.get("format", 1)
         if written_in not in range(1, FORMAT + 1):
             raise NewerFormatError(f"its documents have format {written_in}, this release writes {FORMAT}")
-        return Checkpoint(
-            *(applied_index, found.get("written_by"), found.get("at"), found.get("cluster_id") or ""),
-            look_again=bool(found.get("look_again")),
-        )
+        return checkpoint
 
     def has_reward_beyond(self, applied_index: int) -> bool:
         """Whether a `rewards` document is newer than that log index."""
         return self._rewards.find_one({"applied_index": {"$gt": applied_index}}) is not None
+
+    def compare_summaries(self, summaries: Sequence[ClosedInterval]) -> None:
+        """Raise ForeignDataError if MongoDB has another interval under one of these numbers."""
+        for document in _sample([summary_document(closed) for closed in summaries]):
+            self._compare(self._summary, {"_id": document["_id"]}, document, ("closed_at",))
 
     def insert_outcomes(
         self, intervals: Sequence[IntervalRow], summaries: Sequence[ClosedInterval] = ()
@@ -287,17 +311,20 @@ class LedgerWriter:
         expected: Checkpoint | None,
         cluster_id: str = "",
         look_again: bool = False,
+        projected_index: int = 0,
     ) -> bool:
         """Vouch for everything up to applied_index. False: the stored one is not what was expected.
 
         expected: what is known to be stored; None: nothing. Another one means that the database was wiped or
         set back meanwhile, or that somebody else writes there: neither may be papered over. cluster_id:
-        whose database it is from now on. look_again: see Checkpoint.
+        whose database it is from now on. look_again, projected_index: see Checkpoint.
         """
         if expected is not None:  # a leader elected again repeats what MongoDB has
             applied_index = max(applied_index, expected.applied_index)
         document = checkpoint_document(
-            *(self._cluster_name, applied_index, self._node_id, at_ms, cluster_id), look_again=look_again
+            *(self._cluster_name, applied_index, self._node_id, at_ms, cluster_id),
+            look_again=look_again,
+            projected_index=projected_index,
         )
         # The new one may be there already: written by an attempt whose answer got lost.
         indexes = {applied_index, applied_index if expected is None else expected.applied_index}

@@ -241,7 +241,7 @@ MONEY CONFIRM {payment} / MONEY REOPEN {payment} a / OWNER SET left / OWNER UNSE
 MONEY RECONCILE DEBIT a {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {payment} a / MONEY BANK {lines}
 MONEY ADJUST a 2 EUR a a{round} / MONEY MOVE a b 1 EUR a m{round} / MONEY OWED o {plan} run / REWARD UNDO o 0
 MONEY BALANCES 0 / MONEY PAYMENTS 0 / MONEY FIND {payment} / MONEY FIND {too_many} / MONEY JOURNAL 0
-PERIOD BEFORE 2026-01 / PERIOD BEFORE 1999-01 / REWARD BEFORE o / MONEY TOKEN p a
+PERIOD GAPS / PERIOD BEFORE 2026-01 / PERIOD BEFORE 1999-01 / REWARD BEFORE o / MONEY TOKEN p a
 """
 FOLLOWERS = ("w", "web", "tls", "rpc", "ws", "set", "pin", "gone", "banned", "spammer", "old")
 PLAN = Plan(currency="EUR", decimals=0, pool="9", min_measured_percent=0)

@@ -1012,6 +1012,11 @@ commands:
       periods: >-
         (string) JSON with `periods`. Each has `period`, `from`, `until`, `zone`, `length_ms` (of the whole month, week or
         day), `state` (`running`, `closing`, `closed` or `expired`), `corrected_at` and `payout` (its name, or null)
+  PERIOD GAPS:
+    sent by: program
+    reply: gaps
+    fields:
+      gaps: (string) JSON with `gaps`, a list of at most 1,000 pairs of a beginning and an end
   PERIOD BEFORE:
     sent by: users
     reply: periods
@@ -2821,6 +2826,9 @@ collections:
     fields:
       _id: (string) The cluster's name
       applied_index: (int64) MongoDB has every change up to this log index
+      projected_index: >-
+        (int64) The `applied_index` that the cluster's log had recorded for MongoDB when this checkpoint was written. A cluster
+        whose log has a lower one has [returned to an older state](../operating/superseded.md#after-a-return-to-a-vm-snapshot)
       written_by: (int32) The id of the node that wrote the checkpoint
       at: (date) When the checkpoint was written
       format: (int32) The format version of all documents. If the field is absent, the version is 1
@@ -2893,3 +2901,4 @@ since:
     NODE INVITE]
   0.12.0: [NOTICE DETAILS, NOTICE HEALTH,
     NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, MONEY REPEAT, FLEET RECORDS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]
+  0.13.0: [PERIOD GAPS]

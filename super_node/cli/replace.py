@@ -156,8 +156,9 @@ def _find_others(settings: Settings, node_id: int) -> tuple[Member, ...]:
     if cluster.leader is None and set_back:
         raise ReplaceError(
             f"there is no quorum without {_named(set_back)}, whose data was also restored to an older "
-            f"state. `{PROGRAM} restore` creates a new cluster from a backup or a snapshot. Alternatively, "
-            f"to discard all later writes and payouts, stop all nodes, delete {confirmed.NAME} in each data "
+            f"state. To keep the later writes and payouts, give `{PROGRAM} restore` the data directory of a "
+            "node that was not restored, or else a backup, as docs/operating/restore.md describes. "
+            f"Alternatively, to discard them, stop all nodes, delete {confirmed.NAME} in each data "
             "directory, and start them"
         )
     if cluster.leader is None:

@@ -86,6 +86,8 @@ class ProjectorFeed:
         self._applied, self._projected = applied_index, ledger.outbox.projected_index
         self._cluster_id = cluster_id
         self.pauses = ledger.outbox.pauses
+        if ledger.lineage.is_behind:  # its rows would replace those that a restore must recover
+            return None
         if self._is_importing(ledger, now) or (not self._wanted and self._to_acknowledge is None):
             return None
         with self._changed:

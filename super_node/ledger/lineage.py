@@ -4,6 +4,9 @@ The first leader logs a secret, so every backup has it. A restore keeps the secr
 If two clusters know the secret, the cluster that was restored later is authoritative. The earlier cluster is
 superseded: it keeps measuring, but it must not pay or mail anybody. server/successor_watch.py looks for a
 successor.
+
+A cluster is also superseded by its own later history. If its machines return to a VM snapshot, MongoDB has
+changes that the log lacks, and these may be payouts. Such a cluster is *behind*, and a restore recovers them.
 """
 
 from __future__ import annotations
@@ -14,10 +17,21 @@ from super_node.commands import RefusedError
 
 AT_WEB_URL = "web.url"
 IN_MONGODB = "MongoDB"
+LATER_HISTORY = "later history in MongoDB"
 
-REFUSAL = (
+# These two texts are replicated state.
+_RESTORED_ELSEWHERE = (
     "this cluster is superseded: it has been restored elsewhere, so it pays and notifies nobody. Use the "
     "restored cluster; `status` has the details"
+)
+_BEHIND = (
+    "this cluster has returned to an older state: MongoDB has later changes, which may include payouts. It "
+    "pays and notifies nobody until it is restored; `status` has the steps"
+)
+# For programs, which know only that the cluster is superseded.
+REFUSAL = (
+    "this cluster is superseded: newer books exist in a restored cluster or in MongoDB, so it pays and "
+    "notifies nobody. `status` has the details"
 )
 # A superseded cluster refuses these commands. Without NOTICE LIST, a notifier of any release only alerts.
 # The commands that also return an existing payout or claim refuse only where they would change something.
@@ -29,11 +43,31 @@ REFUSED_COMMANDS = frozenset((
 
 
 class Successor(msgspec.Struct, frozen=True):
-    """restored_at: as in Lineage; 0 if it is not known. place: AT_WEB_URL or IN_MONGODB."""
+    """restored_at: as in Lineage; 0 if it is not known. place: AT_WEB_URL, IN_MONGODB or LATER_HISTORY."""
 
     cluster_id: str
     restored_at: int
     place: str
+
+
+class StoredHistory(msgspec.Struct, frozen=True):
+    """How far MongoDB has this cluster's own history, according to its checkpoint."""
+
+    applied_index: int  # MongoDB has everything up to this entry
+    projected_index: int  # the writer's Outbox.projected_index
+    written_at: int
+    differs: bool = False  # whether a stored record contradicts a committed record of this cluster
+
+    def is_ahead_of(self, applied_index: int, projected_index: int) -> bool:
+        """Whether a ledger with these indexes lacks a part of this history.
+
+        A log that was set back soon grows past the checkpoint again. But its projected index advances only
+        when the cluster writes to MongoDB, so that index stays behind."""
+        return self.differs or self.applied_index > applied_index or self.projected_index > projected_index
+
+    def as_successor(self) -> Successor:
+        """Return the history as a successor. Its id lets the operator overrule this history, and no other."""
+        return Successor(f"history-{self.applied_index}", self.written_at, LATER_HISTORY)
 
 
 class Lineage(msgspec.Struct, frozen=True):
@@ -47,6 +81,11 @@ class Lineage(msgspec.Struct, frozen=True):
     superseded_at: int = 0
     overruled: tuple[str, ...] = ()
 
+    @property
+    def is_behind(self) -> bool:
+        """Whether the successor is this cluster's own later history."""
+        return self.successor is not None and self.successor.place == LATER_HISTORY
+
     def taken_over(self, at_ms: int) -> Lineage:
         """Return the lineage of a cluster that is authoritative from now on, even if a clock is behind."""
         latest = self.restored_at
@@ -56,5 +95,7 @@ class Lineage(msgspec.Struct, frozen=True):
 
     def require_not_superseded(self) -> None:
         """Raise RefusedError if this cluster has a successor."""
+        if self.is_behind:
+            raise RefusedError(f"ERR {_BEHIND}")
         if self.successor is not None:
-            raise RefusedError(f"ERR {REFUSAL}")
+            raise RefusedError(f"ERR {_RESTORED_ELSEWHERE}")

@@ -11,7 +11,7 @@ from super_node.commands import OK, WRITE, RefusedError, Reply
 from super_node.ledger import arguments
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.handlers import handler
-from super_node.ledger.lineage import Successor
+from super_node.ledger.lineage import StoredHistory, Successor
 from super_node.ledger.money import own_ids
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -27,6 +27,7 @@ def _parse_successor_id(raw: bytes) -> str:
 
 SuccessorId = Annotated[str, _parse_successor_id]
 SuccessorJson = Annotated[Successor, arguments.json_named("successor", Successor)]
+HistoryJson = Annotated[StoredHistory, arguments.json_named("history", StoredHistory)]
 
 
 @_lineage("~LINEAGE secret", group="internal", help="Sets the secret that a successor proves")
@@ -40,12 +41,31 @@ def set_secret(ledger: Ledger, _context: Context, raw_secret: bytes) -> Reply:
 
 @_lineage("~SUPERSEDED successor_json", group="internal", help="A node has found a successor")
 def supersede(ledger: Ledger, context: Context, successor: SuccessorJson) -> Reply:
+    _record_successor(ledger, context, successor)
+    return OK
+
+
+@_lineage(
+    "~STORED history_json",
+    group="internal",
+    rules=Rules.LATER_HISTORY,
+    help="A node has read how far MongoDB has this cluster's history",
+)
+def compare_history(ledger: Ledger, context: Context, history: HistoryJson) -> Reply:
+    """Only the ledger can compare exactly. A node may still be applying its log, or be a deposed leader.
+
+    MongoDB has only committed entries, so in an unbroken history they all precede this entry."""
+    if history.is_ahead_of(context.index - 1, ledger.outbox.projected_index):
+        _record_successor(ledger, context, history.as_successor())
+    return OK
+
+
+def _record_successor(ledger: Ledger, context: Context, successor: Successor) -> None:
     lineage = ledger.lineage
     if lineage.successor is None and successor.cluster_id not in lineage.overruled:
         ledger.lineage = replace(lineage, successor=successor, superseded_at=context.at_ms)
         details = {"successor": successor.cluster_id, "place": successor.place}
         ledger.audit(context.by("(cluster)"), AuditAction.SUPERSEDED, None, details)
-    return OK
 
 
 @_lineage(

@@ -88,6 +88,20 @@ def _small_tables(ledger: Ledger) -> list[Row | Terms]:
     ]
 
 
+def unprojected_payouts(ledger: Ledger) -> list[str]:
+    """Return the payouts that MongoDB may lack, or whose payments it may have in older states."""
+    projected_index = ledger.outbox.projected_index
+    records = list(ledger.payout_records.values())
+    names = {record.name for record in records if record.applied_index > projected_index}
+
+    for transaction in reversed(ledger.books.journal):
+        if transaction.applied_index <= projected_index:
+            break
+        if transaction.payout:
+            names.add(transaction.payout)
+    return sorted(name for name in names if ledger.payout_records[name].undone is None)
+
+
 def _parse_index(_ledger: Ledger, context: Context, raw: bytes) -> int:
     """Only what was applied before this entry can be in MongoDB."""
     return integer(raw, "index", low=0, high=max(context.index - 1, 0))

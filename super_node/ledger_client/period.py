@@ -10,7 +10,7 @@ import msgspec
 
 from super_node.ledger.money.correction_replies import EditedFollower, EditsPage, PreviewedChange
 from super_node.ledger.money.payments import ResultPage, Share, Sums
-from super_node.ledger.money.period_replies import ListedPeriod, PeriodsPage, SharesPage
+from super_node.ledger.money.period_replies import GapsReply, ListedPeriod, PeriodsPage, SharesPage
 from super_node.ledger.money.periods import MAX_LISTED
 from super_node.ledger.money.plans import Plan
 from super_node.ledger.points.payout_replies import PayoutDescription
@@ -39,6 +39,13 @@ class PeriodCommands(ClientSection):
                 page = self.before(page[-1].name)
                 periods += page
         return periods
+
+    def gaps(self) -> builtins.list[tuple[int, int]]:
+        """Return the latest spans in which no interval ran; none until all nodes are upgraded."""
+        try:
+            return self._json(GapsReply, "PERIOD", "GAPS").gaps
+        except OldRulesError:
+            return []
 
     def shares(
         self, period: str, cursor: int = 0, *, outages: bool = False, full: bool = False

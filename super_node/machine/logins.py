@@ -62,6 +62,7 @@ FROM_PAGES = (
     b"~PUSHDOWN",
     b"~INGRESS",
     b"~SUPERSEDED",
+    b"~STORED",
     b"~FORMERURL",
     b"~NODEJOIN",
 )

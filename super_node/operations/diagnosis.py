@@ -10,12 +10,10 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 
 from super_node.ledger.field_types import LAST_MS
-from super_node.ledger.lineage import IN_MONGODB, Successor
 from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW
 from super_node.operations.unmeasured import explain_unmeasured, parse_unmeasured
 from super_node.runtime.formatting import capitalized, duration, utc_minute
@@ -24,26 +22,18 @@ from super_node.runtime.program import PROGRAM
 from super_node.security.expiry import expiring_files
 from super_node.security.renewal import ADMIN_FILE
 from super_node.settings import Member, Settings
-from super_node.settings.managed import ManagedMachine, managed_machine
+from super_node.settings.managed import ManagedMachine
 from super_node.status import ENDS_SOON_DAYS, LOW_DISK_BYTES
-from super_node.status.problems import Code, Problem
-
-if TYPE_CHECKING:  # `status` must start quickly
-    from super_node.ledger.points.claims import PayoutRecord
+from super_node.status.problems import FOREIGN_FIX, Code, Problem
 
 MAX_DATABASE_LAG = 50_000  # rows: more than one interval queues for MongoDB
 _CLOCK_TOLERANCE_S = 4
-_NAMED_PAYOUTS = 3
 _IF_RESTORED = (
     "If the cluster has already been restored elsewhere, keep these nodes and their `notify` stopped"
 )
 _DATABASE_BLOCKED = {
     "refused": ("MongoDB rejects the leader's writes", "The leader's log has the cause"),
-    "foreign": (
-        "MongoDB has another cluster's ledger",
-        "Set database.name to a new name on every node, or restore a backup if this cluster has lost its "
-        "data",
-    ),
+    "foreign": ("MongoDB has a history that this cluster lacks", FOREIGN_FIX),
     "newer": ("a newer release has written to MongoDB", "Upgrade the nodes"),
 }
 
@@ -90,46 +80,6 @@ def diagnose(cluster: ClusterFacts, now_s: float) -> list[Problem]:
     if cluster.no_leader is None:  # otherwise these facts are out of date
         found += [*_measurement(cluster), *_clocks(cluster), *_database(cluster)]
     return found
-
-
-def superseded(
-    successor: Successor, since: int, settings: Settings, payouts: Sequence[PayoutRecord]
-) -> Problem:
-    """Return the problem of a cluster that has been restored elsewhere. payouts: its own."""
-    machine = managed_machine(settings)
-    hosts = ", ".join(dict.fromkeys(member.host for member in settings.cluster.nodes))
-    place = "has taken over MongoDB" if successor.place == IN_MONGODB else "answers at web.url"
-    detail = (
-        f"a cluster that was restored from its books {place}. So the old cluster, on {hosts}, makes no more "
-        "payouts, payment files, mails, heartbeats or backups. It deletes nothing"
-    )
-
-    steps = []
-    if latest := _latest_payouts(payouts):
-        steps.append(
-            "First check that `payouts` on the restored cluster lists the latest payouts of this one: "
-            f"{latest}. If one is missing, it would be paid again: see docs/operating/superseded.md"
-        )
-    stop = "Stop any separate `notify`, and the node on each machine of this old cluster, for good"
-    if machine is not None and machine.is_service:
-        stop += ": `sudo systemctl disable --now super-node@N`, with the node's id for N"
-    words = ("cli", "NODE", "OVERRULE", successor.cluster_id)
-    overrule = machine.command(*words) if machine else " ".join((PROGRAM, *words))
-    steps += [
-        stop,
-        "Do not point the domain back at it",
-        "Only if the restored cluster was a mistake and has paid nobody, stop that one instead, and run "
-        f"`{overrule}` here",
-    ]
-    text = "This cluster is superseded, and must be stopped"
-    return Problem(code=Code.SUPERSEDED, since=since, text=text, detail=detail, fix=". ".join(steps))
-
-
-def _latest_payouts(payouts: Sequence[PayoutRecord]) -> str:
-    standing = [payout for payout in payouts if payout.undone is None]
-    standing.sort(key=lambda payout: payout.begun_at, reverse=True)
-    latest = standing[:_NAMED_PAYOUTS]
-    return ", ".join(f"{payout.name} ({utc_minute(payout.begun_at)})" for payout in latest)
 
 
 def rejected(sites: Sites, node: int, refusal: str, fix: str = "") -> Problem:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
@@ -19,19 +20,20 @@ from super_node.database.documents import to_date
 from super_node.ledger.enrollment.followers import MEMBER
 from super_node.ledger.lineage import Lineage
 from super_node.ledger.measurement import lockouts
+from super_node.ledger.projection import unprojected_payouts
 from super_node.ledger.state import Ledger
 from super_node.machine.machine import Machine
 from super_node.machine.revocations import after_restore
-from super_node.raft.storage.errors import DiskFullError, StorageError
+from super_node.raft.storage.errors import CorruptLogError, DiskFullError, StorageError
 from super_node.restore import directories
 from super_node.restore.errors import RestoreError
-from super_node.restore.from_mongodb.reading import UncommittedTailError
+from super_node.restore.from_mongodb.reading import OtherContinuationError
 from super_node.restore.restored import Restored, RestoredNode
 from super_node.restore.restored_settings import RestoredSettings, review_settings
 from super_node.restore.roll_forward import DatabaseUse, RecoveredChanges, RollForwardError, roll_forward
 from super_node.restore.saved_state import load_state, refuse_superseded
 from super_node.restore.still_running import why_in_use
-from super_node.restore.survivor import ReplayedLog
+from super_node.restore.survivor import ReplayedLog, written_index
 from super_node.restore.verification import LoadedFile
 from super_node.runtime.progress import Advance, Stage
 from super_node.runtime.rules import Rules
@@ -46,6 +48,7 @@ class _Recovered(NamedTuple):
     backup_at: datetime
     later: RecoveredChanges | None
     settings: RestoredSettings
+    left_out_payouts: tuple[str, ...] = ()
 
 
 def restore(
@@ -67,7 +70,7 @@ def restore(
     data_dir = Path(settings.storage.data_dir)
     targets = _targets(file, settings, is_drill=is_drill)
     leftovers = tuple(sorted(str(path) for path in data_dir.glob(f"{directories.TEMPORARY}*")))
-    loaded, log, backup_at, later, reviewed = _recover(
+    loaded, log, backup_at, later, reviewed, left_out_payouts = _recover(
         file, settings, paid, stage, advance, is_drill=is_drill, overrule=overrule
     )
 
@@ -124,6 +127,7 @@ def restore(
         owners=owners,
         locked_out=locked_out,
         excuses_locked_out=has_lockouts,
+        left_out_payouts=left_out_payouts,
     )
 
 
@@ -158,26 +162,83 @@ def _recover(
     paid: Sequence[str] | None,
     stage: Stage,
     advance: Advance,
-    upto: int | None = None,
     *,
     is_drill: bool,
     overrule: bool,
 ) -> _Recovered:
-    """Load the state, roll it forward, and review its settings. upto: see load_directory."""
-    loaded, log = load_state(file, stage, advance, upto)
+    """Return the latest state that MongoDB's history continues, rolled forward. Raises RestoreError."""
+    loaded, log = load_state(file, stage, advance)
     if not (overrule or is_drill):
         refuse_superseded(file, loaded)
+
+    ledger = loaded.machine.ledger
+    needs_database = ledger.lineage.is_behind and paid is not None and not overrule
+    unprojected = unprojected_payouts(ledger)
+    # Another leader can only have replaced uncommitted entries. After a return to an older state, the two
+    # histories share only what had reached MongoDB.
+    earlier_ends = [written_index(ledger.outbox)] if log else []
+    if log and not needs_database and log.committed_index > earlier_ends[0]:
+        earlier_ends.insert(0, log.committed_index)
+
+    if not needs_database:
+        with suppress(OtherContinuationError):
+            return _continue(loaded, log, settings, paid, stage, advance, is_drill=is_drill)
+
+    del loaded, ledger  # memory may be short
+    for upto in earlier_ends:
+        with suppress(OtherContinuationError):
+            loaded, log = _load_up_to(file, upto, stage, advance)
+            recovered = _continue(loaded, log, settings, paid, stage, advance, is_drill=is_drill)
+            if needs_database:
+                _require_later_history(file, recovered.later)
+            left_out = [name for name in unprojected if name not in loaded.machine.ledger.payout_records]
+            return recovered._replace(left_out_payouts=tuple(left_out))
+
+    raise RestoreError(
+        f"{file}: was saved after the cluster had returned to an older state, so MongoDB's payouts cannot be "
+        "added to it. Keep it and MongoDB, and restore the newest backup from before that return. Nothing "
+        "was restored"
+    )
+
+
+def _load_up_to(
+    directory: Path, upto: int, stage: Stage, advance: Advance
+) -> tuple[LoadedFile, ReplayedLog | None]:
+    """Raises OtherContinuationError if the log no longer reaches back that far."""
+    try:
+        return load_state(directory, stage, advance, upto)
+    except RestoreError as error:
+        if isinstance(error.__cause__, CorruptLogError):  # the same log was intact behind its last snapshot
+            raise OtherContinuationError from error
+        raise
+
+
+def _require_later_history(file: Path, later: RecoveredChanges | None) -> None:
+    if later is not None and later.warning is not None:
+        raise RestoreError(
+            f"{file}: lacks later changes, which MongoDB had and which may include payouts, but "
+            f"{later.warning}. Restore again with that database. Only if it is lost, add --overrule, and "
+            "--paid with the list of each later payout. Nothing was restored"
+        )
+
+
+def _continue(
+    loaded: LoadedFile,
+    log: ReplayedLog | None,
+    settings: Settings,
+    paid: Sequence[str] | None,
+    stage: Stage,
+    advance: Advance,
+    *,
+    is_drill: bool,
+) -> _Recovered:
+    """Roll a state forward, and review its settings. Raises RestoreError and OtherContinuationError."""
     backup_at = to_date(loaded.machine.at_ms)
     audited = loaded.machine.ledger.audit_trail.newest
     was_superseded = loaded.machine.ledger.lineage.successor is not None
     _take_over(loaded.machine.ledger, _now_ms(loaded.machine))
     try:
         later = None if paid is None else roll_forward(loaded, settings, paid, stage, advance)
-    except UncommittedTailError:
-        assert log is not None
-        return _recover(
-            file, settings, paid, stage, advance, log.committed_index, is_drill=is_drill, overrule=overrule
-        )
     except RollForwardError as error:
         raise RestoreError(f"{error}. Nothing was restored") from error
     after_restore(loaded.machine.directory(), audited)

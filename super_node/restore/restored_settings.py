@@ -29,7 +29,8 @@ class RestoredSettings(msgspec.Struct, frozen=True):
 
     The other fields concern the keys that each node reads from its own file. changed, unknown, disputed,
     tuned: see LostConfig. kept_retention_days: what MongoDB keeps although config.yaml is shorter, or 0.
-    was_superseded: the backup's cluster had found its successor."""
+    was_superseded: the backup's cluster had found its successor.
+    former_urls: the former values of web.url at which jobs still push."""
 
     sending: tuple[str, ...] = ()
     silenced: tuple[str, ...] = ()
@@ -42,6 +43,7 @@ class RestoredSettings(msgspec.Struct, frozen=True):
     tuned: tuple[str, ...] = ()
     kept_retention_days: int = 0
     was_superseded: bool = False
+    former_urls: tuple[str, ...] = ()
 
 
 def review_settings(
@@ -79,6 +81,7 @@ def review_settings(
     return msgspec.structs.replace(
         reviewed,
         changed=lost.changes(own),
+        former_urls=tuple(sorted(ledger.pushes.jobs_by_former_url())),
         unknown=lost.unknown,
         disputed=lost.disputed,
         tuned=tuple(key for key in lost.tuned if is_default(own, key)),

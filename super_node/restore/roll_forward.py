@@ -108,7 +108,7 @@ def roll_forward(
 ) -> RecoveredChanges:
     """Update the loaded state. `paid` has payout lists, as FILE or NAME=FILE.
 
-    Raises RollForwardError, and UncommittedTailError before it has changed anything."""
+    Raises RollForwardError, and OtherContinuationError before it has changed anything."""
     machine = loaded.machine
     ledger = machine.ledger
     earned_in_backup = _net_earnings(ledger)

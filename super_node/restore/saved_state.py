@@ -40,8 +40,9 @@ def load_state(
 
 def refuse_superseded(file: Path, loaded: LoadedFile) -> None:
     """Raise RestoreError if the file's cluster had found its successor, which this restore would stop."""
-    successor = loaded.machine.ledger.lineage.successor
-    if successor is not None:
+    lineage = loaded.machine.ledger.lineage
+    successor = lineage.successor
+    if successor is not None and not lineage.is_behind:
         raise RestoreError(
             f"{file}: is from a superseded cluster, and lacks all that its successor {successor.cluster_id} "
             "has paid. Restore the successor's data directory or backup. Only if none is left, add "

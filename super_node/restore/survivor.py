@@ -16,9 +16,10 @@ from super_node.machine.machine import Machine, MachineError
 from super_node.machine.sessions import BatchFormatError
 from super_node.raft.core.configuration import encode_configuration
 from super_node.raft.core.messages import EntryKind
+from super_node.raft.storage.disk import ReadOnlyDisk
 from super_node.raft.storage.errors import StorageError
 from super_node.raft.storage.log_store import LogStore
-from super_node.raft.storage.snapshot_format import SnapshotHeader
+from super_node.raft.storage.snapshot_format import SnapshotHeader, index_of
 from super_node.raft.worker.startup import founding_configuration
 from super_node.raft.worker.writes import UnknownEntryError, apply_stored
 from super_node.restore.verification import LoadedFile, data_files, open_read_only, read_identity
@@ -41,6 +42,16 @@ class ReplayedLog(msgspec.Struct, frozen=True):
     torn_tail: bool
 
 
+class _DiskUpTo(ReadOnlyDisk):
+    """Hides the snapshots that are later than an entry, so that the log is applied to an earlier one."""
+
+    def __init__(self, last_index: int) -> None:
+        self._last_index = last_index
+
+    def listdir(self, directory: Path) -> list[str]:
+        return [name for name in super().listdir(directory) if (index_of(name) or 0) <= self._last_index]
+
+
 def load_directory(
     directory: Path, stage: Stage, advance: Advance, upto: int | None = None
 ) -> tuple[LoadedFile, ReplayedLog]:
@@ -50,7 +61,8 @@ def load_directory(
     data_files(directory)
     stage("reading and verifying", None)
     identity = read_identity(directory)
-    with closing(open_read_only(directory, identity)) as storage:
+    disk = ReadOnlyDisk() if upto is None else _DiskUpTo(upto)
+    with closing(open_read_only(directory, identity, disk)) as storage:
         log, snapshot = storage.log, storage.snapshots.latest()
         if not log.last_index:
             raise StorageError(f"{directory}: has no snapshot and no log; use another node's, or a backup")
@@ -69,7 +81,7 @@ def load_directory(
             raise StorageError(
                 f"{directory}: its log cannot be applied: {error}. Install the release that wrote it"
             ) from error
-        committed = max(first, _written_index(machine.ledger.outbox))
+        committed = max(first, written_index(machine.ledger.outbox))
         replayed = ReplayedLog(identity.node_id, first, committed, last, log.last_index, bool(log.torn_tail))
     header = SnapshotHeader(
         index=last, term=machine.applied_term, cluster=identity.cluster, configuration=configuration
@@ -78,7 +90,7 @@ def load_directory(
     return LoadedFile(header, machine, of_prerelease=False, may_be_uncommitted=has_tail), replayed
 
 
-def _written_index(outbox: Outbox) -> int:
+def written_index(outbox: Outbox) -> int:
     """Return an entry that has reached MongoDB, as only committed entries do; 0 if none is known."""
     ends_pause = any(each.applied_index == outbox.projected_index for each in outbox.pauses)
     return 0 if outbox.is_paused or ends_pause else outbox.projected_index

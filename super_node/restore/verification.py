@@ -182,11 +182,11 @@ def read_identity(directory: Path) -> identity.Identity:
     return identity.decode_identity(path.read_bytes(), path)
 
 
-def open_read_only(directory: Path, who: identity.Identity) -> NodeStorage:
+def open_read_only(directory: Path, who: identity.Identity, disk: ReadOnlyDisk | None = None) -> NodeStorage:
     """Open and lock a directory as a start would, without changing it."""
     refuse_prerelease(directory, ReadOnlyDisk())
     return NodeStorage.open(
-        directory, who.cluster, who.node_id, fsync=False, disk=ReadOnlyDisk(), prepare_ahead=False
+        directory, who.cluster, who.node_id, fsync=False, disk=disk or ReadOnlyDisk(), prepare_ahead=False
     )
 
 

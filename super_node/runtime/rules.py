@@ -144,6 +144,7 @@ class Rules(IntEnum):
     SOLE_AUTHORS = 12  # the user who alone has changed an approved payout's accounts is not asked to approve
     UNKNOWN_MAKERS = 12  # two users approve a payout whose maker a restore has lost
 
+    LATER_HISTORY = 13  # a cluster stops paying if MongoDB has its later history; PERIOD GAPS
     WEBHOOK_TITLES = 13  # the ledger knows whether the cluster was upgraded from before version 12
     PAYMENT_DATES = 13  # MONEY CONFIRM takes the date of the payments
 

@@ -143,6 +143,7 @@ class Assembly:
                 WorkerAsker(node.submit),
                 lambda: self.ingress_watch.is_answered_by_another,
                 lambda: self.projector.successor_id,
+                lambda: self.projector.later_history,
             )
             node.fleet.first_commands = self.successor_watch.due_commands
             self.notifier = NotifierSupervisor(

@@ -2,6 +2,9 @@
 
 A node without a leader looks too, or else it would advise a second restore. After a restart, such a node
 cannot apply its log. So lineage.json has web.url and the lineage, and counts until the log has caught up.
+
+The successor may be the cluster's own later history in MongoDB. A node only reports that history, and the
+ledger decides whether it is later.
 """
 
 from __future__ import annotations
@@ -20,12 +23,14 @@ from super_node.commands import RefusedError, Words
 from super_node.database import driver
 from super_node.database.stored_ledger import stored_ledger
 from super_node.database.successors import succeeds
-from super_node.ledger.lineage import AT_WEB_URL, IN_MONGODB, Lineage, Successor
-from super_node.operations.diagnosis import superseded
+from super_node.ledger.lineage import AT_WEB_URL, IN_MONGODB, LATER_HISTORY, Lineage, StoredHistory, Successor
+from super_node.ledger.projection import unprojected_payouts
 from super_node.operations.lineage import HangingHandshakeError, find_relative
+from super_node.operations.superseded import behind_database, restored_elsewhere
 from super_node.raft.storage.disk import Disk, replace_file
 from super_node.raft.storage.errors import DiskFullError, StorageError
 from super_node.runtime.asking import Asker
+from super_node.runtime.rules import FIRST, Rules
 from super_node.runtime.threads import DaemonThreads
 from super_node.security.quiet_log import QuietLog
 from super_node.server.notifier import MailingNode
@@ -49,6 +54,7 @@ class _Facts(msgspec.Struct, frozen=True):
     url: str | None
     has_database: bool
     lineage: Lineage
+    rules: int = FIRST
 
     def is_successor(self, cluster_id: str) -> bool:
         """Whether a later cluster with this id counts."""
@@ -59,7 +65,8 @@ class SuccessorWatch:
     """The body of the successor thread. Any thread may call the other public methods.
 
     is_answered_by_another(): whether the leader's test of web.url has reached another server.
-    in_mongodb(): the id of the successor that the leader's projector has found, or ""."""
+    in_mongodb(): the id of the successor that the leader's projector has found, or "".
+    later_history(): the history of this cluster that the leader's projector takes for a later one."""
 
     def __init__(
         self,
@@ -68,16 +75,19 @@ class SuccessorWatch:
         cluster: Asker,
         is_answered_by_another: Callable[[], bool],
         in_mongodb: Callable[[], str],
+        later_history: Callable[[], StoredHistory | None],
     ) -> None:
         self._node = node
         self._file = directory / CACHE
         self._cluster = cluster
         self._is_answered_by_another = is_answered_by_another
         self._in_mongodb = in_mongodb
+        self._later_history = later_history
         self._cached: _Facts | None = None
         with suppress(OSError, ValueError):
             self._cached = msgspec.json.decode(self._file.read_bytes(), type=_Facts)
         self._successor: Successor | None = None  # that this node has found
+        self._history: StoredHistory | None = None  # that this node has read while it had no leader
         self._has_looked = threading.Event()
         self._ask_at = 0.0
         self._handshake_at = 0.0  # after a handshake has hung, a node without a leader waits until then
@@ -118,10 +128,23 @@ class SuccessorWatch:
 
     def due_commands(self) -> list[Words]:
         """Return what this node has to log. A new leader does so before any client's command."""
+        facts = self._facts()
         successor = self._successor
-        if successor is None or not self._facts().lineage.secret:  # the secret shows that the rules allow it
-            return []
-        return [[b"~SUPERSEDED", msgspec.json.encode(successor)]]
+        if successor is not None and facts.lineage.secret:  # the secret shows that the rules allow it
+            return [[b"~SUPERSEDED", msgspec.json.encode(successor)]]
+
+        history = self._later_history() or self._history
+        if history is not None and self._may_be_later(history, facts):
+            return [[b"~STORED", msgspec.json.encode(history)]]
+        return []
+
+    def _may_be_later(self, history: StoredHistory, facts: _Facts) -> bool:
+        if facts.rules < Rules.LATER_HISTORY or facts.lineage.successor is not None:
+            return False
+        if not facts.is_successor(history.as_successor().cluster_id):
+            return False
+        machine = self._node.parts.machine
+        return history.is_ahead_of(machine.applied_index, machine.ledger.outbox.projected_index)
 
     def problems(self) -> list[Problem]:
         """Return the problem `superseded` if the ledger or this node knows of a successor."""
@@ -132,8 +155,12 @@ class SuccessorWatch:
         return [self._problem(successor, lineage.superseded_at)]
 
     def _problem(self, successor: Successor, since: int) -> Problem:
-        payouts = list(self._node.parts.machine.ledger.payout_records.values())
-        return superseded(successor, since, self._node.current_settings(), payouts)
+        ledger = self._node.parts.machine.ledger
+        settings = self._node.current_settings()
+        if successor.place == LATER_HISTORY:
+            node_id = self._node.status().node_id
+            return behind_database(successor, since, settings, node_id, unprojected_payouts(ledger))
+        return restored_elsewhere(successor, since, settings, list(ledger.payout_records.values()))
 
     def _look(self, facts: _Facts, now: float) -> Successor | None:
         if facts.is_successor(cluster_id := self._in_mongodb()):
@@ -169,7 +196,9 @@ class SuccessorWatch:
 
     def _look_in_mongodb(self, facts: _Facts) -> Successor | None:
         settings = self._node.current_settings()
-        cluster_id = stored_ledger(settings.database, settings.cluster.name).cluster_id
+        cluster_id, _, history = stored_ledger(settings.database, settings.cluster.name)
+        if cluster_id == facts.cluster_id:
+            self._history = history
         if facts.is_successor(cluster_id) and succeeds(cluster_id, facts.cluster_id):
             return Successor(cluster_id, 0, IN_MONGODB)
         return None
@@ -183,7 +212,8 @@ class SuccessorWatch:
         settings = self._node.current_settings()
         ledger = machine.ledger
         has_database = settings.database.enabled and ledger.outbox.projected_index > 0
-        return _Facts(index, self._node.status().cluster_id, settings.web.url, has_database, ledger.lineage)
+        cluster_id = self._node.status().cluster_id
+        return _Facts(index, cluster_id, settings.web.url, has_database, ledger.lineage, machine.rules)
 
     def _save(self, facts: _Facts) -> None:
         if self._cached is None:

@@ -7,6 +7,12 @@ from enum import StrEnum, auto
 
 import msgspec
 
+FOREIGN_FIX = (
+    "If this cluster has lost data or was restored from an image, that database may have the only record of "
+    "its payouts: keep it, and restore the cluster with it, as docs/operating/restore.md describes. Only if "
+    "this is a new cluster, set database.name to a new name on every node"
+)
+
 
 class Code(StrEnum):
     """The kinds of problems, in the order in which they are shown. The values are public."""

@@ -93,8 +93,8 @@ SENTENCES = {
         AuditAction.ANNOUNCEMENT: "{did} the announcement “{title}”",
         AuditAction.SITE: "changed the site name of node {node}",
         AuditAction.INVITE_NODE: "invited a machine to join the cluster",
-        AuditAction.SUPERSEDED: "found that this cluster has been restored elsewhere, and stopped paying",
-        AuditAction.OVERRULED: "overruled the restored cluster, so that this cluster pays again",
+        AuditAction.SUPERSEDED: "found newer books than this cluster has, and stopped paying",
+        AuditAction.OVERRULED: "overruled the newer books, so that this cluster pays again",
     },
 }
 _TOPICS = {action: topic for topic, actions in SENTENCES.items() for action in actions}

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from super_node.ledger.lineage import Lineage
+from super_node.ledger.lineage import Lineage, StoredHistory
 from super_node.machine.machine import Machine
 from super_node.operations.lineage import PROOF_PATH
 from super_node.server.successor_watch import PAUSE_S, SuccessorWatch
@@ -38,6 +38,7 @@ class OldNode:
         self.has_quorum = True
         self.is_answered_by_another = True
         self.in_mongodb = ""
+        self.later_history: StoredHistory | None = None
         self.now = 0.0
         self.start()
 
@@ -45,7 +46,12 @@ class OldNode:
         node: Any = self
         asker: Any = SimpleNamespace(ask=self.cluster.ok)
         self.watch = SuccessorWatch(
-            node, self.directory, asker, lambda: self.is_answered_by_another, lambda: self.in_mongodb
+            node,
+            self.directory,
+            asker,
+            lambda: self.is_answered_by_another,
+            lambda: self.in_mongodb,
+            lambda: self.later_history,
         )
 
     def current_settings(self) -> Settings:

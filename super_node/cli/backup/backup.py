@@ -383,7 +383,7 @@ def run(options: argparse.Namespace) -> int:
     except BackupError as error:
         return failed("backup", error)
     if backup.superseded:
-        print(f"warning: restore the successor's backups instead of this one: {REFUSAL}", file=sys.stderr)
+        print(f"warning: do not restore this backup: {REFUSAL}", file=sys.stderr)
     if backup.of_other_clusters:
         print(_other_clusters_warning(backup), file=sys.stderr)
     if options.json:

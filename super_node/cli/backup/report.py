@@ -96,7 +96,12 @@ def what_may_be_missing(restored: Restored) -> list[str]:
     later, settings = restored.later, restored.settings
     lines = []
     if settings.was_superseded:
-        lines.append("All that the successor has paid: this backup is from a superseded cluster")
+        lines.append("All that was paid from the newer books: this backup is from a superseded cluster")
+    if restored.left_out_payouts:
+        lines.append(
+            f"These payouts, which MongoDB lacks: {', '.join(restored.left_out_payouts)}. If one was sent, "
+            "restore again with its list, or deduct its amounts with `money adjust`"
+        )
     if later is None:
         lines.append(
             "Everything after the backup. Use this cluster only for a drill, or to inspect old data: payouts "
@@ -162,7 +167,8 @@ def describe_log(log: ReplayedLog) -> list[str]:
     if log.applied_index < log.last_index:
         lines.append(
             f"Its log entries {log.applied_index + 1} to {log.last_index}, which were left out: MongoDB "
-            "shows that the cluster continued under another leader, which may have replaced them"
+            "has another continuation, by another leader or from before a return to an older state. Repeat "
+            "the changes that were made with them"
         )
     elif log.committed_index < log.last_index:
         lines[0] += ". Its whole log was applied, so a command that never got a reply may have taken effect"
@@ -220,6 +226,14 @@ def repeat_steps(restored: Restored, config: Path) -> list[str]:
     return steps
 
 
+def former_url_steps(restored: Restored) -> list[str]:
+    """Return what keeps the jobs measured that have not moved to web.url yet."""
+    urls = restored.settings.former_urls
+    if not urls:
+        return []
+    return [f"Jobs still push to these former URLs, so point them at the new cluster too: {', '.join(urls)}"]
+
+
 def config_steps(restored: Restored) -> list[str]:
     """Return what to do about the keys that are not as on the lost machines."""
     settings = restored.settings
@@ -256,6 +270,6 @@ def database_advice(restored: Restored, name: str) -> str:
         return f"Leave database.name as it is ({name}): the database is empty"
     other = f"{name[:50]}_{restored.cluster_id[:6]}"
     return (
-        f"Set database.name to a new name on every node, such as {other}: {name} does not belong to this "
-        "cluster"
+        f"Keep the database {name}, which this cluster cannot continue. Set database.name to a new name on "
+        f"every node, such as {other}"
     )

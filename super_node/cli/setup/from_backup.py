@@ -109,14 +109,20 @@ def _print_stage(what: str, _total: int | None) -> None:
 
 
 def restore_node(
-    installation: Installation, file: Path, paid: Sequence[str], backup: LostCluster, url: str | None
+    installation: Installation,
+    file: Path,
+    paid: Sequence[str],
+    backup: LostCluster,
+    url: str | None,
+    *,
+    overrule: bool,
 ) -> None:
     """Create the node's data directory, and print what was recovered. url: of --domain. Raises SetupError."""
     settings = installation.settings()
     try:
         with progress_bar() as (stage, advance):
             shown = stage if sys.stderr.isatty() else _print_stage
-            restored = restore(file, settings, shown, advance, paid, overrule=True, has_new_ca=True)
+            restored = restore(file, settings, shown, advance, paid, overrule=overrule, has_new_ca=True)
     except RestoreError as error:
         raise SetupError(str(error)) from None
 
@@ -138,6 +144,7 @@ def _next_steps(
     if urls := [*dict.fromkeys(filter(None, (new_url, old_url)))]:
         set_url = typed_here(installation, "settings", "set", "web.url", "URL")
         steps.append(f"Point {listed(urls)} at this machine, or run `{set_url}`")
+    steps += report.former_url_steps(restored)
     if old_url:
         stop += (
             ". They stop paying by themselves only if they find this cluster at their domain or in MongoDB"

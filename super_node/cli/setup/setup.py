@@ -118,7 +118,9 @@ def _prepare(installation: Installation, answers: Answers, options: argparse.Nam
         installation.write(settings, files)
         tell_step(f"the configuration, certificates and users are in {installation.directory}")
         if backup:
-            restore_node(installation, options.restore, options.paid, backup, answers.url)
+            restore_node(
+                installation, options.restore, options.paid, backup, answers.url, overrule=options.overrule
+            )
             for warning in address_warnings(backup.checks, settings.checks.networks):
                 common.warn(warning)
         else:

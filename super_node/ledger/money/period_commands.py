@@ -23,7 +23,13 @@ from super_node.ledger.measurement.interruptions import interruptions_of
 from super_node.ledger.measurement.uptime import describe_reason
 from super_node.ledger.money import cuts
 from super_node.ledger.money.payments import Share, Unsigned
-from super_node.ledger.money.period_replies import ListedPeriod, PeriodsPage, ShareOutage, SharesPage
+from super_node.ledger.money.period_replies import (
+    GapsReply,
+    ListedPeriod,
+    PeriodsPage,
+    ShareOutage,
+    SharesPage,
+)
 from super_node.ledger.money.periods import ALL_KEPT, MAX_KEPT, MAX_LISTED, MIN_KEPT, Period
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification.notice_kinds import ExpiredNotice, ExpiringNotice
@@ -244,6 +250,18 @@ def list_periods(ledger: Ledger, context: Context) -> PeriodsPage:
 )
 def list_earlier_periods(ledger: Ledger, context: Context, period: _BegunPeriod) -> PeriodsPage:
     return _periods_page(ledger, context, ledger.periods.in_order[: period.number])
+
+
+@_read(
+    "PERIOD GAPS",
+    as_json=True,
+    rules=Rules.LATER_HISTORY,
+    admin=True,
+    granted_with="period|page",
+    help="Returns the latest spans in which the cluster ran no interval as JSON, oldest first",
+)
+def list_gaps(ledger: Ledger, _context: Context) -> GapsReply:
+    return GapsReply(gaps=list(ledger.timeline.gaps))
 
 
 def _periods_page(ledger: Ledger, context: Context, periods: list[Period]) -> PeriodsPage:

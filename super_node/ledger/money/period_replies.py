@@ -47,6 +47,12 @@ class ListedPeriod(msgspec.Struct, frozen=True):
         return self.until - self.begins_at < self.length_ms
 
 
+class GapsReply(msgspec.Struct, frozen=True):
+    """A reply to PERIOD GAPS: the beginning and the end of each gap."""
+
+    gaps: list[tuple[int, int]]
+
+
 class PeriodsPage(msgspec.Struct):
     """A reply to PERIOD LIST or BEFORE, newest first."""
 

@@ -12,6 +12,7 @@ class ConcernCode(StrEnum):
 
     UNKNOWN = auto()
     RESTORED = auto()
+    GAP = auto()
 
     ADJUSTMENT = auto()
     MOVE = auto()
@@ -98,6 +99,7 @@ _ABOUT_WHOLE_PAY = {
 }
 _NEED_CONSENT = {
     ConcernCode.RESTORED,
+    ConcernCode.GAP,
     ConcernCode.REOPENED,
     ConcernCode.FAILED_ACCOUNT,
     ConcernCode.REPLACED_ACCOUNT,

@@ -81,8 +81,9 @@ class InUseError(Exception):
     """A cluster writes there right now."""
 
 
-class UncommittedTailError(Exception):
-    """Another leader may have replaced the last entries of the log that serves as the backup."""
+class OtherContinuationError(Exception):
+    """MongoDB's history does not have the backup's last entries. Another leader has replaced them, or the
+    cluster made them after it had returned to an older state."""
 
 
 class BackupLedger(NamedTuple):
@@ -103,7 +104,7 @@ def read_later(
     pause: Callable[[float], None] = time.sleep,
 ) -> LaterRows:
     """Return the rows that were written to MongoDB after the backup. Raises NothingLaterError, InUseError and
-    UncommittedTailError.
+    OtherContinuationError.
 
     After a recent write, this waits for the next interval to show whether the cluster is still running,
     because the restored cluster would take over its database.
@@ -118,8 +119,10 @@ def read_later(
         try:
             database = client.get_database(settings.name, read_preference=Primary())
             checkpoint = _checkpoint(database, backup)
+            if _has_other_intervals(database, backup):
+                raise OtherContinuationError
             if backup.tail_term and _has_replaced_tail(database, backup):
-                raise UncommittedTailError
+                raise OtherContinuationError
 
             seconds_left = _seconds_to_wait(checkpoint, backup.ledger.policy)
             while seconds_left > 0 and _is_newest(database, checkpoint):
@@ -183,6 +186,17 @@ def _is_same(database: Database[Document], backup: BackupLedger, cluster_id: str
     if stored:
         return all(document == summary_document(closed[document["_id"]]) for document in stored)
     return not cluster_id or not backup.cluster_id or cluster_id == backup.cluster_id
+
+
+def _has_other_intervals(database: Database[Document], backup: BackupLedger) -> bool:
+    """Whether the database has another interval under the number of one that the backup has queued."""
+    queued = {record.interval.number: record.interval for record in backup.ledger.outbox.records}
+    if not queued:
+        return False
+    stored = database["summary"].find_one({"_id": {"$lte": max(queued)}}, sort=[("_id", -1)])
+    if stored is None or stored["_id"] not in queued:
+        return False
+    return bool(plain(stored["closed_at"]) != queued[stored["_id"]].closed_at)
 
 
 def _has_replaced_tail(database: Database[Document], backup: BackupLedger) -> bool:

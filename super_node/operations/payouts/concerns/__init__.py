@@ -4,6 +4,7 @@
     actions.py    what people have done, for programs; ../changes/ has the effects
     payees.py     the owners' accounts, balances and open requests
     bank.py       overpayments, and the bank's bookings that are in no balance
+    gaps.py       times of which the cluster has no record
     amounts.py    what follows from the plan and the result
 
 Everything is read from the ledger, so nothing depends on MongoDB. An ordinary month has no concerns.
@@ -20,7 +21,7 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import runs
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
-from super_node.operations.payouts.concerns import actions, amounts, bank, payees
+from super_node.operations.payouts.concerns import actions, amounts, bank, gaps, payees
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
 from super_node.operations.payouts.money_list import abridged
@@ -49,6 +50,7 @@ _LOOKUPS: list[tuple[str, str, Callable[[Scope], Iterable[Concern]]]] = [
     ("the current accounts", "+owner|list", payees.former_accounts),
     ("negative balances", "+period|page", payees.negative_balances),
     ("the doubts of a restore", "+period|page", payees.restored_books),
+    ("gaps in the record", "+period|page", gaps.of_money),
     ("open requests", "+owner|list", payees.open_requests),
     ("skipped health checks", "+raft|info", amounts.skipped_checks),
 ]
@@ -146,6 +148,13 @@ def of_undoing(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list[Con
 
 def of_points(cluster: Asker, settings: PayoutSettings) -> list[Concern]:
     """Return the concerns about a new payout of whole balances of points."""
+    about_points = _of_pay_plan(cluster, settings)
+    with suppress(NoPermissionError):  # a payout of points does not require this read
+        about_points += gaps.of_points(LedgerClient(cluster))
+    return about_points
+
+
+def _of_pay_plan(cluster: Asker, settings: PayoutSettings) -> list[Concern]:
     problem = (
         "has a pay plan, but without --period a payout claims whole balances. With `basis: time`, a "
         "period's payout then pays for the same time again"

@@ -1,0 +1,52 @@
+"""Warns the first payout after a long gap in the cluster's record.
+
+A machine that has returned to a VM snapshot looks like one that was only switched off. Unless MongoDB has the
+later history (ledger/lineage.py), only a person can know whether something was paid during the gap.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from super_node.ledger.points.payout_replies import PayoutDescription
+from super_node.ledger_client import LedgerClient
+from super_node.operations.payouts.concern import Concern, ConcernCode
+from super_node.operations.payouts.concerns.scope import Scope
+from super_node.runtime.formatting import counted, utc_minute
+
+LONG_GAP_MS = 3_600_000  # a restart or an upgrade takes less
+_NAMED_GAPS = 3
+
+
+def of_money(scope: Scope) -> list[Concern]:
+    """Return the concern about the long gaps since the latest payout that was sent."""
+    return _concerns(_long_gaps(scope.client), [payout for payout, _ in scope.sent])
+
+
+def of_points(client: LedgerClient) -> list[Concern]:
+    """Return the concern about the long gaps since the latest payout of any kind."""
+    long_gaps = _long_gaps(client)
+    if not long_gaps:
+        return []
+    return _concerns(long_gaps, [payout for payout in client.reward.all_payouts() if payout.undone is None])
+
+
+def _long_gaps(client: LedgerClient) -> list[tuple[int, int]]:
+    return [(begin, end) for begin, end in client.period.gaps() if end - begin >= LONG_GAP_MS]
+
+
+def _concerns(gaps: Iterable[tuple[int, int]], payouts: Iterable[PayoutDescription]) -> list[Concern]:
+    last_paid_at = max((payout.begun_at or 0 for payout in payouts), default=0)
+    spans = [f"from {utc_minute(begin)} to {utc_minute(end)}" for begin, end in gaps if end > last_paid_at]
+    if not spans:
+        return []
+
+    when = ", ".join(spans[-_NAMED_GAPS:])
+    if len(spans) > _NAMED_GAPS:
+        when += f", and of {counted(len(spans) - _NAMED_GAPS, 'earlier gap')}"
+    text = (
+        f"the cluster has no record of the time {when}. If it was only switched off, nothing is missing. If "
+        "it was restored from a snapshot or a backup, a payout from that time would be paid again: check the "
+        "bank's statement first"
+    )
+    return [Concern(ConcernCode.GAP, text)]

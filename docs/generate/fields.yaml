@@ -1166,8 +1166,8 @@ commands:
   NODE OVERRULE:
     sent by: users
     notes: >-
-      It ends the problem [`superseded`](../operating/superseded.md). Stop the restored
-      cluster first: this cluster knows nothing of its payments. The command is idempotent.
+      It ends the problem [`superseded`](../operating/superseded.md). If there is a restored
+      cluster, stop it first: this cluster knows nothing of its payments. The command is idempotent.
     arguments:
       successor-id: The restored cluster's id, which `status` shows.
     reply: OK

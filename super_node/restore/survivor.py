@@ -46,6 +46,7 @@ class _DiskUpTo(ReadOnlyDisk):
     """Hides the snapshots that are later than an entry, so that the log is applied to an earlier one."""
 
     def __init__(self, last_index: int) -> None:
+        super().__init__()
         self._last_index = last_index
 
     def listdir(self, directory: Path) -> list[str]:

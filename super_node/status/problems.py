@@ -8,9 +8,9 @@ from enum import StrEnum, auto
 import msgspec
 
 FOREIGN_FIX = (
-    "If this cluster has lost data or was restored from an image, that database may have the only record of "
-    "its payouts: keep it, and restore the cluster with it, as docs/operating/restore.md describes. Only if "
-    "this is a new cluster, set database.name to a new name on every node"
+    "Keep that database, which may have the only record of a payout. If this cluster has lost data, restore "
+    "it with that database, as docs/operating/restore.md describes. Only if this is a new cluster, set "
+    "database.name to a new name on every node"
 )
 
 

@@ -141,7 +141,7 @@ def test_the_checkpoint_has_the_contracts_fields() -> None:
     document = through_bson(checkpoint_document("super-node", 12, 3, NOON_MS))
     assert document == {
         "_id": "super-node", "applied_index": 12, "written_by": 3, "at": NOON, "format": 1,
-        "look_again": False,
+        "look_again": False, "projected_index": 0,
     }  # fmt: skip
 
 

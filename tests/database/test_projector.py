@@ -458,7 +458,9 @@ def test_a_database_ahead_of_the_ledger_is_foreign_until_it_is_dropped(
     (error,) = lines(caplog, logging.ERROR)
     assert "checkpoint is at log index 9, written by node 1" in error
     assert "set database.name to a new name" in error
-    assert f"db.getSiblingDB('{name}').dropDatabase()" in error
+    assert error.index("Keep that database") < error.index("set database.name")
+    assert "dropDatabase" not in error
+    assert projector.later_history is None
     assert stored(client[name]) == before
     assert model.projected == 0
 
@@ -622,6 +624,49 @@ def test_another_life_that_this_ledger_has_overtaken_is_still_foreign(
     assert "is stored with" in error
     assert stored(client[name]) == before
     assert source.acknowledged == []
+
+
+@pytest.mark.parametrize(
+    ("intervals", "is_from_0_12"),
+    [(1, False), (9, False), (9, True)],
+    ids=["short log", "grown log", "grown log, and a checkpoint of 0.12.0"],
+)
+def test_the_clusters_own_later_history_is_reported_and_left_alone(
+    client: Any,
+    server: Any,
+    name: str,
+    projectors: Projectors,
+    caplog: pytest.LogCaptureFixture,
+    intervals: int,
+    is_from_0_12: bool,
+) -> None:
+    original = Model()
+    projector = projectors(NodeSource(original, max_entries=1), server.uri, name)
+    projector.start()
+    for _ in range(4):
+        original.close_interval()
+    eventually(lambda: caught_up(original), "the original's history is projected")
+    projector.stop()
+    if is_from_0_12:
+        client[name]["projection"].update_one({}, {"$unset": {"projected_index": 1}})
+    before = stored(client[name])
+
+    image = Model(original.started_ms)
+    image.cluster_id = original.cluster_id
+    image.close_interval()
+    image.trim(1)
+    image.started_ms += 60_000
+    for _ in range(intervals):
+        image.close_interval()
+    projector = projectors(NodeSource(image), server.uri, name)
+    projector.start()
+    eventually(lambda: projector.state == "foreign", "the later history is noticed")
+
+    assert projector.later_history.is_ahead_of(image.index, image.projected)
+    (error,) = lines(caplog, logging.ERROR)
+    assert "later history of this cluster" in error
+    assert "database.name" not in error
+    assert stored(client[name]) == before
 
 
 def test_followers_from_the_future_are_foreign_even_without_a_checkpoint(

@@ -105,6 +105,44 @@ def test_the_owners_mails_wait_until_the_operator_overrules(local: LocalNetwork)
     assert [mail.to for mail in local.mails()] == ["ann@example.org"]
 
 
+def report_history(cluster: LocalCluster, applied_index: int, projected_index: int, **more: bool) -> None:
+    history = {"applied_index": applied_index, "projected_index": projected_index, "written_at": 1}
+    cluster.ok("~STORED", json.dumps(history | more))
+
+
+@pytest.mark.parametrize(
+    ("more_applied", "more_projected", "differs", "is_behind"),
+    [(0, 0, False, False), (1, 0, False, True), (-1, 1, False, True), (-1, 0, True, True)],
+    ids=["own history", "ahead of the log", "the log has grown past it", "other records"],
+)
+def test_the_ledger_decides_whether_mongodb_has_a_later_history(
+    more_applied: int, more_projected: int, differs: bool, is_behind: bool
+) -> None:
+    cluster = LocalCluster()
+    cluster.ok("~PROJECTED", 2)
+    report_history(cluster, cluster.machine.applied_index + more_applied, 2 + more_projected, differs=differs)
+    assert cluster.machine.ledger.lineage.is_behind == is_behind
+
+
+def test_a_cluster_that_is_behind_stays_stopped_while_its_log_grows(local: LocalNetwork, period: str) -> None:
+    cluster = local.cluster
+    stored_index = cluster.machine.applied_index + 2
+    report_history(cluster, stored_index, 0)
+    for _ in range(3):
+        cluster.run_interval()
+    assert cluster.machine.applied_index > stored_index
+
+    refused = local.run("payout", "p", "--period", period)
+    assert (refused.code, "older state" in refused.err) == (1, True)
+    assert "older state" in local.visitor("treasurer").get("/payouts").text
+
+    cluster.ok("NODE", "OVERRULE", f"history-{stored_index}")
+    report_history(cluster, stored_index, stored_index)
+    assert local.run("payout", "p", "--period", period).code == 0
+    report_history(cluster, 10**6, 0)
+    assert cluster.machine.ledger.lineage.is_behind
+
+
 def test_the_first_secret_stays() -> None:
     cluster = LocalCluster()
     for secret in ("first", "second"):

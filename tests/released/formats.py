@@ -31,6 +31,7 @@ from super_node.ledger.enrollment.followers import FollowerRow
 from super_node.ledger.enrollment.owners import Owner
 from super_node.ledger.enrollment.terms import Away, AwayRules, Terms, Window
 from super_node.ledger.field_types import Long, Time
+from super_node.ledger.lineage import StoredHistory
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.daily import DailyTotals
 from super_node.ledger.measurement.excuses import ExcuseRow
@@ -219,7 +220,7 @@ def grows() -> dict[str, Fields]:
             [joining.Token, joining.Greeting, joining.JoinApplication, joining.Offer, joining.Grant],
             defaults=True,
         ),
-        "JSON in logged commands": structs([Update, BankLine, Sender], defaults=True),
+        "JSON in logged commands": structs([Update, BankLine, Sender, StoredHistory], defaults=True),
         "entries of the log": structs(
             [CommandBatch, MultiTransaction, Policy, LoggedMember, Configuration], defaults=True
         ),

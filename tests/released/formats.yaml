@@ -4082,6 +4082,11 @@ JSON in logged commands:
     values: dict[str, str]
     cluster_values: dict[str, str] = …
     tuned_keys: tuple[str, ...] = ()
+  StoredHistory:
+    applied_index: int
+    projected_index: int
+    written_at: int
+    differs: bool = False
   Update:
     version: int
     files: dict[str, SettingsFile]

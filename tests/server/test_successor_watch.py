@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from super_node.ledger.lineage import Lineage, StoredHistory
 from super_node.machine.machine import Machine
 from super_node.operations.lineage import PROOF_PATH
+from super_node.runtime.rules import Rules
 from super_node.server.successor_watch import PAUSE_S, SuccessorWatch
 from super_node.settings import Settings, settings_from
 from super_node.status.problems import Code, Problem, distinct
@@ -167,6 +168,48 @@ def test_a_node_without_a_quorum_rarely_repeats_a_handshake_that_hangs(
             old.look()
         eventually(lambda: len(proxy.requests) >= 2, "the requests")
         assert len(proxy.requests) == 2
+
+
+def test_a_later_history_is_logged_until_it_is_overruled(old: OldNode) -> None:
+    old.is_answered_by_another = False
+    old.later_history = StoredHistory(10**6, 0, 1)
+    assert old.look() == ["superseded"]
+    (problem,) = old.watch.problems()
+    assert " restore " in problem.fix
+    assert "--paid" not in problem.fix
+
+    old.cluster.ok("NODE", "OVERRULE", problem.subject)
+    assert old.look() == old.watch.due_commands() == []
+
+
+def test_the_advice_saves_the_payouts_that_mongodb_lacks(old: OldNode) -> None:
+    old.is_answered_by_another = False
+    old.cluster.do("REWARD", "PAYOUT", "stored", 0)
+    old.cluster.ok("~PROJECTED", old.cluster.machine.applied_index)
+    old.cluster.do("REWARD", "PAYOUT", "only here", 0)
+    old.later_history = StoredHistory(10**6, 0, 1)
+    old.look()
+    fix = old.watch.problems()[0].fix
+    assert re.findall(r"payout (\S[^`]*) --json > (\S+)`", fix) == [("'only here'", "list-1.json")]
+    assert "--paid list-1.json`" in fix
+
+
+def test_a_node_that_is_still_applying_its_log_is_not_behind(old: OldNode) -> None:
+    old.is_answered_by_another = False
+    old.cluster.ok("~PROJECTED", 2)
+    old.later_history = StoredHistory(old.cluster.machine.applied_index, 2, 1)
+    assert old.look() == old.watch.due_commands() == []
+
+    old.parts.machine = Machine("unapplied")
+    assert [command[0] for command in old.watch.due_commands()] == [b"~STORED"]
+    assert old.look() == []
+    assert old.cluster.machine.ledger.lineage.successor is None
+
+
+def test_older_members_never_get_a_later_history_in_their_log(old: OldNode) -> None:
+    old.later_history = StoredHistory(10**6, 0, 1)
+    old.cluster.machine.rules = Rules.LATER_HISTORY - 1
+    assert old.watch.due_commands() == []
 
 
 def test_no_other_problem_gives_advice_beside_it(old: OldNode) -> None:

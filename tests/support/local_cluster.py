@@ -209,6 +209,9 @@ class LocalCluster(ClusterClient):
     def begin_periods(self, calendar: PayoutSettings = DAILY) -> None:
         """Move the clock to the beginning of the calendar's next period, and plan the periods from there."""
         self.now_ms = period_at(self.now_ms, calendar.period, zone_named(calendar.timezone)).until
+        ledger = self.machine.ledger
+        if ledger.timeline.began and not ledger.intervals.last:  # the cluster starts now, without a gap
+            ledger.timeline.began = self.now_ms
         self.ok(*due_plan(self.machine.ledger.periods, calendar, self.now_ms))
 
     def finish_booking(self) -> None:

@@ -133,6 +133,10 @@ def stop_for_two_turns(desk: Desk) -> None:
     desk.club.day()
 
 
+def stop_for_two_hours(desk: Desk) -> None:
+    desk.club.machine.ledger.timeline.add_gap(desk.club.now_ms - 7_200_000, desk.club.now_ms + 1)
+
+
 def skip_checks(desk: Desk) -> None:
     desk.club.machine.ledger.notices.unmeasured["partly_forbidden"] = Unmeasured(
         turns=3, services=1, probed=2
@@ -187,6 +191,7 @@ Causes = dict[ConcernCode, tuple[str, Sequence[Step]]]
 BEFORE_THE_PAYOUT: Causes = {
     ConcernCode.UNKNOWN: ("audit trail begins", [overflow_audit_trail, day()]),
     ConcernCode.RESTORED: ("another balance", [day(), restore_with_doubt]),
+    ConcernCode.GAP: ("no record of the time from .*2023.* to ", [day(), stop_for_two_hours]),
     ConcernCode.ADJUSTMENT: ("bonus of 77.31 EUR.* eve .*travel", [day(), BONUS]),
     ConcernCode.MOVE: ("7.00 EUR.* eve .*heir", [day(), BONUS, "MONEY MOVE o-2 o-1 7 EUR heir move"]),
     ConcernCode.CHANGED_PLAN: (" eve .*900.00 EUR instead of 300.00", [plan(pool="900"), day()]),

@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 from contextlib import chdir
 from pathlib import Path
@@ -23,6 +24,7 @@ from super_node.database.client import new_client
 from super_node.database.documents import retention_days
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
+from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.raft.storage.snapshots import SnapshotStore
 from super_node.restore.verification import load_file
 from super_node.runtime.program import ROOT, START
@@ -30,7 +32,7 @@ from super_node.settings import Settings
 from tests.cli.backup.backup_support import FilledMachine, write_snapshot
 from tests.cli.setup.conftest import Refused
 from tests.support.certificates import Authority
-from tests.support.local_cluster import run_program
+from tests.support.local_cluster import IBAN, OTHER_IBAN, run_program
 from tests.support.machines import Machine, Machines
 from tests.support.ports import free_client_port
 from tests.support.waiting import eventually
@@ -99,6 +101,48 @@ def test_the_clusters_keys_come_back_and_the_old_cluster_finds_its_successor_in_
     assert old.run("status").returncode == 1
     assert "superseded" in old.run("backup", "stale.backup").stderr
     assert "superseded" not in codes(new)
+
+
+def test_a_machine_from_an_image_pays_nobody_and_its_advice_recovers_the_payout(
+    machines: Machines, server: EmbeddedServer, tmp_path: Path
+) -> None:
+    machine = machines["Bern"]
+    machine.environment = {
+        "SUPER_NODE_DATABASE__NAME": "from_image",
+        "SUPER_NODE_REWARDS__INTERVAL_MS": "300",
+    }
+    machine.start("setup", "--database", server.uri)
+    assert machine.run("cli", "OWNER", "SET", "ann", "ACCOUNT", IBAN).returncode == 0
+    for key, value in (("currency", "EUR"), ("payer_name", "Fleet"), ("payer_iban", OTHER_IBAN)):
+        machine.json("settings", "set", f"payouts.{key}", value)
+    machine.json("money", "adjust", "ann", "300", "--currency", "EUR", "--reason", "mast")
+    with new_client(server.uri) as client:
+        database = client["from_image"]
+        eventually(lambda: (machine.directory / "data/node-1/lineage.json").exists(), "the node's notes")
+        machine.kill()
+        shutil.copytree(machine.directory, tmp_path / "image")
+        machine.start("setup")
+        machine.json("payout", "first", "--owed", "--sepa", "first.xml")
+        machine.json("payout", "first", "--paid")
+        eventually(lambda: database["journal"].find_one({"action": JournalAction.SETTLE}), "the payout in MongoDB")
+    machine.kill()
+    shutil.rmtree(machine.directory)
+    (tmp_path / "image").rename(machine.directory)
+
+    machine.launch("setup")
+    waiting = machine.run("payout", "second", "--owed")  # it is sent as soon as the node leads
+    assert (waiting.returncode, "older state" in waiting.stderr) == (1, True)
+    eventually(lambda: codes(machine) == ["superseded"], "the problem")
+    (problem,) = json.loads(machine.run("status", "--json").stdout)["problems"]
+    move, restore = map(shlex.split, re.findall(r"`([^`]*)`", problem["fix"]))
+    machine.kill()
+    subprocess.run(move, check=True)
+    assert "Payout first" in run_program(*restore[1:]).out
+
+    machine.start("setup")
+    (balance,) = machine.json("money", "balances")["balances"]
+    assert (balance["owed"], balance["paid"]) == ("0.00", "300.00")
+    assert "superseded" not in codes(machine)
 
 
 def test_a_restore_asks_the_domain_for_the_old_cluster_and_for_a_successor(

@@ -1,4 +1,6 @@
-"""Two machines of three are lost, and come back after the restore. The operator does only what is printed."""
+"""Two machines of three are lost and come back, or all machines return to a VM snapshot.
+
+The operator does only what is printed."""
 
 from __future__ import annotations
 
@@ -7,8 +9,9 @@ import shutil
 import ssl
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -151,3 +154,93 @@ def test_the_printed_advice_leaves_one_cluster_with_all_history_and_no_second_pa
         assert (
             database["projection"].find_one()["cluster_id"] == steps.raft_info(lisbon)["cluster_id"].strip()
         )
+
+
+def take_snapshots(hosts: Sequence[Host]) -> None:
+    for host in hosts:
+        host.cut_power()
+    for host in hosts:
+        subprocess.run(["cp", "--archive", host.root, f"{host.root}.image"], check=True)
+        host.boot()
+
+
+def return_to_snapshots(hosts: Sequence[Host]) -> None:
+    for host in hosts:
+        host.cut_power()
+    for host in hosts:
+        shutil.rmtree(host.root)
+        Path(f"{host.root}.image").rename(host.root)
+        host.boot()
+
+
+def pay_what_is_owed(host: Host, name: str) -> list[str]:
+    """Return the amounts in the payout's file."""
+    host.type(f"super-node payout {name} --owed --sepa {name}.xml")
+    host.type(f"super-node payout {name} --paid")
+    return re.findall(r'<InstdAmt Ccy="EUR">(.*?)<', host.type(f"cat {name}.xml"))
+
+
+def restore_after_the_return(internet: Internet, hosts: Sequence[Host]) -> None:
+    """Type the commands of the alert, and then those of the restore's report."""
+    alert = internet.mailed(OPERATOR, r"(?s)has returned to an older state.*for good", 120)
+    stop, move, restore = re.findall(r"`([^`]*)`", alert)
+    for node_id, host in enumerate(hosts, 1):
+        for line in (stop, move):
+            host.type(line.replace("@N", f"@{node_id}").replace("node-N", f"node-{node_id}"))
+
+    restored_id = int(re.findall(r"node-(\d+)\.old", restore)[0])
+    first = hosts[restored_id - 1]
+    internet.point(DOMAIN, first.address)
+    report = first.type(restore.replace("URI", URI))
+    print(report)
+    if len(hosts) == 1:
+        first.type(re.findall(r"sudo systemctl enable .*", report)[0])
+    for host in hosts:
+        if host is not first:
+            host.type(as_anna(steps.invitation(first)))
+
+
+@pytest.mark.parametrize("sites", [("berlin",), ("berlin", "paris", "rome")], ids=["one", "three"])
+def test_after_a_return_to_vm_snapshots_every_payout_is_in_the_books_and_none_is_made_twice(
+    internet: Internet, require_tool: Callable[[str], str], sites: Sequence[str]
+) -> None:
+    hosts = [internet.machine(site) for site in sites]
+    berlin = hosts[0]
+    database = start_mongodb(internet, require_tool("mongod"))
+    internet.point(DOMAIN, berlin.address)
+    berlin.type(as_anna(f"{steps.SETUP} --database {URI}"))
+    for host in hosts[1:]:
+        host.type(as_anna(steps.invitation(berlin)))
+    for line in (
+        f"cli OWNER SET ann ACCOUNT {IBAN}",
+        "settings set payouts.currency EUR",
+        "settings set payouts.payer_name Fleet",
+        f"settings set payouts.payer_iban {OTHER_IBAN}",
+        "money adjust ann 250 --reason Bonus --id 1",
+    ):
+        berlin.type(f"super-node {line}")
+    steps.wait_until_healthy(berlin)
+
+    take_snapshots(hosts)
+    steps.wait_until_healthy(berlin)
+    assert pay_what_is_owed(berlin, "First") == ["250.00"]
+    berlin.type("super-node money adjust ann 40 --reason Cable --id 2")
+    eventually(lambda: database["journal"].find_one({"reason": "Cable"}), "the books in MongoDB")
+
+    internet.mails.clear()
+    return_to_snapshots(hosts)
+    code, printed = berlin.attempt(PAY_BONUS)  # as a job at boot, which waits for the election
+    assert code != 0 and "older state" in printed
+    stored_index = database["projection"].find_one()["applied_index"]
+    eventually(lambda: int(steps.raft_info(berlin)["commit_index"]) > stored_index + 5, "a longer log", 240)
+    berlin.cut_power()
+    berlin.boot()
+    assert berlin.attempt(PAY_BONUS)[0] != 0
+    berlin.type("test ! -e bonus.xml")
+
+    restore_after_the_return(internet, hosts)
+    steps.wait_until_healthy(berlin)
+    assert pay_what_is_owed(berlin, "Second") == ["40.00"]
+    (balance,) = steps.report(berlin, "money balances")["balances"]
+    assert (balance["owed"], balance["paid"]) == ("0.00", "290.00")
+    eventually(lambda: sorted(database["payouts"].distinct("_id")) == ["First", "Second"], "both payouts")

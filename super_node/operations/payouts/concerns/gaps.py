@@ -12,7 +12,8 @@ from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns.scope import Scope
-from super_node.runtime.formatting import counted, utc_minute
+from super_node.runtime.formatting import counted
+from super_node.runtime.wording import moment_label
 
 LONG_GAP_MS = 3_600_000  # a restart or an upgrade takes less
 _NAMED_GAPS = 3
@@ -37,7 +38,10 @@ def _long_gaps(client: LedgerClient) -> list[tuple[int, int]]:
 
 def _concerns(gaps: Iterable[tuple[int, int]], payouts: Iterable[PayoutDescription]) -> list[Concern]:
     last_paid_at = max((payout.begun_at or 0 for payout in payouts), default=0)
-    spans = [f"from {utc_minute(begin)} to {utc_minute(end)}" for begin, end in gaps if end > last_paid_at]
+    spans = []
+    for begin, end in gaps:
+        if end > last_paid_at:
+            spans.append(f"from {moment_label(begin)} to {moment_label(end)}")
     if not spans:
         return []
 

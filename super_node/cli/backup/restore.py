@@ -8,6 +8,7 @@ import shlex
 from pathlib import Path
 
 from super_node.cli.backup import report
+from super_node.cli.deployment import give_to_node
 from super_node.cli.options import add_config, add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, progress_bar
 from super_node.restore.errors import RestoreError
@@ -78,6 +79,7 @@ def run(options: argparse.Namespace) -> int:
             )
     except RestoreError as error:
         return failed("restore", error)
+    _give_to_nodes(restored, settings)
     if restored.later is not None and restored.later.warning is not None:
         failed("restore", f"warning: {report.payout_warning(restored.later)}")
     if restored.settings.replaced:
@@ -89,6 +91,16 @@ def run(options: argparse.Namespace) -> int:
     else:
         report.print_report(restored, _next_steps(restored, settings, options.config, is_drill=options.drill))
     return 0
+
+
+def _give_to_nodes(restored: Restored, settings: Settings) -> None:
+    """The restore is complete, so a failure is only a warning."""
+    for node in restored.nodes:
+        try:
+            give_to_node(Path(node.directory), settings)
+        except OSError as error:
+            fix = f"give {node.directory} to the node's user with `chown -R`"
+            failed("restore", f"warning: {error}: {fix}")
 
 
 def _next_steps(restored: Restored, settings: Settings, config: Path, *, is_drill: bool) -> list[str]:

@@ -405,3 +405,17 @@ def test_the_new_cluster_is_the_successor_and_resolves_no_alert_of_the_old_one(
     storage.close()
     assert machine.ledger.lineage == Lineage("secret", restored_at=2**45 + 1)
     assert machine.ledger.notices.marks == {"place": "3"}
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files away")
+def test_root_gives_the_directories_to_the_owner_of_the_data_directory(
+    tmp_path: Path, file: Path, settings: Settings
+) -> None:
+    data_dir = Path(settings.storage.data_dir)
+    data_dir.mkdir()
+    os.chown(data_dir, 4711, 4712)
+    config = tmp_path / "config.yaml"
+    config.write_text(json.dumps({"storage": {"data_dir": str(data_dir)}, "database": {"enabled": False}}))
+
+    assert super_node.main(["restore", str(file), "--config", str(config), "--backup-only"]) == 0
+    assert {(path.stat().st_uid, path.stat().st_gid) for path in data_dir.rglob("*")} == {(4711, 4712)}

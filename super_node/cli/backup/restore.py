@@ -8,7 +8,7 @@ import shlex
 from pathlib import Path
 
 from super_node.cli.backup import report
-from super_node.cli.deployment import give_to_node
+from super_node.cli.deployment import give_to_node, service_of, start_line
 from super_node.cli.options import add_config, add_json
 from super_node.cli.output import ended_by_sigterm, failed, print_json, progress_bar
 from super_node.restore.errors import RestoreError
@@ -120,7 +120,8 @@ def _next_steps(restored: Restored, settings: Settings, config: Path, *, is_dril
         steps.append(report.database_advice(restored, settings.database.name))
 
     directories = "".join(f"\n   node {node.id}: {node.directory}" for node in restored.nodes)
-    if all(is_loopback(member.host) for member in settings.cluster.nodes):
+    is_own_machine = settings.cluster.managed and len(restored.nodes) == 1
+    if is_own_machine or all(is_loopback(member.host) for member in settings.cluster.nodes):
         steps.append(f"Leave the new directories where they are:{directories}")
     else:
         steps.append(f"Move each directory to its node's host, and never use it on two hosts:{directories}")
@@ -130,6 +131,7 @@ def _next_steps(restored: Restored, settings: Settings, config: Path, *, is_dril
 
     if reviewed.web_url:
         steps.append(f"Point {reviewed.web_url} at the new cluster, or run `settings set web.url URL`")
+    steps += report.former_url_steps(restored)
     if settings.security.users_file:
         steps.append("If the users file and the CA are new, add your users again, and give clients the CA")
     return steps + report.repeat_steps(restored, config)
@@ -137,7 +139,11 @@ def _next_steps(restored: Restored, settings: Settings, config: Path, *, is_dril
 
 def _start_step(restored: Restored, config: Path) -> str:
     lines = [f"Start the nodes of the new cluster (cluster id {restored.cluster_id}):"]
-    lines += [f"{PROGRAM} --id {node.id} --config {shlex.quote(str(config))}" for node in restored.nodes]
+    for node in restored.nodes:
+        if service_of(config, node.id):
+            lines.append(start_line(config, node.id))
+        else:
+            lines.append(f"{PROGRAM} --id {node.id} --config {shlex.quote(str(config))}")
     if sending := restored.settings.sending:
         lines.append(f"They use {listed(sending)} at once. For a silent drill, restore with --drill")
     if silenced := restored.settings.silenced:

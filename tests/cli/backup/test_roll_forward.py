@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 import super_node
-from super_node.cli.backup.report import lost_secrets, recovered_changes, what_is_back
+from super_node.cli.backup.report import former_url_steps, lost_secrets, recovered_changes, what_is_back
 from super_node.database.client import new_client
 from super_node.database.writer import LedgerWriter
 from super_node.demo.mongodb import EmbeddedServer
@@ -21,6 +21,7 @@ from super_node.restore.errors import RestoreError
 from super_node.restore.new_cluster import restore
 from super_node.restore.restored import Restored
 from super_node.runtime.rules import NEWEST
+from super_node.security.users import hash_of
 from super_node.settings import Settings
 from super_node.settings.shared import with_values
 from tests.cli.backup.backup_support import FilledMachine, write_snapshot
@@ -315,6 +316,16 @@ def test_the_database_of_a_quiet_cluster_that_answers_at_its_domain_is_not_taken
             lost.restore()
         domain.answer = page(b"a stranger")
         assert lost.restore().later.database == "continued"
+
+
+def test_the_former_urls_that_jobs_still_use_are_named(alone: Lost) -> None:
+    alone.data("~RULES", NEWEST)
+    alone.data("SETTINGS", "SET", "web.url", '"http://127.0.0.1:9/former"')
+    alone.data("FOLLOWER", "PUSH", "good", "EVERY", 60, "TOKEN", hash_of("token"))
+    alone.data("SETTINGS", "SET", "web.url", '"http://127.0.0.1:9/current"')
+    alone.file = write_snapshot(SnapshotStore.open(alone.file.parent / "node", "old"), alone.data.machine)
+    (step,) = former_url_steps(alone.restore())
+    assert step.endswith("http://127.0.0.1:9/former")
 
 
 def test_a_shorter_retention_in_the_new_file_is_reported(lost: Lost) -> None:

@@ -124,7 +124,9 @@ def test_a_machine_from_an_image_pays_nobody_and_its_advice_recovers_the_payout(
         machine.start("setup")
         machine.json("payout", "first", "--owed", "--sepa", "first.xml")
         machine.json("payout", "first", "--paid")
-        eventually(lambda: database["journal"].find_one({"action": JournalAction.SETTLE}), "the payout in MongoDB")
+        eventually(
+            lambda: database["journal"].find_one({"action": JournalAction.SETTLE}), "the payout in MongoDB"
+        )
     machine.kill()
     shutil.rmtree(machine.directory)
     (tmp_path / "image").rename(machine.directory)
@@ -140,7 +142,7 @@ def test_a_machine_from_an_image_pays_nobody_and_its_advice_recovers_the_payout(
     assert "Payout first" in run_program(*restore[1:]).out
 
     machine.start("setup")
-    (balance,) = machine.json("money", "balances")["balances"]
+    (balance,) = machine.json("money", "balances")["owners"]
     assert (balance["owed"], balance["paid"]) == ("0.00", "300.00")
     assert "superseded" not in codes(machine)
 

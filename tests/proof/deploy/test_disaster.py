@@ -241,6 +241,6 @@ def test_after_a_return_to_vm_snapshots_every_payout_is_in_the_books_and_none_is
     restore_after_the_return(internet, hosts)
     steps.wait_until_healthy(berlin)
     assert pay_what_is_owed(berlin, "Second") == ["40.00"]
-    (balance,) = steps.report(berlin, "money balances")["balances"]
+    (balance,) = steps.report(berlin, "money balances")["owners"]
     assert (balance["owed"], balance["paid"]) == ("0.00", "290.00")
     eventually(lambda: sorted(database["payouts"].distinct("_id")) == ["First", "Second"], "both payouts")

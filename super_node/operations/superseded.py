@@ -10,7 +10,7 @@ from super_node.ledger.lineage import IN_MONGODB, Successor
 from super_node.ledger.points.claims import PayoutRecord
 from super_node.runtime.formatting import utc_minute
 from super_node.runtime.program import PROGRAM
-from super_node.settings import Settings
+from super_node.settings import SERVICE_CONFIG, Settings
 from super_node.settings.managed import managed_machine
 from super_node.status.problems import Code, Problem
 
@@ -108,7 +108,8 @@ def _how_to_restore(settings: Settings, node_id: int, since: int, lists: Sequenc
         stop += f" with `sudo systemctl disable --now super-node@{node_id if is_single else 'N'}`"
     vacate = f"{stop}, and move its data aside with `{move}`"
 
-    restore = _command(settings, "restore", source, *lists)
+    config = ("--config", str(SERVICE_CONFIG)) if is_service else ()  # `restore` never assumes that file
+    restore = _command(settings, "restore", source, *config, *lists)
     if is_single:
         return f"{vacate}. Then run `{restore}`, and follow its report"
 

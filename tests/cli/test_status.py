@@ -137,7 +137,7 @@ def test_a_mongodb_that_refuses_the_ledger_is_told_and_not_sound(state: str) -> 
     assert cluster.healthy and cluster.sound is (state in ("ok", "away"))
     database = to_tree(cluster)["database"]
     assert database["state"] == state and (database["problem"] is None) is cluster.sound
-    assert all(part in shown(cluster) for part in (database["problem"] or "").split(". "))
+    assert all(part in shown(cluster, width=500) for part in (database["problem"] or "").split(". "))
     assert any("MongoDB" in note for note in to_tree(cluster)["notes"]) is (state == "away")
 
 

@@ -102,6 +102,7 @@ REPLICATED: dict[str, Any] = {
     "fleet_lease": Annotated[Lease | None, Rules.OWNERS],
     "upgraded_at": Annotated[int, Rules.UPGRADE_TIME],
     "followers_of_0_9": Annotated[int, Rules.OWN_COLUMNS],
+    "keeps_titles_of_0_11": Annotated[bool, Rules.WEBHOOK_TITLES],
     "periods.in_order": list[Period],
     "periods.swept": Annotated[int, Rules.PERIODS],
     "pay_pages": dict[str, PageRow],

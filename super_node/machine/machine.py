@@ -481,7 +481,14 @@ def raise_rules(machine: Machine, words: Words) -> Reply:
             f"on, this release knows 1 to {machine.newest_rules}. Nothing was changed: install the release "
             "that the other nodes run"
         )
-    before, machine.rules = machine.rules, max(machine.rules, version)
+    activate_rules(machine, version)
+    return OK
+
+
+def activate_rules(machine: Machine, version: int) -> None:
+    """Put a rules version in force unless a newer one is, and adapt the state of the older version."""
+    before = machine.rules
+    machine.rules = max(before, version)
     if before < Rules.BOOKS <= version:
         booking.catch_up(machine.ledger, machine.context())
     if before == Rules.OWNERS and version >= Rules.OWN_COLUMNS:
@@ -495,7 +502,8 @@ def raise_rules(machine: Machine, words: Words) -> Reply:
         complete_revocations(machine.directory())
     if before < Rules.FORMER_DOMAINS <= version:
         catch_up_with_url(machine.ledger, machine.context().at_ms)
-    return OK
+    if Rules.FIRST < before < Rules.NOTICE_DETAILS and version >= Rules.WEBHOOK_TITLES:
+        machine.ledger.keeps_titles_of_0_11 = True
 
 
 @_internal("~DIGEST", WRITE, words=1, help="Has all members compare their digests after this entry")

@@ -24,6 +24,7 @@ import struct
 from collections.abc import Callable, Iterable, Iterator, MutableMapping
 from functools import cache
 from operator import attrgetter
+from types import SimpleNamespace
 from typing import Any, Protocol, TypeVar, get_origin
 
 import msgspec
@@ -130,6 +131,27 @@ def digest(machine: State) -> str:
 def row_count(machine: State) -> int:
     """How many rows dump() will tell of."""
     return sum(len(GETTERS[path](machine)) for path in _tables)
+
+
+def rules_needed(machine: State) -> int:
+    """Return the oldest rules version, from the machine's own on, whose snapshot can hold its ledger."""
+    needed = [machine.rules]
+    unused = SimpleNamespace(ledger=Ledger())
+    for name in replicated.REPLICATED:
+        path = f"ledger.{name}"
+        value = GETTERS[path](machine)
+        if _since[path] > machine.rules and value != GETTERS[path](unused):
+            needed.append(_since[path])
+        if _is_older(path, machine.rules):
+            needed += {versioned.rules_needed(row) for row in _rows(path, value)}
+    return max(needed)
+
+
+def _rows(path: str, value: Any) -> Iterable[Any]:
+    """Return the rows of a table, or any other value as a single row."""
+    if path not in _tables:
+        return [value]
+    return value.values() if isinstance(value, MutableMapping) else list(value)
 
 
 def dump(machine: State, on_progress: Progress | None = None) -> Iterator[bytes]:

@@ -22,6 +22,8 @@ from super_node.ledger.points.claims import Claim, OwnClaim, PayoutClaim
 from super_node.ledger.points.payouts import add_from_list
 from super_node.ledger.state import Actor, Context, InvariantError, Ledger
 from super_node.ledger.versioned import rules_needed
+from super_node.machine import snapshot
+from super_node.machine.machine import Machine, activate_rules
 from super_node.raft.core.configuration import ConfigurationFormatError, decode_configuration
 from super_node.restore.from_lists.listed_payouts import ListChanges, MoneyPayoutList, add_payout_from_list
 from super_node.restore.from_lists.paid_lists import ListReference, PaidListError, read_paid_list
@@ -119,7 +121,8 @@ def roll_forward(
     later, database, why_incomplete = _ask_mongodb(loaded, settings, stage, advance)
     index = max(machine.applied_index, later.last_index if later else 0) + 1
     now_ms = max(machine.at_ms, time.time_ns() // 1_000_000)
-    context = Context(index, machine.applied_term, now_ms, _rules(machine.rules, later), Actor("(restore)"))
+    rules = _rules_for_replay(machine.rules, later)
+    context = Context(index, machine.applied_term, now_ms, rules, Actor("(restore)"))
     context, listed = _apply(ledger, context, later, settings, paid)
     if why_incomplete is not None:
         _doubt_due_payments(ledger, context)
@@ -127,7 +130,7 @@ def roll_forward(
     new_transactions = ledger.books.journal[transactions_in_backup:]
     if later is not None or paid or new_transactions:
         machine.applied_index = index
-        machine.rules = context.rules
+        _upgrade(machine, max(context.rules, snapshot.rules_needed(machine)), later, followers_in_backup)
 
     doubted: list[journal.JournalEntry] = []
     money_adjustments = 0
@@ -164,8 +167,10 @@ def roll_forward(
     )
 
 
-def _rules(in_backup: int, later: LaterRows | None) -> int:
-    """Return the oldest rules version whose state can hold everything that is taken over."""
+def _rules_for_replay(in_backup: int, later: LaterRows | None) -> int:
+    """Return a rules version that the lost cluster has certainly reached. It rebuilds what MongoDB lacks.
+
+    The restored state may need a newer version, which is known only afterwards."""
     if later is None:
         return max(in_backup, Rules.PAYOUT_RECORDS)
     # A payout that lacks its document is rebuilt from the audit trail.
@@ -184,6 +189,25 @@ def _rules(in_backup: int, later: LaterRows | None) -> int:
         needed.append(Rules.REOPENED_PAYMENTS)
     needed += [_RULES_OF_ACTION[entry.action] for entry in later.audit if entry.action in _RULES_OF_ACTION]
     return max(needed)
+
+
+def _upgrade(machine: Machine, rules: int, later: LaterRows | None, followers_in_backup: int) -> None:
+    """Activate the rules version of the restored state, as the upgrade of the lost cluster did."""
+    if machine.rules < Rules.NOTICE_DETAILS <= rules:
+        # A cluster that activates version 12 by itself has run 0.12.0, and keeps that release's titles.
+        if later is not None and _has_paid_under(later, Rules.NOTICE_DETAILS):
+            activate_rules(machine, Rules.NOTICE_DETAILS)
+        else:
+            rules = max(rules, Rules.WEBHOOK_TITLES)
+    activate_rules(machine, rules)
+
+    ledger = machine.ledger
+    ledger.followers_of_0_9 = min(ledger.followers_of_0_9, followers_in_backup)
+
+
+def _has_paid_under(later: LaterRows, rules: int) -> bool:
+    """Whether a later payout was made under this rules version. No other document records a version."""
+    return any(record.of_period and record.of_period.rules == rules for record in later.payouts)
 
 
 def _apply(
@@ -276,8 +300,13 @@ def _ask_mongodb(
     if loaded.of_prerelease:
         return None, DatabaseUse.OTHER, "data that a release before 0.1.0 wrote to MongoDB is not recovered"
 
+    has_paused = False
+
     def pause(seconds: float) -> None:
-        stage("MongoDB has recent writes: checking whether the old cluster is still running", None)
+        nonlocal has_paused
+        if not has_paused:
+            stage("MongoDB has recent writes: checking whether the old cluster is still running", None)
+        has_paused = True
         time.sleep(seconds)
 
     try:

@@ -48,7 +48,7 @@ def apply_history(ledger: Ledger, later: LaterRows, context: Context) -> None:
     _take_audit_trail(ledger, later)
 
     later_uptime.take_timesheets(ledger, later, context)
-    _take_pushes(ledger, later, context)
+    _take_pushes(ledger, later)
     later_uptime.take_excuses(ledger, later)
     later_periods.take_calendar(ledger, later)
     later_payouts.take_claims(ledger, later)
@@ -94,13 +94,12 @@ def _take_audit_trail(ledger: Ledger, later: LaterRows) -> None:
             later_corrections.keep_excuse_id(ledger, entry)
 
 
-def _take_pushes(ledger: Ledger, later: LaterRows, context: Context) -> None:
+def _take_pushes(ledger: Ledger, later: LaterRows) -> None:
     """The database may have a transfer or a retirement, but not yet its entries in the audit trail."""
     for entry in later.audit:
         if entry.action == AuditAction.PUSH and entry.follower and entry.follower in ledger.followers.by_id:
             ledger.pushes.recover(entry.follower, entry.new)
-        if context.rules >= Rules.FORMER_DOMAINS:
-            repeat_url_change(ledger, entry)
+        repeat_url_change(ledger, entry)
 
     for name, job in list(ledger.pushes.jobs.items()):
         if ledger.timesheet_of(ledger.known(name)).retired:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import time
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import msgspec
 import pytest
@@ -96,6 +98,19 @@ def test_what_mongodb_knows_is_not_paid_again(lost: Lost) -> None:
     ]
     assert pay(lost, "2026-11") == paid
     assert pay(lost, "2026-12") == [["good", 7]]
+
+
+def test_the_wait_for_a_running_cluster_is_announced_once(lost: Lost) -> None:
+    lost.project()
+    stages: list[str] = []
+    with (
+        mock.patch("super_node.restore.from_mongodb.reading._seconds_to_wait", return_value=5),
+        mock.patch("super_node.restore.roll_forward.time", wraps=time) as clock,
+    ):
+        clock.sleep = mock.Mock()
+        restore(lost.file, lost.settings, lambda what, _total: stages.append(what), lambda _more: None, ())
+    assert clock.sleep.call_count == 5
+    assert len([stage for stage in stages if "still running" in stage]) == 1
 
 
 def test_a_backup_under_older_rules_gets_the_terms_that_came_with_newer_ones(lost: Lost) -> None:

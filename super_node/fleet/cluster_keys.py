@@ -16,7 +16,15 @@ from super_node.ledger.settings import SettingsFile, Values
 from super_node.ledger.sites import site_of
 from super_node.ledger.state import Ledger
 from super_node.settings import Settings
-from super_node.settings.scopes import CA, CLUSTER_KEYS, TUNED_KEYS, cluster_keys_in_use, is_default, value_of
+from super_node.settings.scopes import (
+    CA,
+    CLUSTER_KEYS,
+    SITE_KEYS,
+    TUNED_KEYS,
+    cluster_keys_in_use,
+    is_default,
+    value_of,
+)
 from super_node.settings.shared import to_json
 from super_node.status.problems import Code, Problem
 
@@ -74,8 +82,9 @@ def disagreements(ledger: Ledger, keys: Iterable[str]) -> dict[str, list[list[st
 
 
 def config_problems(ledger: Ledger, settings: Settings) -> list[Problem]:
-    """Return a problem if the members differ."""
-    keys = cluster_keys_in_use(has_database=settings.database.enabled)
+    """Return a problem if the members differ on a key that must be equal."""
+    in_use = cluster_keys_in_use(has_database=settings.database.enabled)
+    keys = [key for key in in_use if key not in SITE_KEYS]
     details = []
     for key, groups in disagreements(ledger, keys).items():
         details.append(f"{key} ({' / '.join(_describe(ledger, key, group) for group in groups)})")

@@ -2,7 +2,7 @@
 
 SHARED_KEYS (shared.py): the log has the value in force.
 CLUSTER_KEYS: they affect measurement, pay or retention. Each node uses its own file's value, but the log has
-a copy. So a restore can bring the value back, and nodes that disagree are a problem.
+a copy. So a restore can bring the value back. Nodes that disagree are a problem, except on SITE_KEYS.
 MACHINE_KEYS: they describe one machine's addresses, files, capacity or credentials. They do not come back.
 """
 
@@ -19,6 +19,9 @@ from super_node.settings.loading import settings_from
 
 CA, NETWORKS, RETENTION = "checks.ca", "checks.networks", "database.intervals_ttl_days"
 CLUSTER_NAME, DATABASE_NAME = "cluster.name", "database.name"
+
+# These CLUSTER_KEYS depend on a machine's capacity or on its site's network, so the nodes may differ.
+SITE_KEYS = ("checks.at_once", "checks.reference")
 
 CLUSTER_KEYS = (
     CLUSTER_NAME,
@@ -38,9 +41,8 @@ CLUSTER_KEYS = (
     "rewards.away_budget_per",
     "rewards.away_notice_s",
     NETWORKS,
-    "checks.at_once",
     CA,
-    "checks.reference",
+    *SITE_KEYS,
 )
 
 # `setup` chooses these itself.

@@ -56,8 +56,16 @@ def test_nodes_that_disagree_are_a_problem_that_shows_no_secret() -> None:
     (problem,) = config_problems(ledger, Settings())
     assert problem.code == "config_differs"
     assert 'networks (node-1, node-2: ["public"] / node-3: ["public","10.0.0.0/8"])' in problem.detail
-    assert "checks.reference" in problem.detail
     assert "s3cret" not in problem.sentence()
+
+
+def test_a_sites_own_reference_and_capacity_are_no_problem_and_stay_in_the_backup() -> None:
+    own = {"checks": {"reference": ["https://example.org/"], "at_once": 50}}
+    ledger = cluster_with({}, own, own).machine.ledger
+    assert config_problems(ledger, Settings()) == []
+
+    restored = read_lost_config(ledger).usable()
+    assert (restored["checks.reference"], restored["checks.at_once"]) == (("https://example.org/",), 50)
 
 
 def test_a_machines_own_key_and_the_order_of_a_list_are_no_problem() -> None:

@@ -23,6 +23,8 @@ from apprise import NotifyFormat
 from apprise.conversion import convert_between
 from apprise.plugins.email import NotifyEmail
 
+from super_node.notify.markup import without_escapes
+
 IMPLICIT_TLS_PORT = 465  # RFC 8314
 STEP_S = 60.0  # for the connection, and for each reply before the mail is transmitted
 ACCEPT_S = 600.0  # for the reply to the mail, which may be delivered already (RFC 5321, 4.5.3.2.6)
@@ -123,11 +125,11 @@ def send_mail(service: Any, title: str, body: str, connections: Connections) -> 
     subject = " ".join(title.replace("`", "").replace("\u200b", "").split())  # these protect names in a chat
     mails = NotifyEmail.prepare_emails(
         subject=subject,
-        body=convert_between(NotifyFormat.TEXT, kind, body),  # type: ignore[no-untyped-call]
+        body=convert_between(NotifyFormat.TEXT, kind, without_escapes(body)),  # type: ignore[no-untyped-call]
         notify_format=kind,
         from_addr=service.from_addr,
         to=service.targets,
-        headers={"X-Application": service.app_id, **service.headers},
+        headers={"X-Application": service.app_id, "Auto-Submitted": "auto-generated", **service.headers},
         **{
             name: getattr(service, name)
             for name in ("cc", "bcc", "reply_to", "smtp_host", "names", "pgp", "pgp_mode", "tzinfo")

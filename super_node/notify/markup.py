@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 
 _MARKUP = re.compile(r"[@<\[*~`|\\#&$]|\b_|:\w+:")
+_CODE_SPAN = re.compile(r"`([^`]*)`")
 _CALL = re.compile(r"(?<![^\W_])@|@(?=everyone|here)|<(?=[!@#])")
 
 
@@ -15,3 +16,12 @@ def as_text(text: str) -> str:
     if not _MARKUP.search(text):
         return text
     return "`" + _CALL.sub("\\g<0>\u200b", text.replace("`", "'")) + "`"
+
+
+def without_escapes(text: str) -> str:
+    """Undo `as_text` for a mail, which has no markup. The code span of a plain command stays."""
+
+    def unwrapped(span: re.Match[str]) -> str:
+        return span[1] if _MARKUP.search(span[1]) else span[0]
+
+    return _CODE_SPAN.sub(unwrapped, text).replace("\u200b", "")

@@ -12,11 +12,14 @@ from urllib.parse import quote
 import pytest
 
 from super_node.notify.delivery import MailRefused, MailServerDown, Message, send, sender_address
+from super_node.notify.letters import Letter
+from super_node.notify.markup import as_text
 from super_node.notify.server_check import OUTSIDER, check_new_server, try_mail_server
 from tests.support.inboxes import Inbox, MailServer, inbox
 
 OPS, ANN, BOB = "ops@example.org", "ann@ann.test", "bob@bob.test"  # the sender is at example.org
 RELAY_DENIED = "454 4.7.1 Relay access denied"
+NULL_MX = "556 5.1.10 Recipient address rejected: Domain example.com does not accept mail (nullMX)"
 
 
 @pytest.fixture
@@ -60,11 +63,28 @@ def test_a_refusal_of_everybody_fails(server: Inbox, reply: str, recipients: lis
     ],
 )
 def test_a_mailbox_or_greylisting_passes_but_is_reported_for_a_new_server(server: Inbox, reply: str) -> None:
-    server.refusal = lambda _: reply
+    server.refusal = lambda to: None if to == OUTSIDER else reply
     try_mail_server(server.url("right"), None, [])
     findings = check_new_server(server.url("right"), None, [OPS])
     (warning,) = findings.warnings
     assert OPS in warning and reply[:3] in warning and not findings.failure
+
+
+@pytest.mark.parametrize("reply", [RELAY_DENIED, "450 4.1.2 Recipient address rejected: Domain not found"])
+def test_a_null_mx_does_not_hide_that_nobody_is_accepted(server: Inbox, reply: str) -> None:
+    server.refusal = {ANN: reply, OUTSIDER: NULL_MX}.get
+    with pytest.raises(MailRefused, match=reply[:9]):
+        try_mail_server(server.url("right"), None, [OPS, ANN])
+
+
+def test_the_sender_needs_no_mailbox_on_a_server_that_checks_domains(server: Inbox) -> None:
+    server.refusal = {"fleet@example.org": "550 5.1.1 User unknown", OUTSIDER: NULL_MX}.get
+    try_mail_server(server.url("right"), None, [])
+
+
+def test_a_server_that_greylists_everybody_passes(server: Inbox) -> None:
+    server.refusal = lambda _: "450 4.7.1 Recipient address rejected: Greylisted for 5 minutes"
+    try_mail_server(server.url("right"), None, [ANN])
 
 
 @pytest.mark.parametrize("recipients", [[ANN], [ANN, BOB], [OPS, ANN]])
@@ -138,3 +158,14 @@ def test_an_encoded_subject_is_folded(server: Inbox, title: str) -> None:
     (subject,) = re.findall(rb"(?m)^Subject: =\?.*(?:\n .*)*", server.raw[0])
     assert max(map(len, subject.splitlines())) <= 76
     assert server.got[0].title == title
+
+
+def test_a_mail_has_no_chat_markup_and_asks_for_no_automatic_reply(server: Inbox) -> None:
+    letter = Letter("News", [f"{as_text('@all #1')} is down. Run `crontab -l`."], reader="Acme GmbH & Co. KG")
+    send(ANN, server.url("right") + "&format=text", letter.message("Fleet", "", ""))
+    assert server.got[0].body.splitlines()[:3] == [
+        "Hello Acme GmbH & Co. KG,",
+        "",
+        "@all #1 is down. Run `crontab -l`.",
+    ]
+    assert email.message_from_bytes(server.raw[0])["Auto-Submitted"] == "auto-generated"

@@ -17,8 +17,8 @@ from urllib.parse import quote
 
 import pytest
 
-from super_node.notify.delivery import Message, send
-from super_node.notify.server_check import check_new_server, try_mail_server
+from super_node.notify.delivery import AddressError, MailRefused, Message, send, try_recipient
+from super_node.notify.server_check import OUTSIDER, check_new_server, try_mail_server
 from tests.support.inboxes import Webhook, inbox
 from tests.support.machines import Machine, machines_in
 from tests.support.ports import free_ports
@@ -94,6 +94,10 @@ class Postfix:
     def url(self, sender: str = SENDER, password: str | None = PASSWORD) -> str:
         login = f"fleet:{quote(password)}@" if password else ""
         return f"mailto://{login}127.0.0.1:{self.port}?from={sender}"
+
+    def configure(self, line: str) -> None:
+        subprocess.run(["postconf", *self.command[1:], "-e", line], check=True)
+        subprocess.run([*self.command, "reload"], capture_output=True, check=True)
 
     def delivered(self) -> list[str]:
         return re.findall(r"to=<(\S+)>.* status=sent", self.log.read_text())
@@ -200,3 +204,23 @@ def test_refusals_of_single_recipients_pass_the_test(postfix: Postfix) -> None:
     assert check_new_server(postfix.url(password="Bären-8"), None, []).is_unusable
     send(OPERATOR, postfix.url(), Message("Grüße", "text"))
     assert eventually(postfix.delivered) == [OPERATOR]
+
+
+def test_a_denied_relay_fails_although_the_domain_is_checked_first(postfix: Postfix) -> None:
+    """An access table stands in for the null MX of example.com, because this Postfix asks no DNS server."""
+    null_mx = "check_recipient_access inline:{ {example.com = 556 5.1.2 Domain does not accept mail} }"
+    postfix.configure(f"smtpd_relay_restrictions = {null_mx}, permit_sasl_authenticated, reject")
+    url = postfix.url(password=None)
+    eventually(lambda: "556 5.1.2" in refusal_of(url, OUTSIDER), "the new restrictions")
+
+    with pytest.raises(MailRefused, match=r"554 5\.7\.1"):
+        try_mail_server(url, None, [OPERATOR])
+    try_mail_server(postfix.url(), None, [OPERATOR])
+
+
+def refusal_of(url: str, recipient: str) -> str:
+    try:
+        try_recipient(url, None, recipient)
+    except AddressError as error:
+        return str(error)
+    return ""

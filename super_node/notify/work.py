@@ -18,7 +18,7 @@ from super_node.notify.letters import (
 )
 from super_node.notify.marks import Marks, key_of
 from super_node.notify.markup import as_text
-from super_node.operations.work import Mail, Task, pending_work, recipients
+from super_node.operations.work import Mail, Task, TaskKind, pending_work, recipients
 from super_node.runtime.asking import NoPermissionError, OldRulesError
 
 READ_S = 5.0
@@ -100,7 +100,7 @@ class WorkMail:
     def _with_amount(self, news: WorkNews) -> WorkNews:
         """Add the amount of a period to pay. It is computed once for all recipients and attempts."""
         period = news.cause.period
-        if not period:
+        if news.cause.step is not TaskKind.PAY:
             return news
 
         if period not in self._amounts:

@@ -143,7 +143,8 @@ class Task(NamedTuple):
     weight: int = 1  # in the navigation's counts
     identity: str = ""  # if the path does not identify it
     amount: str = ""  # with its currency
-    period: str = ""  # to pay; the facts do not have its amount
+    period: str = ""  # to plan or to pay; the facts do not have its amount
+    payout: str = ""
 
     @property
     def key(self) -> str:
@@ -222,10 +223,13 @@ def _of_periods(facts: WorkFacts) -> Iterator[Task]:
         yield Task(TaskKind.PAY, period_title(period.name), path, period.since, period=period.name)
     for period in facts.unplanned:
         path = f"/plan?period={period.name}"
-        yield Task(TaskKind.PLAN, period_title(period.name), path, period.since, identity="first")
+        yield Task(
+            TaskKind.PLAN, period_title(period.name), path, period.since, identity="first", period=period.name
+        )
     for payout in facts.interrupted:
         if facts.at >= payout.since + INTERRUPTED_AFTER_MS:
-            yield Task(TaskKind.FINISH, payout_phrase(payout.name), _payout_path(payout.name), payout.since)
+            path = _payout_path(payout.name)
+            yield Task(TaskKind.FINISH, payout_phrase(payout.name), path, payout.since, payout=payout.name)
 
 
 def _of_payouts(facts: WorkFacts) -> Iterator[Task]:
@@ -258,6 +262,7 @@ def _payout_task(step: TaskKind, payout: PayoutInForce) -> Task:
         excluded=payout.excluded_approver,
         identity=f"{payout.name} {payout.approvals}",
         amount=amount,
+        payout=payout.name,
     )
 
 

@@ -19,7 +19,9 @@ from urllib.parse import quote, unquote
 from apprise import Apprise, AppriseAsset, NotifyBase, NotifyFormat, NotifyType
 from apprise.conversion import convert_between
 from apprise.plugins import url_to_dict
+from apprise.plugins.custom_form import NotifyForm
 from apprise.plugins.custom_json import NotifyJSON
+from apprise.plugins.custom_xml import NotifyXML
 from apprise.plugins.email import NotifyEmail
 
 from super_node.ledger.enrollment.account_syntax import MAIL
@@ -30,6 +32,7 @@ from super_node.runtime.threads import DaemonThreads
 ANSWER_S = 60.0  # for the response to an HTTP request
 SEND_S = 120.0  # for one message in all; an email has mail.ACCEPT_S more
 SHORTEST = 200  # characters: a shorter message is not rejected for its length
+_WEBHOOKS = (NotifyJSON, NotifyForm, NotifyXML)  # their receivers are programs
 _TOO_LONG = (400, 413, 414, 422)  # the statuses with which services reject a long message
 # Services that act on the machine that notify runs on, and parameters that name its files.
 _LOCAL = {"blink1", "dbus", "gio", "glib", "gnome", "kde", "macosx", "qt", "syslog", "windows"}
@@ -89,6 +92,8 @@ class Message(NamedTuple):
     body: str
     alarming: bool = False
     private: bool = False  # the mail server's cc= and bcc= get no copy
+    fields: dict[str, Any] | None = None  # for the JSON of a webhook: see webhook_fields.py
+    webhook_title: str = ""  # if it is not `title`
 
 
 class _Webhook(NotifyJSON):
@@ -111,6 +116,7 @@ class _Webhook(NotifyJSON):
             "message": body,
             "attachments": [],
             "type": notify_type.value,
+            **self.payload_extras,
         }
         outcome = webhook.post(self._url, fields, _NAME, ANSWER_S)
         if not 200 <= outcome.status < 300:
@@ -179,6 +185,13 @@ def _instantiated(parts: dict[str, Any]) -> NotifyBase | None:
     if sender:
         service.from_addr = [service.from_addr[0], sender[0]]
     return service
+
+
+def is_webhook(address: str) -> bool:
+    """Whether a program receives the messages to an address, and not a mailbox or a chat."""
+    with suppress(AddressError):
+        return isinstance(service_for(address, None), _WEBHOOKS)
+    return False
 
 
 def mail_account(address: str, mail_server: str | None) -> mail.Account | None:
@@ -251,14 +264,28 @@ def send(
     service = _service_to_send(address, mail_server)
     if message.private and isinstance(service, NotifyEmail):
         service.cc, service.bcc = set(), set()
+    if message.webhook_title and isinstance(service, _WEBHOOKS):
+        message = message._replace(title=message.webhook_title)
     if address in _overdue:
         raise AddressError(_LATE)
-    attempt = DaemonThreads().submit(_send_fitting, service, message, connections)
+    attempt = DaemonThreads().submit(_send_with_fields, service, message, connections)
     if not wait([attempt], SEND_S + mail.ACCEPT_S * isinstance(service, NotifyEmail)).done:
         _overdue[address] = attempt
         attempt.add_done_callback(lambda _: _overdue.pop(address, None))
         raise AddressError(_LATE)
     return attempt.result()
+
+
+def _send_with_fields(service: NotifyBase, message: Message, connections: mail.Connections) -> None:
+    """Add the fields to a webhook's JSON, unless the receiver rejects them as unknown or too long."""
+    if isinstance(service, NotifyJSON) and message.fields:
+        of_address = service.payload_extras  # the URL's `:name=value` adds or renames a field
+        service.payload_extras = message.fields | of_address
+        with suppress(_MaybeTooLong):
+            body = _shortened(message.body, _room(service, message))
+            return _send_once(service, message._replace(body=body), connections)
+        service.payload_extras = of_address
+    return _send_fitting(service, message, connections)
 
 
 def _send_fitting(service: NotifyBase, message: Message, connections: mail.Connections) -> None:

@@ -9,6 +9,7 @@ from contextlib import suppress
 from super_node.ledger.enrollment.followers import ACTIVE, BANNED
 from super_node.ledger.notification.notice_kinds import (
     OF_ENROLLMENT,
+    OF_FOLLOWER,
     OF_HEALTH,
     OF_PAYOUT,
     NoticeKind,
@@ -69,15 +70,17 @@ _OF_MANY: dict[NoticeKind, str] = {
 }
 
 
-def with_details(marks: Marks, events: Sequence[Event]) -> list[Event]:
-    """Return the events with the details that their letter shows. Raises ClusterError or LeaseLost."""
+def with_details(marks: Marks, events: Sequence[Event], *, with_owners: bool = False) -> list[Event]:
+    """Return the events with the details that their letter shows. Raises ClusterError or LeaseLost.
+
+    with_owners: a webhook also names the owner of each service."""
     detailed = _in_listed_order(events)
     with suppress(OldRulesError, NoPermissionError):  # the letter then lacks the account or the reason
         for position, event in enumerate(detailed[:LISTED]):
             payee = None
             if isinstance(event.content, MoneyInPayout) and event.content.is_for_payee:
                 payee = event.content.payment.payee
-            if payee or event.kind in _WITH_DETAILS:
+            if payee or event.kind in _WITH_DETAILS or (with_owners and event.kind in OF_FOLLOWER):
                 detailed[position] = event._replace(details=marks.with_lease.details(event.serial, payee))
     return detailed
 
@@ -206,6 +209,11 @@ def named_followers(events: Sequence[Event]) -> Iterator[str]:
             yield event.follower
 
 
+def headline_event(events: Sequence[Event]) -> Event:
+    """Return the event that the subject of their letter is about."""
+    return _most_urgent(_current_events(_in_listed_order(_without_fulfilled(events))))
+
+
 def _most_urgent(events: Sequence[Event]) -> Event:
     for kind in _FOR_TITLE:
         for event in events:
@@ -241,9 +249,9 @@ def of_alerts(news: AlertNews) -> Letter:
     for alert in news.begun:
         subjects.append(alert.title or alert.name)
         paragraphs.append(_explained(alert))
-    for title in news.over:
-        subjects.append(f"Resolved: {title}")
-        paragraphs.append(f"This problem is resolved: {title}.")
+    for alert in news.over:
+        subjects.append(f"Resolved: {alert.title}")
+        paragraphs.append(f"This problem is resolved: {alert.title}.")
     for alert in news.repeated:
         subjects.append(f"Reminder: {alert.title or alert.name}")
         paragraphs.append(f"This problem still needs your attention. {_explained(alert)}")

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Executor, Future, wait
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -38,10 +38,17 @@ from super_node.ledger.notification.notice_kinds import (
 from super_node.ledger.notification.notice_replies import NotifiedFollower, TurnSums
 from super_node.ledger.notification.notices import DOWN_AFTER_MARK, MAX_NOTICES, MOVES_MARK, PLACE_MARK
 from super_node.ledger.notification.watch import DOWN_AFTER
-from super_node.notify import logins, messages, payments, shared_outages
+from super_node.notify import logins, messages, payments, shared_outages, titles_of_0_11, webhook_fields
 from super_node.notify.addresses import Addresses, AddressRow
 from super_node.notify.alerts import MAIL_FAILING, Alert, AlertTracker
-from super_node.notify.delivery import AddressError, MailRefused, MailServerDown, Message, mail_account
+from super_node.notify.delivery import (
+    AddressError,
+    MailRefused,
+    MailServerDown,
+    Message,
+    is_webhook,
+    mail_account,
+)
 from super_node.notify.delivery_health import Health
 from super_node.notify.events import DROPPED, OF_OWNER, DroppedNotices, Event, MoneyInPayout, PointsInPayout
 from super_node.notify.letters import Letter
@@ -291,6 +298,7 @@ class Notifier:
         reread = self._reread or (bool(self._failures) and now >= self._reread_at + REREAD_S)
         if self._wait_for_shared_outages(now) or reread or now >= self._read_at + READ_S:
             self._read_at = now
+            self.network.read_titles(marks.with_lease, again=reread)
             self._read_notices(reread=reread)
             if reread:
                 self._reread, self._reread_at = False, now
@@ -423,6 +431,9 @@ class Notifier:
             yield event.address, event
         elif event.kind in (NoticeKind.EXCUSED, NoticeKind.COUNTED) and self.outages.is_available:
             self.outages.read_soon()
+            if self.network.keeps_titles_of_0_11:  # a receiver may wait for these two titles
+                for address in filter(is_webhook, self.addresses.operators):
+                    yield address, event
         else:
             for address in self.addresses.operators:
                 yield address, event
@@ -540,16 +551,36 @@ class Notifier:
             stale = MAIL_FAILING if may_be_fixed and self._server_of(address) is server else ""
             if news := self._sent_alerts.news(address, self._now_ms(), stale, only_endings=only_endings):
                 done = partial(self._sent_alerts.record, address, news.after)
-                self._begin(address, "the operator", self._message(messages.of_alerts(news)), done)
+                letter = messages.of_alerts(news)
+                message = self._message(
+                    letter, webhook_fields.of_alerts(news), titles_of_0_11.of_alerts(news)
+                )
+                self._begin(address, "the operator", message, done)
 
-    def _message(self, letter: Letter) -> Message:
-        return letter.message(self.title, self.site, self.network.contact)
+    def _message(self, letter: Letter, fields: webhook_fields.Fields, title_of_0_11: str = "") -> Message:
+        message = letter.message(self.title, self.site, self.network.contact)._replace(fields=fields)
+        if title_of_0_11 and self.network.keeps_titles_of_0_11:
+            return message._replace(webhook_title=f"{self.title}: {title_of_0_11}")
+        return message
+
+    def _message_of_events(self, address: str, events: Sequence[Event]) -> Message:
+        detailed = messages.with_details(self._marks, events, with_owners=not _is_mail(address))
+        letter = messages.of_events(detailed, self.network)
+        if _is_mail(address):
+            return self._message(letter, {})
+        title = titles_of_0_11.of_events(detailed, self.network)
+        return self._message(letter, webhook_fields.of_events(detailed), title)
 
     def _send_outages(self) -> None:
         for address, news in self.outages.due.items():
             if self._can_send_to(address):
                 done = partial(self.outages.record, address, news.after)
-                self._begin(address, "the operator", self._message(news.letter), done)
+                self._begin(
+                    address,
+                    "the operator",
+                    self._message(news.letter, webhook_fields.of_kind(news.kind)),
+                    done,
+                )
 
     def _send_notices(self, now: float) -> None:
         for address, queue in sorted(self._queues.items(), key=lambda each: not each[1].has_login):
@@ -560,8 +591,7 @@ class Notifier:
             if events := logins.of_one_message(queue.events):
                 done = partial(self._events_sent, address, events[-1].serial)
                 if events[0].kind not in OF_LOGIN:
-                    detailed = messages.with_details(self._marks, events)
-                    message = self._message(messages.of_events(detailed, self.network))
+                    message = self._message_of_events(address, events)
                 elif found := self._with_links(events):
                     message = found
                 else:
@@ -569,7 +599,9 @@ class Notifier:
                     continue
             elif queue.day:
                 last = self._last_summary(address)
-                message = self._message(messages.of_day(queue.day, last.sums, last.at, self.network))
+                letter = messages.of_day(queue.day, last.sums, last.at, self.network)
+                title = titles_of_0_11.of_day(queue.day, self.network)
+                message = self._message(letter, webhook_fields.of_day(queue.day), title)
                 done = partial(self._day_sent, address, _Summary.of(self._day_at, queue.day))
             else:
                 continue
@@ -586,7 +618,9 @@ class Notifier:
         self._work.read(now, self.addresses.operators, len(self._alerts.active.keys() - {MAIL_FAILING}))
         for address, news in self._work.due.items():
             if self._can_send_to(address):
-                message = self._message(news.letter())
+                message = self._message(
+                    news.letter(), webhook_fields.of_work(news), titles_of_0_11.of_work(news)
+                )
                 self._begin(address, "a staff user", message, partial(self._work.record, address, news))
 
     def _with_links(self, events: list[Event]) -> Message | None:

@@ -46,6 +46,7 @@ class OutageNews(NamedTuple):
 
     letter: Letter
     after: dict[str, _Announced]
+    kind: str = "wide outage"  # for webhooks
 
 
 class OutageMail:
@@ -149,7 +150,7 @@ class OutageMail:
                 self._flapping.discard(group)
                 self._cleared_at[group] = self._health.at
                 others = {other: received[other] for other in received if other != group}
-                return OutageNews(self._all_clear(group, announced), others)
+                return OutageNews(self._all_clear(group, announced), others, "wide outage over")
 
         if _FLEET in received and (later := self._later_outage(received[_FLEET])):
             updated = received[_FLEET]._replace(at=self._health.at)
@@ -164,7 +165,8 @@ class OutageMail:
             if is_due:
                 others = {} if group == _FLEET else received
                 letter = self._alert(outage, is_reminder=group in received)
-                return OutageNews(letter, others | {group: self._announced(outage)})
+                kind = "wide outage reminder" if group in received else "wide outage"
+                return OutageNews(letter, others | {group: self._announced(outage)}, kind)
         return None
 
     def _later_outage(self, announced: _Announced) -> WideOutage | None:

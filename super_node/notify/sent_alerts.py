@@ -23,10 +23,10 @@ class Received(NamedTuple):
 
 
 class AlertNews(NamedTuple):
-    """The content of one message. `over` and `others`, which are still active, are titles."""
+    """The content of one message. `others` has the titles of the alerts that are still active."""
 
     begun: list[Alert]
-    over: list[str]
+    over: list[Alert]
     repeated: list[Alert]
     others: list[str]
     after: Received
@@ -61,7 +61,8 @@ class SentAlerts:
         others = [alerts.title(name) for name in dict.fromkeys([*left, *active]) if name not in shown]
         reminded_at = received.reminded_at if left and not repeated else now_ms
         after = Received([*left, *(each.name for each in begun)], reminded_at)
-        return AlertNews(begun, [*map(alerts.title, over)], repeated, others, after)
+        resolved = [Alert(name, "", alerts.title(name)) for name in over]
+        return AlertNews(begun, resolved, repeated, others, after)
 
     def record(self, address: str, received: Received) -> None:
         """Note what an address has received."""

@@ -14,7 +14,7 @@ from super_node.ledger.measurement.interruptions import health_since
 from super_node.ledger.measurement.unmeasured import EXCUSED_IN_ROW
 from super_node.ledger.measurement.uptime import DOWN, MAINTENANCE, UP
 from super_node.ledger.money.approval import account_of
-from super_node.ledger.notification.notice_kinds import OF_PAYOUT, NoticeDetails
+from super_node.ledger.notification.notice_kinds import OF_FOLLOWER, OF_PAYOUT, NoticeDetails
 from super_node.ledger.notification.overview_replies import DownService, FleetHealth
 from super_node.ledger.state import Context, Ledger
 from super_node.runtime.rules import Rules
@@ -50,6 +50,9 @@ def show_health(ledger: Ledger, context: Context, cursor: Cursor) -> FleetHealth
         turn_ms=ledger.policy.interval_ms * ledger.policy.turn_every if ledger.policy else 0,
         many_fail=ledger.notices.excused >= EXCUSED_IN_ROW,
     )
+    if context.rules >= Rules.WEBHOOK_TITLES:
+        health.keeps_titles_of_0_11 = ledger.keeps_titles_of_0_11
+
     for follower in followers[cursor:end]:
         timesheet = ledger.timesheet_of(follower)
         if follower.kind != OUTSIDE or timesheet.retired:
@@ -71,13 +74,16 @@ def show_health(ledger: Ledger, context: Context, cursor: Cursor) -> FleetHealth
 
 
 @_read("NOTICE DETAILS serial [payee]", help="Returns the account or the correction behind a notice as JSON")
-def show_details(ledger: Ledger, _context: Context, serial: Serial, payee: LookupKey = "") -> NoticeDetails:
+def show_details(ledger: Ledger, context: Context, serial: Serial, payee: LookupKey = "") -> NoticeDetails:
     notices = ledger.notices
     age = notices.newest - serial
     if not 0 <= age < len(notices.kept):
         return NoticeDetails()
 
     notice = notices.kept[-1 - age]
+    if notice.kind in OF_FOLLOWER and context.rules >= Rules.WEBHOOK_TITLES:
+        return NoticeDetails(owner=ledger.terms.of(notice.about).owner)
+
     book = ledger.books.payouts.get(notice.about) if notice.kind in OF_PAYOUT else None
     payment = book.payments.get(payee) if book else None
     if payment and (account := account_of(ledger, payment)):

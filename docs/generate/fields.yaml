@@ -1616,7 +1616,8 @@ commands:
       page: >-
         (string) JSON with the next `cursor` (0 at the end), the time `at`, `turn_ms`, the numbers of `services` and of those
         that are `up`, the sizes of the `groups` without services in maintenance, and `down` as
-        `[id, name, owner, group, since, until]`. `many_fail` is true from a notice `excused` until the notice `counted`. The
+        `[id, name, owner, group, since, until]`. `many_fail` is true from a notice `excused` until the notice `counted`.
+        `keeps_titles_of_0_11` is true if webhooks get the titles of that release; it needs rules version 13. The
         JSON is `null` during an upgrade and in a superseded cluster
     errors: *invalid
   NOTICE DETAILS:
@@ -1628,7 +1629,8 @@ commands:
     fields:
       details: >-
         (string) JSON with the fields that apply: the recipient as `owner`, and a payment's abbreviated `account`. A notice
-        `corrected` has the `change` (`correction`, `excuse` or `points`), its `values`, `until`, `reason` and `is_undo`
+        `corrected` has the `change` (`correction`, `excuse` or `points`), its `values`, `until`, `reason` and `is_undo`.
+        From rules version 13 on, a notice about a follower's health or points has the follower's current `owner`
     errors: *invalid
   NOTICE FAILING:
     sent by: program

@@ -34,6 +34,7 @@ from super_node.runtime.private_tmp import is_in_private_tmp
 from super_node.runtime.program import VERSION, how_it_runs
 from super_node.runtime.rules import OtherReleaseError
 from super_node.runtime.sockets import end_with_parent, try_port
+from super_node.runtime.threads import DaemonThreads
 from super_node.security.pem import UnfitFileError
 from super_node.security.quiet_log import QuietLog
 from super_node.security.users import UsersError
@@ -53,6 +54,7 @@ _STDERR_FD = 2
 REFRESH_S = 60.0  # how often a node looks for a renewed certificate
 SIGNAL_POLL_S = 1.0  # for the rare signal that the kernel delivers to another thread
 STOP_LIMIT_S = 20.0  # a node that has not stopped by then is ended: never a zombie
+_MOUNT_PATIENCE_S = 1.0
 log = logging.getLogger("super_node")
 
 
@@ -94,9 +96,10 @@ def run(options: argparse.Namespace) -> int:
     log.info("super node %s, %s", VERSION, how_it_runs())
     faulthandler.enable(_STDERR_FD)  # a read error in a mapped file is a SIGBUS, which would leave no trace
     _warn_of_plan(settings, source)
-    _warn_of_private_tmp(settings, source)
     gc.set_threshold(*COLLECTOR)
     share_one_heap()
+    with suppress(TimeoutError):  # a look at backup.dir blocks while its mount hangs
+        DaemonThreads().submit(_warn_of_private_tmp, settings, source).result(_MOUNT_PATIENCE_S)
     signals = NodeSignals()
     if options.die_with_parent is not None:
         end_with_parent(options.die_with_parent, signal.SIGTERM)
@@ -248,8 +251,8 @@ def _warn_of_private_tmp(settings: Settings, source: str) -> None:
         if path and is_in_private_tmp(path):
             log.warning(
                 "%s: %s: systemd hides %s from other programs, and deletes its files when this service stops "
-                "(PrivateTmp=). Choose a directory outside /tmp and /var/tmp, and allow it with "
-                "ReadWritePaths=",
+                "(PrivateTmp=). Copy the files to a directory outside /tmp and /var/tmp before the service "
+                "stops, and use that directory: see docs/operating/cluster.md",
                 source,
                 key,
                 path,

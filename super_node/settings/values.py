@@ -166,6 +166,8 @@ class Reading:
         """Return the file beside the configuration if the working directory, such as cron's, lacks it."""
         if not self._find_files or path is WRONG or key == "storage.data_dir":
             return path
+        if Path(path).is_absolute():  # a look at backup.dir would block while its mount hangs
+            return path
         pattern = glob.escape(path).replace("{id}", "*")
         if glob.glob(pattern) or not glob.glob(pattern, root_dir=self._folder):  # noqa: PTH207
             return path

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import errno
+import os
 import socket
+import threading
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -118,3 +120,23 @@ def test_a_node_warns_of_backups_that_systemd_will_delete(
     monkeypatch.setattr("super_node.runtime.private_tmp.MOUNTS", mounts)
     assert start(config, f"{{backup: {{dir: {directory}}}, storage: {{data_dir: /srv/data}}}}") == 0
     assert ("backup.dir" in caplog.text) == warns
+
+
+def test_a_node_starts_while_the_mount_of_its_backups_hangs(
+    config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    released = threading.Event()
+    real_lstat = os.lstat
+
+    def lstat(path: str, **options: int) -> os.stat_result:
+        if str(path).startswith("/mnt/hanging"):
+            assert threading.current_thread() is not threading.main_thread()
+            released.wait()
+        return real_lstat(path, **options)
+
+    monkeypatch.setattr(os, "lstat", lstat)
+    monkeypatch.setattr("super_node.cli.node._MOUNT_PATIENCE_S", 0, raising=False)
+    try:
+        assert start(config, "{backup: {dir: /mnt/hanging/backups}}") == 0
+    finally:
+        released.set()

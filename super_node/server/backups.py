@@ -26,6 +26,7 @@ from super_node.raft.storage.retention import DAILY, EXTRA, Dated, Origin
 from super_node.raft.storage.snapshots import SYNC_BYTES, NewSnapshotFile, RawReader, SnapshotFile
 from super_node.raft.worker.parts import Parts
 from super_node.runtime.formatting import utc_minute
+from super_node.runtime.mounts import missing_mount
 from super_node.settings import Settings
 from super_node.status import LOW_DISK_BYTES, why_not_ready
 from super_node.status.problems import Code, Problem
@@ -41,7 +42,10 @@ DAY_S = 86_400
 LATE_S = 3600  # for so long a daily backup may be missing
 REST_S = 0.025  # after each MiB, which leaves the disk to the log
 _NO_SPACE = "Free some space, lower backup.keep, or set backup.dir to another disk"
-_CHECK_DISK = "Check the node's log, and that the node may write to backup.dir (systemd: ReadWritePaths=)"
+_CHECK_DISK = (
+    "Check the node's log, that backup.dir is mounted, and that the node may write there. For a mount below "
+    "/mnt, the systemd unit needs ReadWritePaths=-/mnt (docs/operating/backup.md)"
+)
 
 
 class AutomaticBackups:
@@ -165,7 +169,13 @@ class AutomaticBackups:
         return None
 
     def _back_up(self, kind: str, keep: int) -> None:
+        if self._settings().backup.dir and (mount_point := missing_mount(self.directory)):
+            raise StorageError(f"{mount_point} is in /etc/fstab, but is not mounted")
         ensure_directory(self._disk, self.directory)
+        if self._daily is not None and not self._daily.file.exists():  # such as on a replaced disk
+            self._daily = None
+            kind = DAILY
+
         self._make_room(kind, keep)  # the snapshot needs space too
         error = self._error_of(b"RAFT", b"SNAPSHOT", writes=True)
         snapshot = self._parts.storage.snapshots.latest()

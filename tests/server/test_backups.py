@@ -29,6 +29,7 @@ class World:
         self.directory = directory
         self.now_s = 20_000.0 * DAY_S
         self.keep = 2
+        self.backup_dir: str | None = None
         self.start()
 
     def start(self) -> None:
@@ -43,7 +44,7 @@ class World:
         self.backups = AutomaticBackups(self.node.parts, self.settings, self.node.submit, lambda: self.now_s)
 
     def settings(self) -> Settings:
-        return replace(self.node.settings, backup=BackupSettings(keep=self.keep))
+        return replace(self.node.settings, backup=BackupSettings(keep=self.keep, dir=self.backup_dir))
 
     def step(self, after_s: float = 60) -> str:
         """Return a letter for each file, oldest first: Daily or extra."""
@@ -177,6 +178,34 @@ def test_an_unusable_directory_is_a_problem_until_it_is_fixed(world: World) -> N
     world.step()
     assert str(obstacle) in world.backups.problems()[0].detail
     obstacle.unlink()
+    assert world.step() == "D" and not world.codes()
+
+
+@pytest.mark.process
+def test_no_backup_goes_to_the_local_disk_below_an_absent_mount(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    mount_point = world.directory / "my nas"
+    mount_point.mkdir()
+    fstab = world.directory / "fstab"
+    fstab.write_text(f"/dev/a / ext4 defaults\n\nnas:/export {world.directory}/my\\040nas nfs nofail 0 0\n")
+    monkeypatch.setattr("super_node.runtime.mounts.FSTAB", fstab)
+    world.backup_dir = str(mount_point / "super-node")
+    world.forget()
+    world.step()
+    assert world.codes() == ["backup_failed"]
+    assert "ReadWritePaths=-" in world.backups.problems()[0].fix
+    assert not list(mount_point.iterdir())
+
+    monkeypatch.setattr("os.path.ismount", lambda _: True)
+    assert world.step() == "D" and not world.codes()
+
+
+@pytest.mark.process
+def test_an_empty_replacement_of_the_directory_gets_a_daily_backup(world: World) -> None:
+    world.step()
+    shutil.rmtree(world.backups.directory)
+    world.change_account()
     assert world.step() == "D" and not world.codes()
 
 

@@ -17,7 +17,7 @@ _PATIENCE_S = 0.5  # the dashboard must also open without a leader
 
 
 class FirstSteps(NamedTuple):
-    """Whether each step is done."""
+    """Whether each step is done. backups: None with several machines, each of which has its own backups."""
 
     settings: bool
     sheet: bool
@@ -26,10 +26,11 @@ class FirstSteps(NamedTuple):
     payer: bool
     invitations: bool
     heartbeat: bool
+    backups: bool | None
 
     @property
     def are_complete(self) -> bool:
-        """Whether no required step is open. A second person and the heartbeat are optional."""
+        """Whether no required step is open. A second person, the heartbeat and backups are optional."""
         return self.settings and self.sheet and self.plan and self.payer and self.invitations
 
 
@@ -64,8 +65,17 @@ def first_steps(site: Site, *, is_operator: bool) -> FirstSteps | None:
         payer=bool(site.settings.payouts.payer_name),
         invitations=any(owner.state != LoginState.NO_USER for owner in owners),
         heartbeat=bool(site.settings.notify.heartbeat_url),
+        backups=_has_backups_elsewhere(site),
     )
     return steps if is_new(board) and not steps.are_complete else None
+
+
+def _has_backups_elsewhere(site: Site) -> bool | None:
+    """Whether a single node has a backup in backup.dir. Looking at that directory could block the page."""
+    status = site.status()
+    if len(status.members) > 1:
+        return None
+    return bool(site.settings.backup.dir and status.figures.backup_at)
 
 
 def _has_calendar(site: Site) -> bool:

@@ -48,6 +48,10 @@ def test_the_first_page_recommends_a_heartbeat(local: LocalNetwork) -> None:
     assert "/secret" not in page
 
 
+def test_the_first_page_of_a_single_machine_recommends_backups_elsewhere(local: LocalNetwork) -> None:
+    assert "backup.dir" in local.visitor("operator").get("/").text
+
+
 @pytest.mark.parametrize(("unit", "zone"), [("week", "Pacific/Kiritimati"), ("day", "Pacific/Pago_Pago")])
 def test_the_first_period_follows_the_chosen_calendar(local: LocalNetwork, unit: str, zone: str) -> None:
     olga = local.visitor("operator")

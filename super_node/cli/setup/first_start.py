@@ -220,8 +220,8 @@ class FirstStart:
             f"Add a machine:   {typed_here(installation, 'invite-node')}",
             f"Daily backups:   {settings.backup.dir or installation.data / 'backups'}",
         ]
-        if len(settings.cluster.nodes) == 1:
-            lines.append("With only one machine, copy the backups elsewhere.")
+        if len(settings.cluster.nodes) == 1 and not settings.backup.dir:
+            lines.append("With only one machine, set backup.dir to a remote mount: docs/operating/backup.md")
         if not settings.notify.heartbeat_url:
             lines.append("Set notify.heartbeat_url: no mail can report that mail fails or all nodes stop.")
         print("\n".join(lines), flush=True)

@@ -28,15 +28,22 @@ PASSING = frozenset(
     }
 )
 _LOGIN = "correct user, password and authSource in database.uri"
+# Atlas has one code for all its own errors.
+_ATLAS = f"if the storage quota is used up, raise the quota; if the login has failed, {_LOGIN}"
+_TLS = (
+    "correct the tls options in database.uri, or the files that they name; with Atlas, add this machine's "
+    "address to the IP access list"
+)
 _WRITE_CONCERN = "correct w in database.uri: its replica set has no such members"
 _INDEX = "drop the index that was added to the collection"
 _FIXES = {
-    **dict.fromkeys((11, 18, 334, 8000), _LOGIN),
+    **dict.fromkeys((11, 18, 334), _LOGIN),
     13: "give the user of database.uri the role readWrite on the database",
     **dict.fromkeys((79, 100), _WRITE_CONCERN),
     **dict.fromkeys((67, 85, 86, DUPLICATE_KEY), _INDEX),
     121: "remove the collection's validator",
     371: "writes are blocked on that server: allow them again",
+    8000: _ATLAS,
     14031: "its disk is full: free space on it",
 }
 
@@ -61,14 +68,16 @@ def fault_of(problem: Exception, client: driver.MongoClient[dict[str, Any]] | No
                 break
     reason = brief(problem)
     code = getattr(problem, "code", None) or 0
+    if isinstance(problem, driver.errors.ConfigurationError) and _is_failed_lookup(problem):
+        fix = f"check the name server, or correct database.uri; {WAITING}"
+        return DatabaseFault("away", f"cannot be found in DNS: {reason}", fix)
     if isinstance(problem, (driver.errors.ConfigurationError, DatabaseConfigError)):
         return DatabaseFault(
             "refused", f"cannot be used: {reason}", "correct database.uri, or its name server"
         )
     if isinstance(problem, driver.errors.ConnectionFailure):
         if "SSL handshake failed" in reason:
-            fix = "correct the tls options in database.uri, or the files that they name"
-            return DatabaseFault("refused", f"failed the TLS handshake: {reason}", fix)
+            return DatabaseFault("refused", f"failed the TLS handshake: {reason}", _TLS)
         return DatabaseFault("away", f"is away: {reason}", f"start it or correct database.uri; {WAITING}")
     if code == _NO_MAJORITY:
         return DatabaseFault("away", f"has no majority: {reason}", f"start its missing members; {WAITING}")
@@ -85,6 +94,13 @@ def brief(problem: Exception) -> str:
     for tail in (" (configured timeouts", ", Timeout: ", ", full error: "):
         text = text.partition(tail)[0]
     return text[:300] or type(problem).__name__
+
+
+def _is_failed_lookup(problem: Exception) -> bool:
+    """Return whether pymongo could not resolve a mongodb+srv name, which it reports as an invalid URI."""
+    from dns.exception import DNSException  # here, because dnspython loads slowly
+
+    return isinstance(problem.__context__, DNSException)
 
 
 def _no(_label: str) -> bool:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import dns.resolver
 import pytest
 from pymongo.errors import AutoReconnect, ConfigurationError, OperationFailure, WTimeoutError
 
-from super_node.database.client import DatabaseConfigError
+from super_node.database.client import DatabaseConfigError, new_client
 from super_node.database.faults import fault_of
 from super_node.database.writer import RefusedDocumentError
 
@@ -18,6 +19,8 @@ from super_node.database.writer import RefusedDocumentError
         (121, "refused", "validator"),
         (371, "refused", "allow them"),
         (11000, "refused", "index"),
+        (8000, "refused", "quota"),
+        (8000, "refused", "user, password"),
         (14031, "refused", "free space"),
         (2, "refused", "log"),
         (133, "away", "nothing to do"),
@@ -51,3 +54,20 @@ def test_what_has_no_code_is_told_as_well() -> None:
     for wrong in (ConfigurationError("no"), DatabaseConfigError("no")):
         assert fault_of(wrong).state == "refused"
         assert "database.uri" in fault_of(wrong).fix
+
+
+def test_a_failed_handshake_may_come_from_the_access_list_of_atlas() -> None:
+    assert "access list" in fault_of(AutoReconnect("SSL handshake failed: a: tlsv1 alert internal error")).fix
+
+
+def test_a_name_that_cannot_be_resolved_is_no_refusal(monkeypatch: pytest.MonkeyPatch) -> None:
+    def resolve(*_: object, **__: object) -> None:
+        raise dns.resolver.NXDOMAIN
+
+    monkeypatch.setattr(dns.resolver, "resolve", resolve)
+    with (
+        pytest.raises(ConfigurationError) as raised,
+        new_client("mongodb+srv://db.cluster.invalid") as client,
+    ):
+        client["a"]["b"].find_one()
+    assert fault_of(raised.value).state == "away"

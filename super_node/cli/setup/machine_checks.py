@@ -8,7 +8,7 @@ import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 
-from pymongo.errors import OperationFailure, PyMongoError
+from pymongo.errors import PyMongoError
 
 from super_node.cli.init.answers import in_url, listen_address
 from super_node.cli.output import is_interactive, progress_bar, tell_step
@@ -17,6 +17,7 @@ from super_node.cli.setup.domain import source_for
 from super_node.cli.setup.errors import SetupError
 from super_node.database.client import DatabaseConfigError, new_client
 from super_node.database.documents import COLLECTIONS
+from super_node.database.faults import DatabaseFault, brief, fault_of
 from super_node.operations.joining import ports_of, unreachable_ports
 from super_node.runtime.formatting import numbered
 from super_node.runtime.sockets import listen, try_port
@@ -76,29 +77,42 @@ def check_own_address(own: Member, banner: bytes) -> None:
         )
 
 
+class DatabaseFaultError(SetupError):
+    """This machine cannot reach MongoDB, or MongoDB refuses the request."""
+
+
 def check_database(database: DatabaseSettings, *, must_be_empty: bool) -> None:
     """Raise SetupError unless this machine can log in to MongoDB and read the database."""
     where = f"MongoDB at {redact_uri(database.uri)}"
     try:
-        with new_client(database.uri) as client:
-            is_used = any(client[database.name][name].find_one() for name in COLLECTIONS)
+        client = new_client(database.uri)
     except DatabaseConfigError as error:
         raise SetupError(str(error)) from None
-    except OperationFailure as error:
-        raise SetupError(
-            f"{where} refuses access to the database {database.name} (error {error.code}): check the user, "
-            "the password and authSource in the URI"
-        ) from None
-    except PyMongoError:
-        raise SetupError(
-            f"{where} is unreachable: check that it runs, its bindIp, its TLS options and the firewall"
-        ) from None
+
+    with client:
+        try:
+            is_used = any(client[database.name][name].find_one() for name in COLLECTIONS)
+        except PyMongoError as error:
+            explanation = _explain(database.uri, error, fault_of(error, client))
+            raise DatabaseFaultError(f"{where} {explanation}") from None
     if is_used and must_be_empty:
         raise SetupError(
             f"the database {database.name} of {where} has another cluster's history: end the URI with "
             "another database's name, or bring that cluster back with --restore"
         )
     tell_step(f"{where} accepts the login")
+
+
+def _explain(uri: str, error: PyMongoError, fault: DatabaseFault) -> str:
+    """Return what is wrong with MongoDB, and the fix."""
+    _, _, after_hosts = uri.partition("://")[2].partition("/")
+    path, _, _ = after_hosts.partition("?")
+    if "@" in path:  # pymongo has taken a part of the password for the host, and its message quotes that part
+        return "cannot be used: percent-encode the password in the URI, with %40 for @ and %2F for /"
+    if fault.state == "away":  # its fix is for a running cluster
+        fix = "Check the address in the URI, that MongoDB runs, its bindIp and the firewall"
+        return f"is unreachable: {brief(error)}. {fix}"
+    return f"{fault.what} – {fault.fix}"
 
 
 def check_mail(mail: str, url: str | None, email: str | None) -> None:

@@ -23,7 +23,7 @@ from super_node.notify.delivery import mail_account
 from tests.cli.setup.conftest import Refused, files_in
 from tests.support.inboxes import MailServer, inbox
 from tests.support.machines import Machine, Machines
-from tests.support.ports import absent_mongodb
+from tests.support.ports import absent_mongodb, free_port
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.process
@@ -168,6 +168,20 @@ def test_ports_mail_and_mongodb_are_checked_first(machines: Machines, refused: R
         mail.password = "right"
         assert "535" in refused(first, "setup", "--mail", mail.url("s3cret"))
     assert "unreachable" in refused(first, "setup", "--database", absent_mongodb())
+
+
+def test_the_fault_of_mongodb_is_named(machines: Machines, refused: Refused, server: EmbeddedServer) -> None:
+    def message_for(uri: str) -> str:
+        return refused(machines["Bern"], "setup", "--database", uri)
+
+    address = f"127.0.0.1:{server.port}"
+    assert "TLS handshake" in message_for(f"mongodb://{address}/?tls=true&serverSelectionTimeoutMS=500")
+    assert "Connection refused" in message_for(absent_mongodb())
+
+    inside_password = f"127.0.0.1:{free_port()}"
+    message = message_for(f"mongodb://ann:p@{inside_password}/rd@{address}?serverSelectionTimeoutMS=50")
+    assert "percent-encode" in message
+    assert inside_password not in message
 
 
 def test_a_variable_that_would_move_the_data_is_refused(

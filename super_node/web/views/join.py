@@ -10,6 +10,8 @@ from pathlib import Path
 import msgspec
 
 from super_node.commands import RefusedError
+from super_node.database import driver
+from super_node.database.client import DatabaseConfigError, new_client
 from super_node.ledger.node_invitations import NodeInvitation
 from super_node.operations.joining import (
     Grant,
@@ -60,6 +62,18 @@ def dial() -> Page:
     application, _ = _application()
     with aside():
         return json_page(unreachable_ports(application.node, application.banner))
+
+
+@pages.post("/join/database", PUBLIC, csrf=False)
+def try_database() -> Page:
+    _application()
+    database = visit.settings.database
+    try:
+        with aside(), new_client(database.uri) as client:
+            client[database.name]["projection"].find_one()
+    except (driver.errors.PyMongoError, DatabaseConfigError):
+        return json_page(False)
+    return json_page(True)
 
 
 @pages.post("/join", PUBLIC, csrf=False)

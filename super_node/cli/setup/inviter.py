@@ -53,6 +53,10 @@ class Inviter(NamedTuple):
         """Return this machine's ports that the member cannot reach."""
         return _request(self, "/join/dial", application, list[int])
 
+    def can_read_database(self, application: JoinApplication) -> bool:
+        """Have the member test its own connection to MongoDB."""
+        return _request(self, "/join/database", application, bool)
+
     def redeem(self, application: JoinApplication) -> Grant:
         """Use the token up. Idempotent for the application's claim."""
         return _request(self, "/join", application, Grant)

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from super_node.cli.output import tell_step
 from super_node.cli.setup import common, machine_checks
 from super_node.cli.setup.errors import SetupError
-from super_node.cli.setup.inviter import Inviter, UnavailableMemberError
+from super_node.cli.setup.inviter import Inviter, MemberError, UnavailableMemberError
 from super_node.operations.joining import JoinApplication, Offer, ports_of, unreachable_ports
 from super_node.runtime.formatting import numbered
 from super_node.settings import Member, is_loopback, is_loopback_uri
@@ -58,8 +58,25 @@ def check_joining(inviter: Inviter, application: JoinApplication) -> Checked:
                 "another MongoDB. In that machine's config.yaml, use an address that all machines can reach, "
                 "and restart its node"
             )
-        machine_checks.check_database(offer.database, must_be_empty=False)
+        _check_database(inviter, offer, application)
     return Checked(site, replaces, others, offer.web_url)
+
+
+def _check_database(inviter: Inviter, offer: Offer, application: JoinApplication) -> None:
+    """The cluster works without MongoDB, so only a fault of this machine alone prevents the join."""
+    try:
+        machine_checks.check_database(offer.database, must_be_empty=False)
+    except machine_checks.DatabaseFaultError as fault:
+        try:
+            is_usable_there = inviter.can_read_database(application)
+        except MemberError:  # such as a member with an older release
+            raise fault from None
+        if is_usable_there:
+            raise SetupError(f"{fault}. The member at {inviter.address[0]} can use that MongoDB") from None
+        common.warn(
+            f"{fault}. The member at {inviter.address[0]} cannot use that MongoDB either, so this machine "
+            "joins without the test. When MongoDB is back, make sure that it accepts this machine too"
+        )
 
 
 def _same_address(member: Member, node: Member) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import time
 from collections.abc import Iterator
@@ -14,6 +15,8 @@ from msgspec.structs import replace
 
 import super_node
 from super_node.cli.setup.inviter import Inviter, UnavailableMemberError
+from super_node.database.client import new_client
+from super_node.demo.mongodb import EmbeddedServer
 from super_node.operations.joining import JoinApplication, Token, parse_token
 from super_node.remote.cluster import connect
 from super_node.remote.reports import NodeReport, ask_cluster, ask_node
@@ -22,7 +25,7 @@ from super_node.security.pem import read_key
 from super_node.settings import load_settings
 from tests.cli.setup.conftest import Refused, files_in
 from tests.support.machines import Machine, Machines, machines_in
-from tests.support.ports import free_port
+from tests.support.ports import absent_mongodb, free_port
 from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.process
@@ -241,3 +244,25 @@ class TestRefusals:
                 assert client.post(url + path, headers={"X-Forwarded-For": "::1"}).status_code == 404
                 for body in (b"", b"{}", b"\xff", b'{"a":' + b"[" * 20_000):
                     assert client.post(url + path, body).status_code == 400
+
+
+def test_a_machine_joins_while_mongodb_is_down_for_everybody(machines: Machines) -> None:
+    first, second = machines["Bern"], machines["Chur"]
+    first.start("setup")
+    first.kill()
+    first.environment = {"SUPER_NODE_DATABASE__URI": absent_mongodb()}
+    first.start("setup")
+    first.json("settings", "set", "database.enabled", "true")
+    assert re.search("warning: MongoDB .* either", second.start("join", first.invite()))
+    assert roles(second) == ({1}, {2})
+
+
+def test_a_machine_that_alone_cannot_use_mongodb_is_refused(
+    machines: Machines, refused: Refused, server: EmbeddedServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first = machines["Bern"]
+    first.start("setup", "--database", f"mongodb://127.0.0.1:{server.port}/joined_by_nobody")
+    monkeypatch.setattr(
+        "super_node.cli.setup.machine_checks.new_client", lambda _: new_client(absent_mongodb())
+    )
+    assert "can use that MongoDB" in refused(machines["Chur"], "join", first.invite())

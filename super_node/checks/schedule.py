@@ -58,9 +58,10 @@ _NOTED_BY_SERVICE = (
     FindingCode.WRONG_PIN,
 )
 _TOO_LATE = (
-    "its probe could not start in time: this node has just started, this machine is slow, "
-    "checks.at_once is too low, or many probes of its host were due at once"
+    "its probe could not start in time: this machine is slow, checks.at_once is too low, "
+    "or many probes of its host were due at once"
 )
+_JOINED_LATE = "this node joined the interval late, as it does after a start or a full disk"
 _DELAYED = "its probe was delayed: this machine is short of CPU time, or many names resolve slowly"
 
 
@@ -119,6 +120,7 @@ class Schedule:
         self._trials: set[asyncio.Task[Tried]] = set()  # the loop has only weak references to its tasks
         self._with_slot: set[_Probe] = set()
         self._lacks_slots = self._has_backlog = False
+        self._joined_late = False  # the current round
         self._ranks: dict[int, dict[str, float]] = {}  # by interval and service
         # The stages of a job and its probes:
         self._planning: Iterator[None] = iter(())
@@ -136,6 +138,7 @@ class Schedule:
         self._order, self._length_s = order, tests.length_ms / 1000
         self._report, self._reported = RoundReport(tests.interval), time.monotonic()
         self._ends = order.opened + back_by_s(self._length_s)
+        self._joined_late = tests.passed_ms / 1000 > slack_s(self._length_s)
         self._freshness.forget_before(tests.interval - tests.turn_every)
         self._set_pace(self._length_s, tests.checks.values())
         self._unreported, self._missing = set(carried.values()), len(tests.checks)
@@ -441,7 +444,10 @@ class Schedule:
                 self._with_slot.discard(probe)
                 if task := self._running.pop(probe, None):
                     task.cancel()
-            self._finish(job, Result(FindingCode.BUSY, note=note))
+            result = Result(FindingCode.BUSY, note=note)
+            if note == _TOO_LATE and self._joined_late and not job.trial:
+                result = Result(FindingCode.NOTHING, note=_JOINED_LATE)
+            self._finish(job, result)
 
     def _finish(self, job: _Job, result: Result) -> None:
         job.result, job.probes = result, ()  # frees the probes without the garbage collector

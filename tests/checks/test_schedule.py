@@ -364,6 +364,11 @@ def test_a_late_round_counts_passes_and_misses_or_neither(world: World, passed_s
     assert world.reports[-1][0] < max(58, passed_s) + 0.001
 
 
+def test_a_node_that_starts_at_the_end_of_an_interval_is_not_busy(world: World) -> None:
+    found = world.run(Round(7, 60_000, 56_000, named([taking(0.01)]), b"seed"), passed_s=56)
+    assert found["0"].saw == FindingCode.NOTHING
+
+
 def test_tests_wait_for_a_slot_and_are_no_miss_without_one(world: World) -> None:
     world.start(slots=2)
     found = saws(world.round([taking(99)] * 40, 60))

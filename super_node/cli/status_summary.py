@@ -71,18 +71,30 @@ def summary_line(cluster: ClusterReport, overview: FleetOverview, now_s: float) 
             return "Unknown: this login may not read the state of the cluster.", "bold red"
         return f"Unavailable: {nodes} up.", "bold red"
 
+    health = overview.health
     counts = f"{nodes} up"
-    if overview.health and overview.health.services:
-        counts = f"{nodes}, {overview.health.up:,} of {counted(overview.health.services, 'service')} up"
-    elif overview.health:
+    if health and health.services:
+        counts = f"{nodes}, {_services(health)}"
+    elif health:
         counts += ", no services yet"
 
-    needs_attention = bool(cluster.problems or overview.outages)
-    if overview.health and overview.health.groups and not overview.health.up:
-        needs_attention = True
+    # Services are unmeasured for a turn after every start. If that lasts, the cluster has a problem.
+    is_fleet_down = bool(health and health.down and not health.up)
+    needs_attention = bool(cluster.problems or overview.outages or is_fleet_down)
     verdict = "Needs attention" if needs_attention else "Healthy"
-    sentences = [f"{verdict}: {counts}.", _money(overview.work), _backup(cluster, now_s)]
+    sentences = [f"{verdict}: {counts}."]
+    if is_fleet_down and not overview.outages:
+        sentences.append("`fleet list --down` shows why.")
+    sentences += [_money(overview.work), _backup(cluster, now_s)]
     return " ".join(filter(None, sentences)), "bold yellow" if needs_attention else "bold green"
+
+
+def _services(health: FleetHealth) -> str:
+    text = f"{health.up:,} of {counted(health.services, 'service')} up"
+    unmeasured = sum(health.groups.values()) - health.up - len(health.down)
+    if unmeasured:
+        text += f", {unmeasured:,} awaiting a measurement"
+    return text
 
 
 def _money(work: WaitingMoney | None) -> str:

@@ -81,6 +81,17 @@ def test_status_begins_with_services_and_money_and_names_a_wide_outage(local: Lo
     assert "300.00 EUR" in result.out and "/excuses/new?group=Valley&from=" in result.out
 
 
+def test_status_needs_attention_only_for_a_reason_that_it_names(local: LocalNetwork) -> None:
+    def first_line() -> str:
+        return run_program("status", "--config", local.config).out.splitlines()[0]
+
+    local.cluster.ask("FOLLOWER", "CHECK", "roof", "http://roof.example/")
+    assert first_line().startswith("Healthy: 1 of 1 node, 0 of 1 service up, 1 awaiting a measurement.")
+    local.cluster.run_interval(["roof"])
+    assert first_line().startswith("Needs attention")
+    assert "fleet list --down" in first_line()
+
+
 def test_status_names_each_stopped_node_once() -> None:
     settings = Settings()
     cluster = judge(

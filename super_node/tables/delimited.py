@@ -17,7 +17,10 @@ SEPARATORS = ",;\t|: "  # LibreOffice also offers the last two
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*[\r\n]', re.IGNORECASE)  # Excel's first line
 _INVISIBLE = "\ufeff\u200b\u2060"
 _MISREAD = Unreadable(f"has characters in an unknown encoding: {SAVE_AS_UTF_8}")
-_OPEN_QUOTE = 'a quote is not closed, and hides the rows after it: remove it, or type it twice ("")'
+_OPEN_QUOTE = (
+    'a quote is not closed, and hides the rows after it: remove it, or type it twice (""). '
+    "If the cell is meant to have several lines, save the file as xlsx"
+)
 
 
 def separators_of(text: str) -> str:

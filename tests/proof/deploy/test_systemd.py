@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+from textwrap import dedent
 
 import pytest
 
+from super_node.server.backups import GAP_S
 from tests.proof.deploy.machine import HOSTS, Machine
 from tests.support.cluster import ROOT
 from tests.support.waiting import eventually
@@ -223,3 +225,34 @@ def test_the_manuals_cron_line_makes_a_backup(machine: Machine) -> None:
     (line,) = re.findall(r"(?m)^0 3 \* \* \* (.*)", (ROOT / "docs/operating/backup.md").read_text())
     assert machine.type(f"PATH=/usr/bin:/bin; {line}") == ""
     machine.type("super-node verify /var/backups/super-node/*.backup")
+
+
+def blocks_of(page: str, heading: str) -> list[str]:
+    """Return the code blocks of a section of the manual, as root types them."""
+    section = (
+        (ROOT / "docs/operating" / page).read_text().partition(f"## {heading}\n")[2].partition("\n## ")[0]
+    )
+    return [dedent(block).replace("sudo ", "") for block in re.findall(r"(?s)```\w+\n(.*?)```", section)]
+
+
+@pytest.mark.timeout(600)
+def test_a_node_outlives_the_mount_of_its_backups(machine: Machine) -> None:
+    _, prepare, setting, restart = blocks_of("backup.md", "Keep backups on another machine")
+    backups = "ls /mnt/backups/super-node/node-1/*.backup"
+    machine.type("super-node setup")
+    machine.write("/etc/fstab", "remote /mnt/backups tmpfs noauto,mode=755,size=2g 0 0\n")
+    machine.type(prepare)
+    machine.type(f"echo '{setting}' >> /etc/super-node/config.yaml")
+    machine.type(restart.splitlines()[0])
+    eventually(lambda: machine.type(backups), "a backup on the mount")
+
+    machine.type("umount /mnt/backups; chown super-node /mnt/backups")
+    machine.shut_down()
+    machine.boot()
+    eventually(lambda: "is not mounted" in machine.type(f"{OPERATOR} status"), "the failed backup")
+    assert machine.type("ls -A /mnt/backups") == ""
+
+    pid = unit(machine, 1, "MainPID")
+    machine.type(prepare)
+    eventually(lambda: machine.type(backups), "a backup on the late mount", 4 * GAP_S)
+    assert unit(machine, 1, "MainPID") == pid

@@ -58,6 +58,7 @@ def review_settings(
     replaced = _replaced_values(machine, own)
     if is_drill and not own.database.enabled and ledger.settings.get("database.enabled"):
         sending += ("database.enabled",)
+        replaced.pop("database.enabled", None)
     if is_drill and sending:
         machine.applied_index += 1
         change_settings(

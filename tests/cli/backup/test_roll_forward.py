@@ -297,6 +297,14 @@ def test_the_values_that_an_outdated_file_would_replace_are_named(lost: Lost) ->
     assert run(lost.file, own).settings.replaced == {"payouts.payer_name": "New"}
 
 
+def test_a_drill_does_not_warn_that_it_turns_mongodb_off(lost: Lost) -> None:
+    back_up_with(lost, {"database.enabled": "true"})
+    own = with_values(lost.settings, {"database.enabled": "false"})
+    restored = restore(lost.file, own, lambda *_: None, lambda _: None, is_drill=True)
+    assert "database.enabled" in restored.settings.silenced
+    assert not restored.settings.replaced
+
+
 def test_a_backup_alone_keeps_the_mail_on(lost: Lost) -> None:
     back_up_with(lost, {"notify.embedded": "true"})
     assert run(lost.file, lost.settings).settings.sending == ("notify.embedded",)

@@ -109,7 +109,7 @@ def _next_steps(restored: Restored, settings: Settings, config: Path, *, is_dril
         steps = ["Leave the real cluster running, and make sure that the drill's nodes have other addresses"]
     else:
         steps = ["Stop all nodes of the old cluster, and any separate `notify`. They would keep working"]
-    steps += report.money_steps(restored, "remove the new directories")
+    steps += report.money_steps(restored, "move the new directories away")
     steps += report.config_steps(restored)
     if reviewed.unknown:
         steps.append(

@@ -6,6 +6,7 @@ import re
 
 _MARKUP = re.compile(r"[@<\[*~`|\\#&$]|\b_|:\w+:")
 _CODE_SPAN = re.compile(r"`([^`]*)`")
+_COMMAND = re.compile(r"(sudo|mv|super-node|super_node\.py) ")
 _CALL = re.compile(r"(?<![^\W_])@|@(?=everyone|here)|<(?=[!@#])")
 
 
@@ -19,9 +20,10 @@ def as_text(text: str) -> str:
 
 
 def without_escapes(text: str) -> str:
-    """Undo `as_text` for a mail, which has no markup. The code span of a plain command stays."""
+    """Undo `as_text` for a mail, which has no markup. The code span of a command stays."""
 
     def unwrapped(span: re.Match[str]) -> str:
-        return span[1] if _MARKUP.search(span[1]) else span[0]
+        is_escape = _MARKUP.search(span[1]) and not _COMMAND.match(span[1])
+        return span[1] if is_escape else span[0]
 
     return _CODE_SPAN.sub(unwrapped, text).replace("\u200b", "")

@@ -308,7 +308,8 @@ def _database(cluster: ClusterFacts) -> Iterator[Problem]:
             code=Code.DATABASE_UNREACHABLE,
             text="MongoDB is unreachable",
             detail="measuring and payouts work without it, and it catches up later",
-            fix="Start it, or correct database.uri. To run without MongoDB, set database.enabled to false",
+            fix="Start it, or correct database.uri: the queued history is kept until then. To discard that "
+            "history and run without MongoDB, set database.enabled to false",
         )
     elif cluster.database_state in _DATABASE_BLOCKED:
         detail, fix = _DATABASE_BLOCKED[cluster.database_state]

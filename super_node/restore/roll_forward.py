@@ -228,7 +228,7 @@ def _apply(
             f"{str(problem.error).removeprefix('ERR ')}: is it the right list?"
         ) from problem
     except InvariantError as problem:
-        fix = "set a new database.name, and restore with --paid for each payout since"
+        fix = "keep that database, set a new database.name, and restore with --paid for each payout since"
         raise RollForwardError(f"MongoDB's documents are inconsistent: {problem}; {fix}") from problem
     return context, listed
 

@@ -161,11 +161,12 @@ def test_an_encoded_subject_is_folded(server: Inbox, title: str) -> None:
 
 
 def test_a_mail_has_no_chat_markup_and_asks_for_no_automatic_reply(server: Inbox) -> None:
-    letter = Letter("News", [f"{as_text('@all #1')} is down. Run `crontab -l`."], reader="Acme GmbH & Co. KG")
+    commands = "Run `crontab -l`, `sudo systemctl stop super-node@1`."
+    letter = Letter("News", [f"{as_text('@all #1')} is down. {commands}"], reader="Acme GmbH & Co. KG")
     send(ANN, server.url("right") + "&format=text", letter.message("Fleet", "", ""))
     assert server.got[0].body.splitlines()[:3] == [
         "Hello Acme GmbH & Co. KG,",
         "",
-        "@all #1 is down. Run `crontab -l`.",
+        f"@all #1 is down. {commands}",
     ]
     assert email.message_from_bytes(server.raw[0])["Auto-Submitted"] == "auto-generated"

@@ -146,7 +146,8 @@ class Rules(IntEnum):
 
     LATER_HISTORY = 13  # a cluster stops paying if MongoDB has its later history; PERIOD GAPS
     WEBHOOK_TITLES = 13  # the ledger knows whether the cluster was upgraded from before version 12
-    PAYMENT_DATES = 13  # MONEY CONFIRM takes the date of the payments
+    PAYMENT_DATES = 13  # MONEY SENT and REWARD SENT
+    EXPORTED_IDS = 13  # a payment with an own id also has the plain id with which it was exported
 
 
 FIRST, NEWEST = int(min(Rules)), int(max(Rules))

@@ -226,7 +226,8 @@ class Matcher:
     def _load(self, ids: Iterable[str]) -> None:
         missing = {hash_in(payment_id) for payment_id in ids} - self._payments.keys()
         for payment in self._client.money.find(sorted(missing)):
-            self.update(payment)
+            if not payment.booked_id:  # `_find` maps a file's id to the one payment in the books
+                self.update(payment)
 
     @cached_property
     def _zone(self) -> tzinfo:

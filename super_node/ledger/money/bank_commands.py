@@ -7,6 +7,8 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Annotated
 
+from msgspec.structs import replace
+
 from super_node.commands import ANY, WRITE, RefusedError
 from super_node.ledger import arguments
 from super_node.ledger.arguments import Reason, json_named
@@ -14,7 +16,7 @@ from super_node.ledger.field_types import DAY_MS
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import booking, journal
 from super_node.ledger.money.bank_lines import BankAction, BankLine
-from super_node.ledger.money.book_arguments import book_of, known_payment
+from super_node.ledger.money.book_arguments import book_of, known_payment, payment_exported_as
 from super_node.ledger.money.book_commands import post_changes
 from super_node.ledger.money.books import BookedPayment
 from super_node.ledger.money.journal import ENTRIES_A_PAGE, JournalEntry
@@ -41,9 +43,28 @@ _Effects = list[tuple[BookedPayment, ReportEffect]]
     help="Records a bank's bookings for up to 500 payments, and returns how many lines were new",
 )
 def record_bookings(ledger: Ledger, context: Context, lines: _BankLines) -> int:
-    """All lines are checked before the first line is recorded."""
+    """All lines are checked before the first line is recorded.
+
+    An older command line takes a payment's two ids for two payments, and so may name the payment twice. The
+    lines with the plain id are therefore recorded after the others."""
     if sum(max(len(line.payments), 1) for line in lines) > ENTRIES_A_PAGE:
         raise RefusedError(f"ERR give at most {ENTRIES_A_PAGE} payments")
+
+    by_booked_id = []
+    by_plain_id = []
+    for line in lines:
+        payment = payment_exported_as(ledger, context, line.booking.subject)
+        if payment and payment.payout == line.payout:
+            by_plain_id.append(replace(line, booking=replace(line.booking, subject=payment.id)))
+        else:
+            by_booked_id.append(line)
+
+    _checked_effects(ledger, context, by_plain_id)
+    return _record_lines(ledger, context, by_booked_id) + _record_lines(ledger, context, by_plain_id)
+
+
+def _checked_effects(ledger: Ledger, context: Context, lines: list[BankLine]) -> list[_Effects]:
+    """Return the effects of each line. Raises RefusedError unless all lines can be recorded."""
     effects_by_line = [_effects_of(ledger, context, line) for line in lines]
 
     entries = []
@@ -53,6 +74,12 @@ def record_bookings(ledger: Ledger, context: Context, lines: _BankLines) -> int:
         raise RefusedError("ERR name each payment only once")
     if any(entry.lowers_owed for entry in entries):
         booking.require_no_unfinished_payout(ledger)
+    return effects_by_line
+
+
+def _record_lines(ledger: Ledger, context: Context, lines: list[BankLine]) -> int:
+    """Return how many lines were new. Raises RefusedError before it records any line."""
+    effects_by_line = _checked_effects(ledger, context, lines)
 
     new_lines = 0
     for line, effects in zip(lines, effects_by_line, strict=True):
@@ -78,7 +105,7 @@ def _effects_of(ledger: Ledger, context: Context, line: BankLine) -> _Effects:
     event = PaymentEvent(JournalAction(line.action), line.date or context.at_ms, line.booking)
     effects = []
     for payment_id in line.payments:
-        payment = known_payment(ledger, payment_id.encode())
+        payment = known_payment(ledger, context, payment_id.encode())
         if payment.payout != line.payout or is_unmatched:
             raise RefusedError(f"ERR payment {payment.id} does not belong in its line")
 
@@ -183,7 +210,7 @@ def reconcile(ledger: Ledger, context: Context, raw_action: bytes, reason: Reaso
 
     changing: dict[str, dict[str, BookedPayment]] = defaultdict(dict)  # by payout and id
     for raw_id in raw_ids:
-        payment = known_payment(ledger, raw_id)
+        payment = known_payment(ledger, context, raw_id)
         if not payment.overpaid and counts_without_booking(action, payment.state, payment.events()):
             changing[payment.payout][payment.id] = payment
 

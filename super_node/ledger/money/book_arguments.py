@@ -10,7 +10,8 @@ from super_node.ledger.handlers import WithLedger
 from super_node.ledger.money import booking
 from super_node.ledger.money.books import BookedPayment, PayoutBook
 from super_node.ledger.points import payouts
-from super_node.ledger.state import Ledger
+from super_node.ledger.state import Context, Ledger
+from super_node.runtime.rules import Rules
 
 
 def book_of(ledger: Ledger, raw_name: bytes) -> PayoutBook:
@@ -29,10 +30,18 @@ def live_book(ledger: Ledger, raw_name: bytes) -> PayoutBook:
     return book
 
 
-def known_payment(ledger: Ledger, raw: bytes) -> BookedPayment:
-    """Return the payment with this id. Raises RefusedError."""
+def payment_exported_as(ledger: Ledger, context: Context, plain_id: str) -> BookedPayment | None:
+    """Return the payment that has another id in the books than this id of its file."""
+    if context.rules < Rules.EXPORTED_IDS:
+        return None
+    return ledger.books.payment_exported_as(plain_id)
+
+
+def known_payment(ledger: Ledger, context: Context, raw: bytes) -> BookedPayment:
+    """Return the payment that has this id in the books or in its file. Raises RefusedError."""
     booking.require_current(ledger)
-    payment = ledger.books.payment(arguments.claim_id(raw, "payment"))
+    payment_id = arguments.claim_id(raw, "payment")
+    payment = ledger.books.payment(payment_id) or payment_exported_as(ledger, context, payment_id)
     if payment is None:
         raise RefusedError(
             f"ERR there is no payment '{arguments.shown(raw)}': `money payments` lists the ids"
@@ -43,4 +52,4 @@ def known_payment(ledger: Ledger, raw: bytes) -> BookedPayment:
 # The types of a handler's parameters: see ledger/handlers.py.
 KnownBook = Annotated[PayoutBook, WithLedger(lambda ledger, _context, raw: book_of(ledger, raw))]
 LiveBook = Annotated[PayoutBook, WithLedger(lambda ledger, _context, raw: live_book(ledger, raw))]
-KnownPayment = Annotated[BookedPayment, WithLedger(lambda ledger, _context, raw: known_payment(ledger, raw))]
+KnownPayment = Annotated[BookedPayment, WithLedger(known_payment)]

@@ -13,7 +13,7 @@ from super_node.ledger import arguments
 from super_node.ledger.arguments import Cursor, LookupKey, PayoutName, integer_named
 from super_node.ledger.handlers import handler
 from super_node.ledger.money import approval, booking, doubts, own_ids
-from super_node.ledger.money.book_arguments import KnownBook
+from super_node.ledger.money.book_arguments import KnownBook, payment_exported_as
 from super_node.ledger.money.book_commands import recipient_of
 from super_node.ledger.money.book_replies import (
     ApprovalStatus,
@@ -147,10 +147,25 @@ def find_payments(ledger: Ledger, context: Context, *payment_ids: LookupKey) -> 
     with_history = context.rules >= Rules.BANK_BOOKINGS
     listed = []
     for payment_id in payment_ids:
-        payment = ledger.books.payment(payment_id)
-        if payment is not None:
+        if payment := ledger.books.payment(payment_id):
             listed.append(_listed_payment(ledger, payment, with_history=with_history))
+        elif payment := payment_exported_as(ledger, context, payment_id):
+            listed.append(_listed_by_plain_id(ledger, payment))
     return PaymentsPage(cursor=None, payments=listed)
+
+
+def _listed_by_plain_id(ledger: Ledger, payment: BookedPayment) -> ListedPayment:
+    """A command line before 0.12.0 recognizes a payment and its bookings only by the id in its file."""
+    plain_id = payment.plain_id
+    history = []
+    for event in payment.events():
+        if event.booking and event.booking.subject == payment.id:
+            history.append(replace(event, booking=replace(event.booking, subject=plain_id)))
+        else:
+            history.append(event)
+
+    listed = _listed_payment(ledger, payment, with_history=True)
+    return replace(listed, id=plain_id, booked_id=payment.id, history=history)
 
 
 @_read(

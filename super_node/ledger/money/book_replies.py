@@ -13,6 +13,7 @@ import msgspec
 
 from super_node.ledger.enrollment.owners import Address
 from super_node.ledger.money.journal import (
+    FORMATS_WITH_IDS,
     LEDGER_USER,
     WITH_OWN_IDS,
     Booking,
@@ -69,6 +70,7 @@ class ListedPayment(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     takes_bookings: bool = False  # only MONEY FIND has these three, since rules 11
     history: list[PaymentEvent] | None = None
     may_be_repaid: bool | None = None
+    booked_id: str = ""  # only if MONEY FIND has found the payment by the plain id in its file
 
     @property
     def events(self) -> list[PaymentEvent]:
@@ -176,9 +178,7 @@ class BookedPayout(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
         """The seed of the ids in the payout's files; "" if the ids are plain.
 
         A command line before 0.12.0 writes plain ids, and later files must repeat the first file's ids."""
-        files = [
-            export for export in self.exports if export.file and export.file.format in ("sepa", "paypal")
-        ]
+        files = [export for export in self.exports if export.file and export.file.format in FORMATS_WITH_IDS]
         if files and WITH_OWN_IDS not in files[0].key:
             return ""
         return self.opened.key

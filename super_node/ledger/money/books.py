@@ -76,6 +76,11 @@ class BookedPayment(msgspec.Struct, gc=False):
     was_paid: bool = False
     is_set_off: bool = False
 
+    @property
+    def plain_id(self) -> str:
+        """The id that does not depend on the cluster: see own_ids.py."""
+        return journal.identifier(journal.ID_LENGTH, self.payout, self.owner)
+
     def would_be_set_off(self, action: JournalAction, owed: int) -> bool:
         """Whether a return at this balance holds the payment back to repay a debt, and so is no failure."""
         return action == JournalAction.TAKE_BACK and self.state.is_open and owed < 0
@@ -266,6 +271,7 @@ class Books:
         self.payouts: dict[str, PayoutBook] = {}
         self.payments: list[BookedPayment] = []
         self._by_hash: dict[str, BookedPayment] = {}
+        self._by_plain_hash: dict[str, BookedPayment] = {}  # see payment_exported_as
         self.returned: dict[str, BookedPayment] = {}  # by owner: the payment that was last returned
         self.rejected: dict[str, BookedPayment] = {}  # by id: all that the bank has ever rejected
         self.by_key: dict[str, Transaction] = {}  # ADJUST and MOVE
@@ -309,6 +315,10 @@ class Books:
         """Return the payment with this id."""
         return self._by_hash.get(journal.hash_in(payment_id))
 
+    def payment_exported_as(self, plain_id: str) -> BookedPayment | None:
+        """Return the payment that has an own id in the books, and this plain id in a recorded file."""
+        return self._by_plain_hash.get(journal.hash_in(plain_id))
+
     def may_be_repaid(self, payment: BookedPayment) -> bool:
         """Whether a balance that a restore took from a list may already contain this payment's return."""
         opened = self.payouts[payment.payout].opened
@@ -342,11 +352,24 @@ class Books:
                     self._listed_at[entry.owner, transaction.currency] = transaction.serial
         elif transaction.payout:
             _apply_to_payout(self.payouts[transaction.payout], transaction, entries)
+            if action == JournalAction.EXPORT:
+                self._note_plain_ids(transaction)
         elif transaction.key:
             self.by_key[transaction.key] = transaction
 
         if action != JournalAction.PREPARE:
             self._apply_entries(transaction, entries)
+
+    def _note_plain_ids(self, export: Transaction) -> None:
+        """A command line before 0.12.0 writes plain ids, even if the payout has own ids."""
+        book = self.payouts[export.payout]
+        has_ids = export.file is not None and export.file.format in journal.FORMATS_WITH_IDS
+        if not has_ids or not book.opened.key or journal.WITH_OWN_IDS in export.key:
+            return
+
+        for payment in book.in_order:
+            if payment.export is export:
+                self._by_plain_hash[journal.hash_in(payment.plain_id)] = payment
 
     def _note_unmatched(self, transaction: Transaction) -> None:
         self.unmatched.add((transaction.payout, transaction.booking))

@@ -14,8 +14,9 @@ from pymongo import MongoClient
 
 from super_node.demo.mongodb import EmbeddedServer
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.money.bank_lines import BankAction, BankLine
 from super_node.ledger.money.book_replies import BookedPayout
-from super_node.ledger.money.journal import ID_LENGTH, hash_in, identifier
+from super_node.ledger.money.journal import ID_LENGTH, Booking, hash_in, identifier
 from super_node.ledger_client import LedgerClient
 from super_node.machine.machine import Machine
 from super_node.operations.payouts.owed_payout import pay_owed
@@ -137,11 +138,59 @@ def test_a_paypal_file_has_the_ids_of_the_books() -> None:
 
 def test_the_file_of_an_older_command_line_keeps_its_ids() -> None:
     office = new_office("a")
-    with mock.patch.object(BookedPayout, "file_seed", ""):
-        debits = pay(office)
+    debits = pay_with_older_command_line(office)
     assert debits[2].payment_id == BOB and export(office, "first") == debits
     assert read(office, debits[2])["changes"] and read(office, debits[0])["changes"]
     assert payments(office, "first") == PAID
+
+
+def pay_with_older_command_line(office: Office) -> list[BankReport]:
+    with mock.patch.object(BookedPayout, "file_seed", ""):
+        return pay(office)
+
+
+def test_an_older_command_line_finds_and_books_the_ids_that_it_has_exported() -> None:
+    office = new_office("a")
+    batch = pay_with_older_command_line(office)[0]
+    office.cluster.machine = Machine.load("test", office.cluster.machine.dump())
+    money = LedgerClient(office.cluster).money
+    booked_ids = [payment.id for payment in money.all_payments()]
+    (bob,) = money.find([hash_in(BOB)])
+    assert (bob.id, bob.booked_id, bob.state) == (BOB, booked_ids[1], "exported")
+
+    # It has a batch's payments from the journal, so one command names Bob's payment by both ids.
+    debit = Booking(subject=batch.file_id, message="camt.053", day="2100-01-04", amount="300.00")
+    credit = Booking(subject=BOB, message="camt.053", day="2100-01-05", amount="200.00")
+    lines = [
+        BankLine(BankAction.DEBIT, "first", booked_ids, debit, "debited"),
+        BankLine(BankAction.RETURN, "first", [BOB], credit, "AC04"),
+    ]
+    assert [money.bank(lines), money.bank(lines)] == [2, 0]
+    assert payments(office, "first") == {"ann": "paid", "bob": "returned"}
+    assert money.find([BOB])[0].events[-1].booking == credit
+
+    returned = BankReport(outcome="returned", payment_id=BOB, amount="200.00", date="2100-01-05")
+    transactions = len(office.cluster.machine.ledger.books.journal)
+    assert read(office, batch, returned)["known"] == 3
+    assert len(office.cluster.machine.ledger.books.journal) == transactions
+    assert office.run("money", "confirm", BOB, "--reason", "it has arrived").code == 0
+
+
+def test_a_plain_id_that_this_cluster_has_not_exported_names_no_payment() -> None:
+    with_own_ids = new_office("a")
+    pay(with_own_ids)
+    not_exported = new_office("b")
+    not_exported.pay("first", "--period", not_exported.day())
+    cluster = LocalCluster(Rules.OWN_IDS, interval_ms=TURN_MS, ban_threshold=1000)
+    cluster.ok("~LINEAGE", "c")
+    not_upgraded = Office(Path.cwd(), cluster)
+    pay_with_older_command_line(not_upgraded)
+
+    for office in (with_own_ids, not_exported, not_upgraded):
+        assert LedgerClient(office.cluster).money.find([BOB]) == []
+        assert office.run("money", "confirm", BOB).code == 1
+    cluster.ok("~RULES", NEWEST)
+    assert LedgerClient(cluster).money.find([BOB])
 
 
 def lose_payout(origin: str, name: str = "first") -> tuple[Office, list[BankReport]]:

@@ -1,6 +1,7 @@
-"""Dates the bookings for which a bank gives a time in UTC, or with another offset.
+"""Dates the bookings for which a bank gives a time.
 
-Such a booking has two days. For 2030-12-31T23:00:00Z and books in Berlin:
+A time with an offset is the bank's own time, so the booking keeps its written day. A time in UTC does not
+show the bank's day. Such a booking has two days. For 2030-12-31T23:00:00Z and books in Berlin:
 
     the written day, 31 December   identifies the booking (`Booking.day`), in every release and time zone
     the local day, 1 January       dates its transaction, and so decides the year
@@ -26,15 +27,20 @@ from super_node.runtime.asking import Asker
 _Key = tuple[str, int]  # a booking's written day and number
 
 
+def _has_offset(report: BankReport) -> bool:
+    """Whether the report has a time in another zone than UTC."""
+    return bool(report.time) and bool(datetime.fromisoformat(report.time).utcoffset())
+
+
 class LocalDays:
-    """Converts booking times. It reads the books' time zone only if a report has a time."""
+    """Converts booking times. It reads the books' time zone only if a report has a time in UTC."""
 
     def __init__(self, cluster: Asker) -> None:
         self._cluster = cluster
 
     def localized(self, report: BankReport) -> BankReport:
         """Return the report with its local day as the date."""
-        if not report.time:
+        if not report.time or _has_offset(report):
             return report
         day = datetime.fromisoformat(report.time).astimezone(self._zone).date()
         return replace(report, date=day.isoformat())
@@ -50,27 +56,32 @@ class StatementBookings:
     def __init__(self) -> None:
         self._paired: dict[_Key, _Key] = {}  # the key in the history, by the key in the statement
 
-    def identify(self, event: PaymentEvent, local_day: str, history: Sequence[PaymentEvent]) -> Booking:
-        """Return the event's booking with the day and the number that it has, or gets, in the history."""
+    def identify(self, event: PaymentEvent, local: BankReport, history: Sequence[PaymentEvent]) -> Booking:
+        """Return the event's booking with the day and the number that it has, or gets, in the history.
+
+        local: the event's report, with its local day."""
         booking = event.booking
         assert booking is not None
         written = (booking.day, booking.number)
         if written not in self._paired:
-            self._paired[written] = self._pair(written, event, local_day, history)
+            self._paired[written] = self._pair(written, event, local, history)
 
         day, number = self._paired[written]
         return replace(booking, day=day, number=number)
 
     def _pair(
-        self, written: _Key, event: PaymentEvent, local_day: str, history: Sequence[PaymentEvent]
+        self, written: _Key, event: PaymentEvent, local: BankReport, history: Sequence[PaymentEvent]
     ) -> _Key:
         day, number = written
+        # Release 0.11.0 has converted no time, and 0.12.0 has converted every time.
+        may_have_other_date = day != local.date or _has_offset(local)
+
         dates: dict[_Key, set[int]] = defaultdict(set)
         for earlier in history:
             if earlier.action != event.action or earlier.booking is None:
                 continue
-            if day != local_day and earlier.booking == event.booking and earlier.date != event.date:
-                return written  # release 0.11.0 has dated it by its written day
+            if may_have_other_date and earlier.booking == event.booking and earlier.date != event.date:
+                return written
             dates[earlier.booking.day, earlier.booking.number].add(earlier.date)
 
         taken = set(self._paired.values())

@@ -321,7 +321,7 @@ class _Preview:
         for payment in match.payments:
             numbered = replace(booking, number=self._number(report, file, payment.id))
             bookings = self._bookings[file, report.statement, payment.id, action]
-            numbered = bookings.identify(PaymentEvent(action, date, numbered), local.date, payment.events)
+            numbered = bookings.identify(PaymentEvent(action, date, numbered), local, payment.events)
             booking_key = (file, report.statement, payment.id, action, numbered)
             if action == JournalAction.DEBIT and booking_key in self._booking_keys:
                 repeated = replace(numbered, number=numbered.number + 1)

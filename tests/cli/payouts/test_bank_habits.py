@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import tracemalloc
+from functools import partial
 from itertools import permutations
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
+from super_node.operations import booking_days
 from super_node.pay.bank_replies import MAX_BYTES
+from super_node.settings import PayoutSettings
 from tests.cli.payouts.test_books import payments, shown
-from tests.cli.payouts.test_period_payout import Office
-from tests.cli.payouts.test_period_payout import office as office
+from tests.cli.payouts.test_period_payout import TURN_MS, Office
 from tests.cli.payouts.test_reconcile import exported as exported
 from tests.cli.payouts.test_reconcile import paid_to_bob
 from tests.pay.test_bank_replies import at, entry, statement, transfer
 from tests.support.examples import sample
+from tests.support.local_cluster import LocalCluster
 
 
 def debit_of_bob(office: Office, status: str = "BOOK") -> str:
@@ -38,10 +42,19 @@ def test_a_booking_without_a_status_is_named(office: Office, status: str) -> Non
     assert listed["payment_id"] in office.run("money", "reconcile", "reply.xml").out
 
 
-# The books are in UTC, where all of these are 1 January.
-NIGHT = at("DtTm", "2030-12-31T20:00:00-05:00")
-MORNING = at("DtTm", "2031-01-01T09:00:00-05:00")
+# In Tokyo, all of these are 1 January.
+NIGHT = at("DtTm", "2030-12-31T20:00:00Z")
+MORNING = at("DtTm", "2031-01-01T09:00:00Z")
 NEW_YEAR = at("Dt", "2031-01-01")
+
+
+@pytest.fixture
+def office(tmp_path: Path) -> Office:
+    """Has its books in Tokyo."""
+    cluster = LocalCluster(interval_ms=TURN_MS, ban_threshold=1000)
+    in_tokyo = PayoutSettings(period="day", timezone="Asia/Tokyo")
+    with mock.patch.object(cluster, "begin_periods", partial(cluster.begin_periods, in_tokyo)):
+        return Office(tmp_path, cluster)
 
 
 def debits(office: Office, *dates: str, kind: str = "camt.053") -> bytes:
@@ -52,22 +65,27 @@ def debits(office: Office, *dates: str, kind: str = "camt.053") -> bytes:
 @pytest.mark.parametrize(
     ("time", "year"),
     [
-        ("2030-12-31T20:00:00.123456789-05:00", "2031"),
-        ("2031-01-01T00:30:00+01:00", "2030"),
-        ("2030-12-31T24:00:00-01:00", "2031"),
-        ("2030-12-31T24:00:00Z", "2030"),
+        ("2030-12-31T20:00:00.123456789Z", "2031"),
+        ("2030-12-31T20:00:00+00:00", "2031"),
+        ("2030-12-31T14:00:00Z", "2030"),
+        ("2030-12-31T24:00:00Z", "2031"),
+        ("2030-12-31T20:00:00-05:00", "2030"),
+        ("2031-01-01T00:00:00+13:00", "2031"),
+        ("2030-12-31T24:00:00-01:00", "2030"),
         ("2030-12-31T23:30:00", "2030"),
         ("2030-12-31T99:00:00-05:00", "2030"),
     ],
 )
-def test_a_booking_counts_in_the_year_of_the_books_time_zone(office: Office, time: str, year: str) -> None:
+def test_a_booking_keeps_the_banks_day_unless_its_time_is_in_utc(
+    office: Office, time: str, year: str
+) -> None:
     read(office, debits(office, at("DtTm", time)))
     assert paid_to_bob(office, "--year", year) == "200.00"
 
 
 def test_a_listed_booking_has_its_local_day(office: Office) -> None:
     (listed,) = read(office, debits(office, NIGHT).replace(b"200.00", b"7.00"))["unmatched"]
-    assert (listed["date"], listed["time"]) == ("2031-01-01", "2030-12-31T20:00:00-05:00")
+    assert (listed["date"], listed["time"]) == ("2031-01-01", "2030-12-31T20:00:00+00:00")
 
 
 @pytest.mark.parametrize("dates", [[NIGHT], [NIGHT, NIGHT], [NIGHT, MORNING], [MORNING, NIGHT, NIGHT]])
@@ -76,9 +94,19 @@ def test_a_booking_that_was_dated_by_its_written_day_is_known(
     office: Office, dates: list[str], amount: bytes
 ) -> None:
     content = debits(office, *dates).replace(b"200.00", amount)
-    read(office, content.replace(b"-05:00", b""))  # as release 0.11.0 has read it
+    read(office, content.replace(b":00Z", b":00"))  # as release 0.11.0 has read it
     transactions = len(office.ledger.books.journal)
     assert read(office, content)["changes"] == []
+    assert len(office.ledger.books.journal) == transactions
+
+
+def test_the_bookings_whose_offsets_were_converted_are_known(office: Office) -> None:
+    nights = [at("DtTm", f"2030-12-{day}T20:00:00-05:00") for day in (30, 31)]
+    with mock.patch.object(booking_days, "_has_offset", return_value=False):  # as release 0.12.0 has read it
+        read(office, debits(office, *nights))
+    transactions = len(office.ledger.books.journal)
+    for dates in (nights[1:], nights, nights[::-1]):
+        assert read(office, debits(office, *dates))["changes"] == []
     assert len(office.ledger.books.journal) == transactions
 
 

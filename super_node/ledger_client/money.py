@@ -140,6 +140,11 @@ class MoneyCommands(ClientSection):
         else:
             self._send("MONEY", "CONFIRM", payment_id, reason)
 
+    def sent(self, payment_id: str, noon: int, reason: str | None = None) -> None:
+        """Mark a payment as paid on the day that has this noon, in ms. reason: as for `confirm`."""
+        reasons = [] if reason is None else [reason]
+        self._send("MONEY", "SENT", payment_id, noon, *reasons)
+
     def return_(self, payment_id: str, reason: str) -> None:
         """Mark a payment as returned, so that its amount is owed again."""
         self._send("MONEY", "RETURN", payment_id, reason)

@@ -6,7 +6,7 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from datetime import datetime, tzinfo
+from datetime import date, tzinfo
 from decimal import Decimal
 from functools import cached_property
 from itertools import chain
@@ -28,7 +28,7 @@ from super_node.operations.bank_advice import (
     settle_advice,
 )
 from super_node.operations.bank_ids import BankIds
-from super_node.operations.books import zone_of_books
+from super_node.operations.books import noon_of, zone_of_books
 from super_node.pay import sepa
 from super_node.pay.bank_replies import BankOutcome, BankReport
 from super_node.runtime.asking import Asker, NoPermissionError
@@ -196,7 +196,7 @@ class Matcher:
         """Return the moment at which a booking of this day counts; 0 without a day."""
         if not day:
             return 0
-        return 1000 * int(datetime.fromisoformat(day).replace(hour=12, tzinfo=self._zone).timestamp())
+        return noon_of(date.fromisoformat(day), self._zone)
 
     def is_deducted(self, payment: ListedPayment) -> bool:
         """Whether exactly the payment's amount was deducted from its owner since the payout."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Collection, Iterator
-from datetime import datetime, tzinfo
+from datetime import date, datetime, time, tzinfo
 from typing import NamedTuple
 
 import msgspec
@@ -157,6 +157,11 @@ def zone_of_books(cluster: Asker) -> tzinfo:
 def year_start(year: int, zone: tzinfo) -> int:
     """Return the first millisecond of a calendar year."""
     return 1000 * int(datetime(year, 1, 1, tzinfo=zone).timestamp())
+
+
+def noon_of(day: date, zone: tzinfo) -> int:
+    """Return the moment at which a payment or a booking of this day counts."""
+    return 1000 * int(datetime.combine(day, time(hour=12), zone).timestamp())
 
 
 def _of_all_time(cluster: Asker, owner: str | None) -> Iterator[_BalanceSpan]:
@@ -316,12 +321,16 @@ def _owed(cluster: Asker, owner: str, currency: str) -> str:
 
 
 def settle(
-    cluster: Asker, payment_id: str, *, is_paid: bool, reason: str | None
+    cluster: Asker, payment_id: str, *, is_paid: bool, reason: str | None, paid_on: date | None = None
 ) -> tuple[ListedPayment, str]:
-    """Mark a payment as paid or as returned. Return it, and what its owner is owed now."""
+    """Mark a payment as paid or as returned. Return it, and what its owner is owed now.
+
+    paid_on: the day on which the money was sent; by default today."""
     money = LedgerClient(cluster).money
     payment_id = payment_id.strip()
-    if is_paid:
+    if is_paid and paid_on:
+        money.sent(payment_id, noon_of(paid_on, zone_of_books(cluster)), reason)
+    elif is_paid:
         money.confirm(payment_id, reason)
     else:
         money.return_(payment_id, reason or "")

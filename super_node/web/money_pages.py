@@ -10,7 +10,8 @@ from typing import TypeVar
 import msgspec
 import wtforms
 from flask import abort, request, url_for
-from wtforms import BooleanField, Field, HiddenField, SelectChoice, StringField
+from wtforms import BooleanField, DateField, Field, HiddenField, SelectChoice, StringField
+from wtforms.validators import Optional
 
 from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.money.periods import PeriodState
@@ -109,6 +110,16 @@ class Reviewed(Form):
         elif not self.errors and self.validate() and self.needs_consent and not self.understood.data:
             refuse(self, self.understood, "Read the warnings, and tick this box to continue.")
         return not self.errors
+
+
+class PaidForm(Reviewed):
+    """Marks a payment or a payout as paid."""
+
+    paid_on = DateField(
+        "Paid on",
+        [Optional()],
+        description="The day on which the money was sent. Leave it empty for today.",
+    )
 
 
 def _hash(rows: Sequence[Concern] | Sequence[Change]) -> str:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import argparse
 import sys
 from collections.abc import Iterable, Sequence
+from datetime import date
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +26,14 @@ _MAX_PRINTED = 20  # concerns with one code
 
 class DeclinedError(Exception):
     """The user has not confirmed a step."""
+
+
+def parse_date(text: str) -> date:
+    """Return the value of an option that takes a day."""
+    try:
+        return date.fromisoformat(text)
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a date: give one such as 2027-01-04") from None
 
 
 def warn(text: str) -> None:

@@ -17,6 +17,7 @@ from super_node.cli.output import failed, print_json, print_table, step_bar
 from super_node.cli.payouts import money_reports
 from super_node.cli.payouts.common import (
     RETRY_S,
+    parse_date,
     payment_as_json,
     warn,
     warn_if_empty,
@@ -88,7 +89,11 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def _add_payment_changes(add: Callable[[str, _Handler, str], argparse.ArgumentParser]) -> None:
     confirm = add("confirm", _settle, "mark one payment as paid")
     confirm.add_argument("--reason", metavar="TEXT", help="required if the payment is returned or cancelled")
+    confirm.add_argument(
+        "--on", type=parse_date, metavar="DATE", help="the day on which the money was sent (default: today)"
+    )
     returned = add("return", _settle, "mark one payment as returned, so that its amount is owed again")
+    returned.set_defaults(on=None)
     reopen = add("reopen", _reopen, "reopen a payment that was marked as paid by mistake")
     reopen.add_argument("--all", action="store_true", help="also all that its payout's --paid has marked")
     for each in (returned, reopen):
@@ -178,7 +183,11 @@ def _print_posted(posted: books.Posted, verb: str, options: argparse.Namespace) 
 
 def _settle(cluster: Asker, _settings: Settings, options: argparse.Namespace) -> None:
     payment, owed = books.settle(
-        cluster, options.payment, is_paid=options.subcommand == "confirm", reason=options.reason
+        cluster,
+        options.payment,
+        is_paid=options.subcommand == "confirm",
+        reason=options.reason,
+        paid_on=options.on,
     )
     if options.json:
         print_json(payment_as_json(payment) | {"owed": owed})

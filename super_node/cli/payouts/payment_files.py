@@ -10,11 +10,11 @@ import argparse
 import contextlib
 import re
 from collections.abc import Iterator
-from datetime import date
 from itertools import permutations
 from pathlib import Path
 
 from super_node.cli.options import OptionGroup
+from super_node.cli.payouts.common import parse_date
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     Export,
@@ -38,7 +38,7 @@ def add_options(parser: OptionGroup) -> None:
         parser.add_argument(f"--{name}", type=Path, metavar="FILE", help=text)
     parser.add_argument(
         "--execute-on",
-        type=_date,
+        type=parse_date,
         metavar="DATE",
         help="the day on which the bank executes the SEPA file (default: the day on which the payout began)",
     )
@@ -49,13 +49,6 @@ def add_options(parser: OptionGroup) -> None:
         help="write an exported file with the current payer details and addresses, if the bank has refused "
         "it; the payments keep their ids, and a SEPA file gets a new message id",
     )
-
-
-def _date(text: str) -> date:
-    try:
-        return date.fromisoformat(text)
-    except ValueError:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a date: give one such as 2027-01-04") from None
 
 
 def requested(options: argparse.Namespace) -> FileRequest:

@@ -25,6 +25,7 @@ from super_node.cli.payouts.common import (
     DeclinedError,
     concerns_as_json,
     confirm,
+    parse_date,
     print_concerns,
     print_state,
     run_as_json,
@@ -112,6 +113,12 @@ def _add_steps(group: OptionGroup) -> None:
         action="store_true",
         help="recompute the payout that another user has made, and approve its export",
     )
+    group.add_argument(
+        "--on",
+        type=parse_date,
+        metavar="DATE",
+        help="with --paid, the day on which the money was sent (default: today)",
+    )
 
 
 def run(options: argparse.Namespace) -> int:
@@ -161,6 +168,8 @@ def _check_options(options: argparse.Namespace) -> None:
         )
     if changes_state and (given := period_payout.given_options(options)):
         raise _UsageError(f"--undo, --paid and --approve only change the payout's state: omit {given[0]}")
+    if options.on and not options.paid:
+        raise _UsageError("--on is the day on which the money was sent: add --paid")
     if options.owed and options.period:
         raise _UsageError("--owed pays no period: omit --period")
     if (options.owner or options.currency) and not options.owed:
@@ -179,6 +188,8 @@ def _check_fit(options: argparse.Namespace, existing: PayoutDescription | None) 
     """Raise an error if the options do not fit the payout that has this name."""
     if options.approve and not (existing and existing.totals):
         raise ClusterError(f"'{options.name}' is not a complete payout of money: `payouts` lists them")
+    if options.on and existing and not existing.pays_money:
+        raise _UsageError(f"payout '{existing.name}' pays points, so it is not in the books: omit --on")
     is_owed = existing is not None and existing.pays_money and not existing.period
     if (is_owed or options.owed) and (options.pool or options.statements):
         raise _UsageError(

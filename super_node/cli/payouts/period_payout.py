@@ -219,6 +219,7 @@ def _pay(
             "files": payment_files.requested(options),
             "dry_run": options.dry_run,
             "mark_paid": options.paid,
+            "paid_on": options.on,
         }
         if options.owed or (existing and existing.pays_money and not existing.period and not options.period):
             selection = {

@@ -21,7 +21,7 @@ from super_node.ledger.arguments import Reason, RunId
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.owner_commands import known_owner
 from super_node.ledger.handlers import WithLedger, handler
-from super_node.ledger.money import approval, booking, journal
+from super_node.ledger.money import approval, booking, journal, payment_dates
 from super_node.ledger.money.approval_commands import before_export
 from super_node.ledger.money.book_arguments import KnownPayment, LiveBook
 from super_node.ledger.money.book_replies import Recipient
@@ -36,6 +36,7 @@ from super_node.ledger.money.journal import (
     exact,
 )
 from super_node.ledger.money.journal_kinds import BookAccount, JournalAction, JournalEntryKind
+from super_node.ledger.money.payment_dates import Noon
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED
 from super_node.ledger.money.transfer_count import TransferCount
@@ -241,15 +242,39 @@ def _post_by_hand(
     help="Marks a payment as paid; one that is returned or cancelled requires a reason",
 )
 def confirm(ledger: Ledger, context: Context, payment: KnownPayment, reason: Reason = "") -> Reply:
+    return _confirm(ledger, context, payment, reason, context.at_ms)
+
+
+@_admin(
+    "MONEY SENT payment date [reason]",
+    rules=Rules.PAYMENT_DATES,
+    granted_with="money|confirm",
+    help="Marks a payment as paid on a given day",
+)
+def confirm_on(
+    ledger: Ledger, context: Context, payment: KnownPayment, noon: Noon, reason: Reason = ""
+) -> Reply:
+    date = payment_dates.date_on(noon, ledger.books.payouts[payment.payout], context)
+    if payment.state == PaymentState.PAID:
+        payment_dates.require_paid_on(noon, [payment.changed.date])
+    elif payment.state == PaymentState.RETURNED and payment.was_paid:  # it would count twice in that year
+        raise RefusedError(
+            "ERR the payment was paid before it was returned, and keeps that date: give no date"
+        )
+    return _confirm(ledger, context, payment, reason, date)
+
+
+def _confirm(ledger: Ledger, context: Context, payment: BookedPayment, reason: str, date: int) -> Reply:
     if payment.state == PaymentState.PAID:
         _keep_state(ledger, context, payment, reason)
         return OK
     if payment.state.is_owed_again:
-        return _revive(ledger, context, payment, reason)
+        return _revive(ledger, context, payment, reason, date)
 
     if not payment.state.is_sent:  # an export has already required the approval
         approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
-    _settle(ledger, context, JournalAction.CONFIRM, payment, PaymentState.PAID, reason or "confirmed by hand")
+    reason = reason or "confirmed by hand"
+    _settle(ledger, context, JournalAction.CONFIRM, payment, PaymentState.PAID, reason, date)
     return OK
 
 
@@ -262,7 +287,7 @@ def _keep_state(ledger: Ledger, context: Context, payment: BookedPayment, reason
         )
 
 
-def _revive(ledger: Ledger, context: Context, payment: BookedPayment, reason: str) -> Reply:
+def _revive(ledger: Ledger, context: Context, payment: BookedPayment, reason: str, date: int) -> Reply:
     """Mark a payment as paid after all. Without the reason, a late retry could reverse a return."""
     if not reason:
         raise RefusedError(
@@ -272,7 +297,7 @@ def _revive(ledger: Ledger, context: Context, payment: BookedPayment, reason: st
     if context.rules >= Rules.TWO_PEOPLE and not payment.exports:
         approval.require_approval(ledger, context, ledger.books.payouts[payment.payout])
 
-    _settle(ledger, context, JournalAction.REVIVE, payment, PaymentState.PAID, reason)
+    _settle(ledger, context, JournalAction.REVIVE, payment, PaymentState.PAID, reason, date)
     return OK
 
 
@@ -346,9 +371,10 @@ def _settle(
     payment: BookedPayment,
     state: PaymentState,
     reason: str,
+    date: int | None = None,
 ) -> None:
     entry = booking.state_entry(ledger, payment, state)
-    post_changes(ledger, context, action, payment.payout, [entry], reason=reason)
+    post_changes(ledger, context, action, payment.payout, [entry], reason=reason, date=date)
 
 
 def post_changes(
@@ -373,7 +399,7 @@ def post_changes(
     record = ledger.payout_records[payout]
     is_paid = book.states[PaymentState.PAID] > 0 and not book.has_open_payments
     if is_paid and record.paid_at is None and record.undone is None:
-        payouts.mark_paid(ledger, context, record)
+        payouts.mark_paid(ledger, context, record, context.at_ms)
 
 
 def _notify_of_change(

@@ -482,9 +482,9 @@ def move_entries(source: str, target: str, units: int, decimals: int) -> list[Jo
     ]
 
 
-def before_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
+def before_paid(ledger: Ledger, context: Context, record: PayoutRecord, date: int) -> None:
     """Raise RefusedError unless the payout may be marked as paid. A repeated mark covers the later
-    exports."""
+    exports, with this date."""
     if context.rules < Rules.BOOKS or record.of_period is None:
         return
     require_current(ledger)
@@ -501,7 +501,7 @@ def before_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
     if covers_reopened:
         require_approval(ledger, context, book)
     if book.states[PaymentState.EXPORTED] or covers_due or covers_reopened:
-        _mark(ledger, context, record, context.at_ms)
+        _mark(ledger, context, record, date)
         payout_changed(ledger, context, record.name)
 
 

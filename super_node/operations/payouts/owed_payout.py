@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from datetime import date
 
 import msgspec
 
@@ -43,6 +44,7 @@ def pay_owed(
     files: FileRequest = NO_FILES,
     dry_run: bool = False,
     mark_paid: bool = False,
+    paid_on: date | None = None,
     reviewed: str | None = None,
     progress: Progress = quiet,
 ) -> PeriodPayout:
@@ -53,7 +55,7 @@ def pay_owed(
     existing = _existing(cluster, name, mark_paid=mark_paid)
     warnings: list[Concern] = []
     if existing and existing.complete_at:
-        payout = runs.settle_payments(cluster, name, progress) if mark_paid else existing
+        payout = runs.settle_payments(cluster, name, progress, paid_on) if mark_paid else existing
         run = runs.of_existing(payout)
         plan = frozen_plan(payout)
     else:

@@ -13,6 +13,7 @@ exports.py makes the payment files from those payments.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from datetime import date
 from typing import NamedTuple
 
 import msgspec
@@ -144,6 +145,7 @@ def pay_period(
     writes_list: bool = False,
     dry_run: bool = False,
     mark_paid: bool = False,
+    paid_on: date | None = None,
     reviewed: str | None = None,
     progress: Progress = quiet,
 ) -> PeriodPayout:
@@ -151,8 +153,9 @@ def pay_period(
 
     period_name: may be omitted for an existing payout. pool, variables: replace those parts of the plan.
     files: those that will be exported; a payout that they cannot express is not begun. mark_paid: first
-    record that an existing payout's money is sent. reviewed: record only amounts with this runs.fingerprint.
-    writes_list: the amounts go into a spreadsheet, from which somebody may pay.
+    record that an existing payout's money was sent, on the day paid_on or else today. reviewed: record only
+    amounts with this runs.fingerprint. writes_list: the amounts go into a spreadsheet, from which somebody
+    may pay.
 
     Raises ClusterError, ConfigError, PlanError and PaymentFileError."""
     existing = LedgerClient(cluster).reward.find_payout(name)
@@ -182,7 +185,7 @@ def pay_period(
             f"{ambiguity}. This payout keeps its recorded plan" for ambiguity in ambiguities(settings)
         ]
         precomputed = None
-        payout = runs.settle_payments(cluster, name, progress) if mark_paid else existing
+        payout = runs.settle_payments(cluster, name, progress, paid_on) if mark_paid else existing
         run = runs.of_existing(payout)
 
     # Only the frozen plan counts from here on: another run may have begun the payout under another plan.

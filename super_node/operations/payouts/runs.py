@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import secrets
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import date
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -16,6 +17,7 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.payout_replies import ClaimBatch, ClaimedPoints, PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.reward import all_batches
+from super_node.operations.books import noon_of, zone_of_books
 from super_node.operations.payouts.lookups import totals_of
 from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.periods import period_name
@@ -215,10 +217,15 @@ def _double_payment_warnings(cluster: Asker, name: str, books: BookedPayout) -> 
         )
 
 
-def settle_payments(cluster: Asker, name: str, progress: Progress) -> PayoutDescription:
-    """Mark a payout of money as paid, and return it."""
+def settle_payments(
+    cluster: Asker, name: str, progress: Progress, paid_on: date | None = None
+) -> PayoutDescription:
+    """Mark a payout of money as paid, by default today, and return it."""
     client = LedgerClient(cluster)
-    client.reward.paid(name)
+    if paid_on:
+        client.reward.sent(name, noon_of(paid_on, zone_of_books(cluster)))
+    else:
+        client.reward.paid(name)
     client.money.finish_booking(progress)
     return client.reward.payouts(name)[0]
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from datetime import date
 from enum import StrEnum
 from functools import partial
 from operator import attrgetter
@@ -43,7 +44,7 @@ from super_node.web.forms import (
     show,
     uploaded,
 )
-from super_node.web.money_pages import READ, Reviewed, money_refusals, payout_url, searched
+from super_node.web.money_pages import READ, PaidForm, money_refusals, payout_url, searched
 from super_node.web.pages import number
 from super_node.web.payment_labels import STAFF_LABELS
 from super_node.web.routes import Needs, Routes
@@ -178,7 +179,7 @@ class _PaymentChoice(StrEnum):
     ALL_PENDING = "all pending"
 
 
-class PaymentForm(Reviewed):
+class PaymentForm(PaidForm):
     """What became of one payment."""
 
     outcome = RadioField("What has happened?", [InputRequired("Choose what has happened.")])
@@ -203,9 +204,12 @@ def payment() -> Response:
         is_expected = outcome == _PaymentChoice.PAID and payment.state.is_open
         if not form.reason.data and not is_expected:
             refuse(form, form.reason, "Enter a reason.")
+        elif form.paid_on.data and outcome != _PaymentChoice.PAID:
+            refuse(form, form.paid_on, "Leave the date empty, unless you mark the payment as paid.")
         else:
-            with refusals(form):
-                return done(_change(payment, outcome, form.reason.data or ""), payout_url(payment.payout))
+            with refusals(form, form.paid_on if form.paid_on.data else None):
+                message = _change(payment, outcome, form.reason.data or "", form.paid_on.data)
+                return done(message, payout_url(payment.payout))
 
     return show(
         "money/payment.html",
@@ -241,7 +245,7 @@ def _outcomes(payment: ListedPayment) -> dict[_PaymentChoice, str]:
     return choices
 
 
-def _change(payment: ListedPayment, outcome: _PaymentChoice, reason: str) -> str:
+def _change(payment: ListedPayment, outcome: _PaymentChoice, reason: str, paid_on: date | None) -> str:
     """Record the outcome, and return the message for the user."""
     match outcome:
         case _PaymentChoice.PENDING | _PaymentChoice.ALL_PENDING:
@@ -251,7 +255,7 @@ def _change(payment: ListedPayment, outcome: _PaymentChoice, reason: str) -> str
             )
             return f"Pending again: {counted(len(reopened), 'payment')}."
         case _PaymentChoice.PAID:
-            books.settle(visit.cluster, payment.id, is_paid=True, reason=reason or None)
+            books.settle(visit.cluster, payment.id, is_paid=True, reason=reason or None, paid_on=paid_on)
             return f"The payment to {owner_label(payment.owner)} is marked as paid."
         case _PaymentChoice.RETURNED:
             after, _ = books.settle(visit.cluster, payment.id, is_paid=False, reason=reason)

@@ -31,9 +31,10 @@ from super_node.runtime.wording import owner_label
 from super_node.settings import ConfigError
 from super_node.web import work
 from super_node.web.acknowledgements import acknowledge
-from super_node.web.forms import Paged, done, sentence, show
+from super_node.web.forms import Paged, done, refusals, sentence, show
 from super_node.web.money_pages import (
     READ,
+    PaidForm,
     Reviewed,
     booked,
     books_of,
@@ -277,15 +278,15 @@ def _made(description: PayoutDescription) -> Response:
 @pages.form("/payouts/paid", Needs(*READ, "REWARD PAID"), slow=True)
 def mark_paid() -> Response:
     description = named_payout()
-    form = Reviewed()
+    form = PaidForm()
     books = books_of(description)
     states = books.states_to_mark
     payments = LedgerClient(visit.cluster).money.all_payments(payout=description.name)
     covered = [payment.amount for payment in payments if payment.state in states]
     lacks_approval = books.lacks_approval and not books.exports
     if covered and not lacks_approval and form.confirms(reviews.version_of(books)):
-        with money_refusals(form):
-            runs.settle_payments(visit.cluster, description.name, visit.progress)
+        with refusals(form, form.paid_on if form.paid_on.data else None):
+            runs.settle_payments(visit.cluster, description.name, visit.progress, form.paid_on.data)
             return done("The payments are marked as paid.", payout_url(description.name))
     return show(
         "money/paid.html",

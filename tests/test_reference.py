@@ -8,6 +8,7 @@ import os
 import re
 import subprocess
 import sys
+import time
 import urllib.request
 from collections import defaultdict
 from collections.abc import Iterator
@@ -237,6 +238,7 @@ SETTINGS SET web.public true / SETTINGS SHOW / SETTINGS SECRETS / LOGIN PROPOSAL
 NODE SITE 1 Bern / NODE SITES / NODE OVERRULE a
 NODE INVITE abababababababababababababababababababababababababababababababab 60 0
 MONEY PAGE p 0 / PLAN SHOW 2026-01 / MONEY BOOK / MONEY PAYOUT p / MONEY APPROVE p a / {export}
+MONEY SENT {payment} {now} / REWARD SENT p {now} / MONEY REOPEN {payment} a
 MONEY CONFIRM {payment} / MONEY REOPEN {payment} a / OWNER SET left / OWNER UNSETTLED left / OWNER ERASE left
 MONEY RECONCILE DEBIT a {payment} / MONEY RETURN {payment} a / MONEY CONFIRM {payment} a / MONEY BANK {lines}
 MONEY ADJUST a 2 EUR a a{round} / MONEY MOVE a b 1 EUR a m{round} / MONEY OWED o {plan} run / REWARD UNDO o 0
@@ -433,6 +435,7 @@ def run_scenario(node: RaftNode, comparison: Comparison, number: int) -> None:
         url=f"http://127.0.0.1:{port}/health/live",
         port=port,
         round=number,
+        now=time.time_ns() // 1_000_000,
         payout=" / ".join(recorded_payout(node)),
         export=f"MONEY PREPARE p run 0 {recipients} / MONEY EXPORT p run 1 0 {file}"
         " / MONEY REPEAT p run paypal",

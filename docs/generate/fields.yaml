@@ -250,7 +250,7 @@ outputs:
       | Release 0.10.0 has reconciled the payment | The same booking is known, and the payment keeps its year. A later debit is listed until you read the earlier statement again |
       | A UTF-8 file has bytes of another encoding, or begins with a blank line | It is read. Such bytes count as ISO 8859-15, or else as Windows-1252 |
       | A booking has no status, or a proprietary status | It is listed with the `outcome` `unknown`, and is not stored |
-      | A booking has a time in UTC, or with another offset | It counts on that time's day in `payouts.timezone`. A booking that release 0.11.0 has recorded keeps its date |
+      | A booking has a time | It counts on the day that the bank has written. A time in UTC counts on its day in `payouts.timezone`. A booking that an earlier release has recorded keeps its date |
       | A zip archive has an unreadable file | Nothing is recorded. PDF files are skipped |
 
       The next payout's review repeats overpayments, and the listed bookings that name a payment or a file.
@@ -978,6 +978,18 @@ commands:
     reply: OK
     errors:
       ERR: The payout is unknown, incomplete or undone, lacks a required approval, or began before release 0.3.0.
+  REWARD SENT:
+    sent by: users
+    notes: >-
+      As `REWARD PAID`, but the payments [count on the given day](../guides/books.md#the-date-of-a-payment). The command is
+      idempotent.
+    arguments:
+      date: Noon of the day in `payouts.timezone`, in Unix milliseconds.
+    reply: OK
+    errors:
+      ERR: >-
+        As for `REWARD PAID`; or the payout pays points; or the day is in the future or before the payout's credits; or all
+        its payments are paid with another date.
   REWARD UNDO:
     sent by: program
     notes: >-
@@ -1242,6 +1254,10 @@ commands:
     errors: *invalid
   MONEY FIND:
     sent by: users
+    notes: >-
+      Since rules version 13, every command also accepts the id that a command line before 0.12.0 has
+      [written into a file](../guides/payment-files.md#payment-ids). For such an id, the reply has that id as `id`, and the
+      id in the books as `booked_id`.
     arguments:
       payment: &payment_id A payment's id. Only its last 16 characters count, in either case.
     reply: page
@@ -1321,6 +1337,19 @@ commands:
     reply: OK
     errors:
       ERR: The payment is unknown, or is returned or cancelled and no reason is given.
+  MONEY SENT:
+    sent by: users
+    notes: >-
+      As `MONEY CONFIRM`, but the payment [counts on the given day](../guides/books.md#the-date-of-a-payment). The command
+      is idempotent.
+    arguments:
+      payment: *payment_id
+      date: Noon of the day in `payouts.timezone`, in Unix milliseconds.
+    reply: OK
+    errors:
+      ERR: >-
+        As for `MONEY CONFIRM`; or the day is in the future or before the payout's credits; or the payment is, or was, paid
+        with another date.
   MONEY RETURN:
     sent by: users
     notes: The command is idempotent. If the payment is overpaid, each new reason first returns one overpayment.
@@ -2903,4 +2932,4 @@ since:
     NODE INVITE]
   0.12.0: [NOTICE DETAILS, NOTICE HEALTH,
     NODE OVERRULE, MONEY IDS, MONEY REJECTIONS, MONEY REPEAT, FLEET RECORDS, FLEET REVERT, PERIOD EDITS, PERIOD PREVIEW]
-  0.13.0: [PERIOD GAPS]
+  0.13.0: [MONEY SENT, PERIOD GAPS, REWARD SENT]

@@ -89,6 +89,10 @@ class RewardCommands(ClientSection):
         """Mark a payout as paid."""
         self._send("REWARD", "PAID", name)
 
+    def sent(self, name: str, noon: int) -> None:
+        """Mark a payout of money as paid on the day that has this noon, in ms."""
+        self._send("REWARD", "SENT", name, noon)
+
     def payouts(self, name: str | None = None) -> list[PayoutDescription]:
         """Return the first page of the payouts, newest first, or only the payout with this name."""
         options = [] if name is None else [name]

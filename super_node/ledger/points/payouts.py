@@ -23,7 +23,9 @@ from super_node.ledger.arguments import PayoutName, RunId
 from super_node.ledger.enrollment.audit_actions import AuditAction
 from super_node.ledger.enrollment.followers import MEMBER, Follower
 from super_node.ledger.handlers import WithLedger, handler
-from super_node.ledger.money import back_pay, booking
+from super_node.ledger.money import back_pay, booking, payment_dates
+from super_node.ledger.money.payment_dates import Noon
+from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.periods import MAX_LISTED
 from super_node.ledger.money.shares import PeriodReader, payouts_by_period
 from super_node.ledger.notification import payout_notices
@@ -219,20 +221,53 @@ def _check_may_undo(ledger: Ledger, context: Context, record: PayoutRecord) -> N
     help="Marks a payout as paid, after which it cannot be undone",
 )
 def paid(ledger: Ledger, context: Context, name: PayoutName) -> Reply:
+    record = _complete_record(ledger, name)
+    booking.before_paid(ledger, context, record, context.at_ms)
+    if record.paid_at is None:
+        mark_paid(ledger, context, record, context.at_ms)
+    return OK
+
+
+@_payout(
+    "REWARD SENT name date",
+    kind=WRITE,
+    rules=Rules.PAYMENT_DATES,
+    granted_with="reward|paid",
+    help="Marks a payout of money as paid on a given day",
+)
+def paid_on(ledger: Ledger, context: Context, name: PayoutName, noon: Noon) -> Reply:
+    record = _complete_record(ledger, name)
+    booking.require_current(ledger)
+    book = ledger.books.payouts.get(name)
+    if book is None:
+        raise RefusedError(f"ERR payout '{name}' pays points, so it is not in the books: give no date")
+
+    date = payment_dates.date_on(noon, book, context)
+    if date == record.paid_at:  # the owners of a later mark are notified only if its date is another
+        date += 1
+    earlier_mark = book.marked
+    booking.before_paid(ledger, context, record, date)
+
+    if record.paid_at is None:
+        mark_paid(ledger, context, record, date)
+    elif book.marked is earlier_mark:  # nothing was left to mark
+        dates = [payment.changed.date for payment in book.in_order if payment.state == PaymentState.PAID]
+        payment_dates.require_paid_on(noon, [record.paid_at, *dates])
+    return OK
+
+
+def _complete_record(ledger: Ledger, name: str) -> PayoutRecord:
+    """Return a payout that is complete and not undone. Raises RefusedError."""
     record = _require_record(ledger, name)
     if record.complete_at is None or record.undone is not None:
         problem = "was undone" if record.complete_at else "is not complete"
         raise RefusedError(f"ERR payout '{name}' {problem}")
-
-    booking.before_paid(ledger, context, record)
-    if record.paid_at is None:
-        mark_paid(ledger, context, record)
-    return OK
+    return record
 
 
-def mark_paid(ledger: Ledger, context: Context, record: PayoutRecord) -> None:
-    """Record that a payout's money is sent, and notify the owners."""
-    store_record(ledger, context, record, paid_at=context.at_ms)
+def mark_paid(ledger: Ledger, context: Context, record: PayoutRecord, date: int) -> None:
+    """Record that a payout's money was sent at this moment, and notify the owners."""
+    store_record(ledger, context, record, paid_at=date)
     payout_notices.paid(ledger, context, record)
     if record.of_period:
         booking.payout_changed(ledger, context, record.name)

@@ -24,7 +24,7 @@ from super_node.cli.payouts.common import (
     warn,
 )
 from super_node.cli.payouts.plan_variables import read_variables
-from super_node.cli.payouts.review import changes_as_json, print_changes
+from super_node.cli.payouts.review import changes_as_json, print_changes, summarize_actions
 from super_node.cli.payouts.rewards import open_records
 from super_node.cli.payouts.spreadsheet import check_target, write_xlsx
 from super_node.cli.streams import print_csv
@@ -142,13 +142,19 @@ def run(
 
 
 def _review(cluster: Asker, options: argparse.Namespace, payout: PeriodPayout) -> changes.Review:
-    """With --json or --csv, standard output is taken, so the concerns list people's actions instead."""
-    is_script = options.json or options.csv
+    """Print the changes to standard output unless --json or --csv takes it, and the concerns to standard
+    error. If one terminal shows both, a single line stands for the actions behind the changes."""
     with step_bar() as progress:
-        review = changes.review(cluster, payout, progress, with_actions=is_script)
-    if not is_script and not options.paid:
+        review = changes.review(cluster, payout, progress, with_actions=True)
+    prints_changes = not (options.json or options.csv or options.paid)
+    if prints_changes:
         print_changes(review)
-    print_concerns(review.concerns)
+
+    if prints_changes and review.is_complete and sys.stdout.isatty() and sys.stderr.isatty():
+        print_concerns(concern for concern in review.concerns if not concern.is_action)
+        summarize_actions(review)
+    else:
+        print_concerns(review.concerns)
     return review
 
 

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from super_node.cli.payouts.common import warn
 from super_node.operations.payouts.changes import Review
 from super_node.operations.payouts.changes.change import Change
+from super_node.operations.payouts.concern import by_code
 from super_node.pay.currency_units import display
 from super_node.runtime.formatting import counted, printable
 
@@ -24,6 +26,14 @@ def print_changes(review: Review) -> None:
         print(f"  and {counted(len(smaller), 'smaller change')} (see --json)")
     if review.cancelled:
         print(f"{counted(len(review.cancelled), 'change')} cancelled out or made no difference (see --json)")
+
+
+def summarize_actions(review: Review) -> None:
+    """Warn in one line of what people have done, after `print_changes` has printed the effects."""
+    actions = by_code(concern for concern in review.concerns if concern.is_action)
+    if actions:
+        kinds = ", ".join(f"{code.replace('_', ' ')} ({len(group):,})" for code, group in actions.items())
+        warn(f"check the changes above: {kinds}")
 
 
 def changes_as_json(changes: Iterable[Change]) -> list[dict[str, object]]:

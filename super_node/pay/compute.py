@@ -43,6 +43,13 @@ class PlanError(Exception):
     """The plan cannot be applied to these figures. The message says why."""
 
 
+class BudgetError(PlanError):
+    """A group's budget cannot cover its back pay. The caller knows the period, and so the fix."""
+
+    def __init__(self, problem: str, group: str) -> None:
+        super().__init__(f"{problem}: raise the budget of group {group}")
+
+
 class Payee(msgspec.Struct, frozen=True, gc=False):
     """An owner as a payout sees it. carried_in, debt: its balance, if that is above or below zero."""
 
@@ -342,14 +349,11 @@ def price_of(plan: Plan, budget: Budget, length_ms: int, all_scores: int, back_p
 
 
 def _pool_too_small(plan: Plan, group: str, pool: str, back_pay: int) -> PlanError:
-    if group:
-        fix = f"raise the budget of group {group}" + worded(" with `plan set`", page=" in the plan")
-    else:
-        fix = "give a larger pool" + worded(" with --pool", page="")
     owed = display(to_money(back_pay, plan.decimals), plan.currency)
-    return PlanError(
-        f"the back pay for earlier periods, {owed}, exceeds the pool of {display(pool, plan.currency)}: {fix}"
-    )
+    problem = f"the back pay for earlier periods, {owed}, exceeds the pool of {display(pool, plan.currency)}"
+    if group:
+        return BudgetError(problem, group)
+    return PlanError(f"{problem}: give a larger pool" + worded(" with --pool", page=""))
 
 
 def _why_held(due: int, account: str, minimum: int) -> HoldReason:

@@ -7,7 +7,7 @@ import io
 from collections.abc import Sequence
 
 from super_node.ledger.enrollment.account_syntax import MAIL
-from super_node.pay.transfers import PaymentOrder, Transfer, identifier
+from super_node.pay.transfers import PaymentOrder, PlanMismatch, Transfer, identifier
 from super_node.settings import PayoutSettings
 
 ACCOUNT = MAIL
@@ -18,15 +18,17 @@ _WITH_CENTS = "AUD BRL CAD CHF CNY CZK DKK EUR GBP HKD ILS MXN MYR NOK NZD PHP P
 _DECIMALS = dict.fromkeys(_WITH_CENTS.split(), 2) | {"HUF": 0, "JPY": 0, "TWD": 0}
 
 
-def check(settings: PayoutSettings, currency: str, decimals: int) -> None:
-    """Raise ValueError unless PayPal takes the currency with that many decimals."""
-    if problem := wrong_unit(settings, currency):
-        raise ValueError(f"{problem}; it pays only in {', '.join(sorted(_DECIMALS))}")
+def plan_mismatch(currency: str, decimals: int) -> PlanMismatch | None:
+    """Return None if PayPal takes the currency with that many decimals."""
+    if problem := wrong_unit(PayoutSettings(), currency):
+        return PlanMismatch(f"{problem}; it pays only in {', '.join(sorted(_DECIMALS))}")
     if decimals > _DECIMALS[currency]:
-        raise ValueError(
-            f"PayPal does not take {currency} with {decimals} decimals: "
-            f"set payouts.decimals to {_DECIMALS[currency]}"
-        )
+        return PlanMismatch(f"PayPal does not take {currency} with {decimals} decimals", _DECIMALS[currency])
+    return None
+
+
+def check(_settings: PayoutSettings, _currency: str) -> None:
+    """Accept all settings: the file has no details of the payer."""
 
 
 def wrong_unit(_settings: PayoutSettings, currency: str) -> str:

@@ -12,6 +12,7 @@ from decimal import Decimal
 from super_node.ledger.enrollment.account_syntax import ETHEREUM
 from super_node.pay.currency_units import display
 from super_node.pay.transfers import PayerError, PaymentOrder, Transfer, total_of
+from super_node.pay.variables import VARIABLE_PREFIX
 from super_node.runtime.rules import Rules
 from super_node.runtime.wording import worded
 from super_node.settings import PayoutSettings, iso_currency
@@ -24,13 +25,15 @@ _NATIVE_DECIMALS = 18
 _COINS_WITH_ISO_CODES = ("MNT", "RON")  # of the chains Mantle and Ronin
 
 # Widely used tokens, by their addresses in lower case.
-_TOKENS = {
-    "0xa0b86991c6218b36c1d19d4a2e9eb0ce3606eb48": "USDC",  # Ethereum
+_ON_ETHEREUM = {
+    "0xa0b86991c6218b36c1d19d4a2e9eb0ce3606eb48": "USDC",
     "0xdac17f958d2ee523a2206206994597c13d831ec7": "USDT",
     "0x6b175474e89094c44da98b954eedeac495271d0f": "DAI",
     "0x1abaea1f7c830bd89acc67ec4af516284b1bc33c": "EURC",
     "0xc02aaa39b223fe8d0a0e5c4f27ead9083c756cc2": "WETH",
     "0x2260fac5e5542a773aa44fbcfedf7c193bc2c599": "WBTC",
+}
+KNOWN_TOKENS = _ON_ETHEREUM | {
     "0xaf88d065e77c8cc2239327c5edb3a432268e5831": "USDC",  # Arbitrum
     "0x833589fcd6edb6e08f4c7c32d4f71b54bda02913": "USDC",  # Base
     "0x0b2c639c533813f4aa9d7837caf62653d097ff85": "USDC",  # Optimism
@@ -39,12 +42,18 @@ _TOKENS = {
 _UNITS = {"USD": "USD", "DAI": "USD", "EUR": "EUR", "ETH": "ETH", "BTC": "BTC"}  # by a part of a symbol
 
 
-def check(settings: PayoutSettings, currency: str, _decimals: int) -> None:
+def plan_mismatch(_currency: str, _decimals: int) -> None:
+    """Return None: a token can have any unit."""
+
+
+def check(settings: PayoutSettings, currency: str) -> None:
     """Raise ValueError unless a token is set for the payout's currency."""
     if (settings.currency or "").upper() != currency.upper():
+        # Only a variable takes precedence over `settings set`.
         raise ValueError(
-            f"the payout is in {currency}, but payouts.currency is not: use a configuration with "
-            f"`currency: {currency}` and a payouts.token that is worth 1 {currency}"
+            f"the payout is in {currency}, but payouts.currency is not, so payouts.token may have another "
+            f"unit: repeat the command with the variables {VARIABLE_PREFIX}CURRENCY={currency} and "
+            f"{VARIABLE_PREFIX}TOKEN set to a token that is worth 1 {currency}"
         )
     if not settings.token:
         problem = f"is not set: give {_right_token(currency)}"
@@ -58,7 +67,7 @@ def _other_unit(settings: PayoutSettings, currency: str) -> str:
     token = settings.token or ""
     if token == NATIVE:
         return "" if _may_be_coin(settings, currency) else "the chain's own coin"
-    symbol = token.partition(":")[2] or _TOKENS.get(token.lower(), "")
+    symbol = token.partition(":")[2] or KNOWN_TOKENS.get(token.lower(), "")
     if iso_currency(symbol) and symbol.upper() not in _COINS_WITH_ISO_CODES:  # as in native:EUR
         return "the chain's own coin"
     return symbol if _unit(symbol) != _unit(currency) else ""
@@ -78,6 +87,17 @@ def wrong_unit(settings: PayoutSettings, currency: str) -> str:
 def _may_be_on_gnosis(settings: PayoutSettings, currency: str) -> bool:
     """Whether the settings are right for Gnosis Chain, whose coin is a dollar, without naming it."""
     return settings.token == NATIVE and currency.upper() in ("USD", "DAI")
+
+
+def chain_warning(token: str | None) -> str:
+    """Return the warning for an account that was given with the prefix eth:; "" if the token is known to be
+    on Ethereum."""
+    if token and token.lower() in _ON_ETHEREUM:
+        return ""
+    return (
+        "the prefix eth: means Ethereum, but a payout may use a token on another chain, where a contract "
+        "wallet may not exist: make sure that the address can receive on the chain of the payout"
+    )
 
 
 def takes_any_unit(rules: int) -> bool:

@@ -20,7 +20,7 @@ from anyascii import anyascii
 
 from super_node.ledger.enrollment.account_syntax import IBAN
 from super_node.ledger.enrollment.owners import ADDRESS_LENGTHS, COUNTRIES, Address
-from super_node.pay.transfers import PayerError, PaymentOrder, Transfer, identifier
+from super_node.pay.transfers import PayerError, PaymentOrder, PlanMismatch, Transfer, identifier
 from super_node.settings import PayoutSettings
 
 ACCOUNT = IBAN
@@ -59,12 +59,17 @@ def recipient(payment: Transfer) -> str:
     return latin(payment.name, _NAME_LENGTH)
 
 
-def check(settings: PayoutSettings, currency: str, decimals: int) -> None:
-    """Raise ValueError unless the payout is in euros and cents, and the payer is set."""
-    if problem := wrong_unit(settings, currency):
-        raise ValueError(problem)
+def plan_mismatch(currency: str, decimals: int) -> PlanMismatch | None:
+    """Return None if the plan is in euros and cents."""
+    if problem := wrong_unit(PayoutSettings(), currency):
+        return PlanMismatch(problem)
     if decimals > 2:
-        raise ValueError(f"SEPA does not take EUR with {decimals} decimals: set payouts.decimals to 2")
+        return PlanMismatch(f"SEPA does not take EUR with {decimals} decimals", max_decimals=2)
+    return None
+
+
+def check(settings: PayoutSettings, _currency: str) -> None:
+    """Raise PayerError unless the payer's details are complete and valid."""
     if not latin(settings.payer_name or "", _NAME_LENGTH):
         raise PayerError("payer_name", "is missing: give the name of the paying account's holder")
     if not settings.payer_iban:

@@ -24,6 +24,13 @@ class PayerError(ValueError):
         self.problem = problem
 
 
+class PlanMismatch(NamedTuple):
+    """Why a format cannot express a plan. max_decimals: None if the format lacks the currency."""
+
+    problem: str
+    max_decimals: int | None = None
+
+
 class Transfer(msgspec.Struct, frozen=True, gc=False):
     """One row of a payment file. name: of the account's holder."""
 
@@ -60,8 +67,11 @@ class Format(Protocol):
     ACCOUNT: re.Pattern[str]  # the kind of account that the format pays
     MAX_ROWS: int
 
-    def check(self, settings: PayoutSettings, currency: str, decimals: int, /) -> None:
-        """Raise ValueError, which names the key and the fix, if the format cannot express the payout."""
+    def plan_mismatch(self, currency: str, decimals: int, /) -> PlanMismatch | None:
+        """Return why the format cannot express a plan's amounts; None if it can."""
+
+    def check(self, settings: PayoutSettings, currency: str, /) -> None:
+        """Raise ValueError, which names the key and the fix, if the payer's details do not fit."""
 
     def wrong_unit(self, settings: PayoutSettings, currency: str, /) -> str:
         """Return why the file's amounts would be in another unit than the currency; "" if they would not."""

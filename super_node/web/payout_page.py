@@ -13,12 +13,12 @@ from werkzeug import Response
 from super_node.ledger.money.book_replies import BookedPayout, ListedPayment
 from super_node.ledger.money.journal import is_zero, sum_of
 from super_node.ledger.money.journal_kinds import JournalAction
-from super_node.ledger.money.payment_states import OPEN_STATES, PaymentState
+from super_node.ledger.money.payment_states import OPEN_STATES
 from super_node.ledger.money.payments import Payment
 from super_node.ledger.money.periods import PeriodState
 from super_node.operations.payouts import review as reviews
 from super_node.operations.payouts.concern import Concern, by_code
-from super_node.operations.payouts.downloads import PlannedFile, planned_files
+from super_node.operations.payouts.downloads import PlannedFile, plan_sending
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.period_totals import earned_in
 from super_node.operations.payouts.review import PayoutStep
@@ -71,6 +71,7 @@ class Sending(NamedTuple):
 
     files: list[PlannedFile]
     by_hand: list[ListedPayment]
+    unpayable: list[ListedPayment]
     next_file: PlannedFile | None
     form: FileForm | None
 
@@ -79,12 +80,7 @@ def sending_of(
     payout: PeriodPayout, books: BookedPayout, step: PayoutStep, concerns: Sequence[Concern]
 ) -> Sending:
     """Return what remains to be sent."""
-    planned = planned_files(payout)
-    files = [file for file in planned if file.format]
-    by_hand = []
-    for file in planned:
-        if not file.awaits_download:
-            by_hand += [payment for payment in file.payments if payment.state == PaymentState.DUE]
+    files, by_hand, unpayable = plan_sending(visit.cluster, books, payout.payments)
 
     next_file = None
     if step == PayoutStep.EXPORT:
@@ -94,7 +90,7 @@ def sending_of(
     if next_file and request.method != "POST":  # otherwise it would take the values of the approval's form
         form = file_form(payout, books, next_file.format)
         form.confirms(reviews.version_of(books), unacknowledged(payout.name, concerns))
-    return Sending(files, by_hand, next_file, form)
+    return Sending(files, by_hand, unpayable, next_file, form)
 
 
 def _pending_part(payout: PeriodPayout) -> str:

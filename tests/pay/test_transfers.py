@@ -132,7 +132,7 @@ def test_a_sepa_file_has_addresses_and_the_organisation_id(schema: xmlschema.XML
         None,
     ]
     payments = [replace(payment(f"o{at}", IBAN), address=each) for at, each in enumerate(addresses)]
-    sepa.check(payer, "EUR", 2)
+    sepa.check(payer, "EUR")
     content = sepa.encode(ORDER._replace(settings=payer), 1, payments)
     schema.validate(content.decode())
     assert texts(content, "Dbtr/PstlAdr/*") == ["Calle Ancha", "Cadiz", "ES"]
@@ -153,7 +153,7 @@ def test_a_sepa_file_has_addresses_and_the_organisation_id(schema: xmlschema.XML
 def test_an_invalid_payer_is_rejected_with_its_key(key: str, value: str | None) -> None:
     payer = replace(SETTINGS, payer_town="Bern", payer_country="CH")
     with pytest.raises(ValueError, match=f"payouts.{key} "):
-        sepa.check(replace(payer, **{key: value}), "EUR", 2)
+        sepa.check(replace(payer, **{key: value}), "EUR")
 
 
 def test_a_paypal_amount_with_a_decimal_comma_is_quoted() -> None:

@@ -31,7 +31,7 @@ from tests.support.examples import sample
 from tests.support.local_cluster import IBAN, OTHER_IBAN
 from tests.support.visitors import Document, Network, Visitor
 from tests.web.browsing import assert_accessible, log_in
-from tests.web.test_money_pages import BOB, DOWNLOAD, MAKE, NEW_IBAN, PAYER, WALLET, Club, click
+from tests.web.test_money_pages import BOB, DOWNLOAD, MAKE, NEW_IBAN, PAYER, TOKEN, WALLET, Club, click
 from tests.web.test_money_pages import club as club
 from tests.web.test_money_pages import net as net
 from tests.web.test_money_pages import otto as otto
@@ -207,6 +207,11 @@ BEFORE_THE_PAYOUT: Causes = {
     ConcernCode.MEASUREMENT: ("s-2: removed; uptime.* eve", ["FOLLOWER LEAVE s-2", day()]),
     ConcernCode.PAYEE: ("holder.*Mallory by eve", [day(), "OWNER SET o-2 HOLDER Mallory"]),
     ConcernCode.SETTLED_BY_HAND: ("200.00 EUR.* eve .*closed", [RETURN, day()]),
+    ConcernCode.TOKEN_ACCOUNT: (
+        f"{TOKEN}, is a token's own contract",
+        [f'SETTINGS SET payouts.token "{TOKEN}"', f"OWNER SET o-2 ACCOUNT {TOKEN}", day()],
+    ),
+    ConcernCode.DECIMALS: ("SEPA does not take EUR with 4 decimals", [plan(decimals=4), day()]),
     ConcernCode.FAILED_ACCOUNT: (f"{BOB} .closed", [RETURN, day()]),
     ConcernCode.CHANGED_ACCOUNT: (f"confirm {NEW_IBAN}", [NEW_ACCOUNT, day(s_2=3), SEND, day()]),
     ConcernCode.NEW_ACCOUNT: (
@@ -252,10 +257,10 @@ AFTER_THE_PAYOUT: Causes = {
     ConcernCode.OVERRIDDEN_PLAN: (" mia .*900.00 EUR instead of 300.00", [day(), make("--pool", "900")]),
     ConcernCode.REPLACED_ACCOUNT: (f" eve .*confirm {NEW_IBAN}", [day(), make(), NEW_ACCOUNT]),
     ConcernCode.CHANGED_TOKEN: (
-        f"from {WALLET} to 0xBB by eve",
+        f"from {TOKEN} to 0xBB by eve",
         [
             f"OWNER SET o-2 ACCOUNT {WALLET}",
-            lambda desk: desk.configure(currency="EUR", pool=300, token=WALLET),
+            lambda desk: desk.configure(currency="EUR", pool=300, token=TOKEN),
             *(day(), make("--safe", "a.csv", name="sent"), day(), make(), "MONEY TOKEN second 0xBB"),
         ],
     ),

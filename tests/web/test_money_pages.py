@@ -38,6 +38,7 @@ from tests.web.browsing import assert_accessible, log_in
 
 ANN, BOB = "Ann <b>Müller</b>", "Bob Stone"
 NEW_IBAN, WALLET = "AT611904300234573201", "0x" + "1" * 40
+TOKEN = "0x" + "2" * 40
 PAYER = {"payer_name": "Net e.V.", "payer_iban": IBAN}
 CALENDAR = {"period": "day", "timezone": "Asia/Tokyo"}
 MAKE, DOWNLOAD = "Make the payout", "Download the file"
@@ -307,7 +308,7 @@ def test_safe_files_in_parts_paypal_and_a_payment_by_hand(
     assert " 5.00 EUR by hand" in tess.get(payout).text
     form, stale = click(tess, payout, "Get the Safe"), click(tess, payout, "Mark the payout")
     assert tess.send(form, DOWNLOAD, token="native").invalid == ["token"]
-    assert len(zipfile.ZipFile(io.BytesIO(tess.send(form, DOWNLOAD, token=WALLET).body)).namelist()) == 2
+    assert len(zipfile.ZipFile(io.BytesIO(tess.send(form, DOWNLOAD, token=TOKEN).body)).namelist()) == 2
     assert tess.send(click(tess, payout, "Get the PayPal"), DOWNLOAD).body.startswith(b"cy@example.org,5.00")
     fresh = tess.send(stale, "Mark")
     assert fresh.code == 422

@@ -141,7 +141,10 @@ def run(options: argparse.Namespace) -> int:
             if options.undo or not is_money:
                 _pay_points(cluster, settings, options, existing)
             elif options.min != 1:
-                raise _UsageError("--min counts points: for a period, set payouts.minimum in the plan")
+                raise _UsageError(
+                    "--min counts points: for a period, give its plan a payouts.minimum with "
+                    "`plan set FILE --from PERIOD`"
+                )
             else:
                 period_payout.run(cluster, settings, options, existing)
     except DeclinedError:

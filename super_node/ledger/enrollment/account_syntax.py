@@ -97,6 +97,12 @@ def _other_account(raw: bytes) -> str:
     return OTHER + text
 
 
+def names_ethereum(raw: bytes) -> bool:
+    """Whether an account was typed with the prefix eth:, which parse_account drops."""
+    prefixed = _ON_CHAIN.fullmatch(_SPACES.sub(b" ", raw).strip())
+    return prefixed is not None and prefixed[1].lower() == b"eth"
+
+
 def _without_chain(raw: bytes) -> bytes:
     """Remove the prefix eth:. Reject another chain, because a contract wallet may exist only there."""
     prefixed = _ON_CHAIN.fullmatch(raw)

@@ -32,6 +32,7 @@ class ConcernCode(StrEnum):
     SETTLED_BY_HAND = auto()
     REOPENED = auto()
 
+    TOKEN_ACCOUNT = auto()
     FAILED_ACCOUNT = auto()
     REPLACED_ACCOUNT = auto()
     CHANGED_ACCOUNT = auto()
@@ -49,6 +50,7 @@ class ConcernCode(StrEnum):
     PROPOSED_URL = auto()
 
     PLAN = auto()
+    DECIMALS = auto()
     NO_PERIOD = auto()
     BACK_PAY = auto()
     EARLIER_PERIODS = auto()
@@ -88,12 +90,14 @@ _ACTIONS = {
 }
 _ABOUT_WHOLE_PAY = {
     ConcernCode.RESTORED,
+    ConcernCode.TOKEN_ACCOUNT,
     ConcernCode.FAILED_ACCOUNT,
     ConcernCode.REPLACED_ACCOUNT,
     ConcernCode.CHANGED_ACCOUNT,
     ConcernCode.NEW_ACCOUNT,
     ConcernCode.NO_ACCOUNT,
     ConcernCode.PROPOSED_ACCOUNT,
+    ConcernCode.DECIMALS,
     ConcernCode.ALREADY_PAID,
     ConcernCode.STILL_DUE,
 }
@@ -101,10 +105,12 @@ _NEED_CONSENT = {
     ConcernCode.RESTORED,
     ConcernCode.GAP,
     ConcernCode.REOPENED,
+    ConcernCode.TOKEN_ACCOUNT,
     ConcernCode.FAILED_ACCOUNT,
     ConcernCode.REPLACED_ACCOUNT,
     ConcernCode.PROPOSED_ACCOUNT,
     ConcernCode.DISPUTE,
+    ConcernCode.DECIMALS,
     ConcernCode.UNMATCHED_BOOKING,
     ConcernCode.OVERDRAWN,
     ConcernCode.UNDONE_EXPORT,

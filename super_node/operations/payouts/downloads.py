@@ -6,7 +6,7 @@ import io
 import re
 import zipfile
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from datetime import date
 from decimal import Decimal
@@ -26,20 +26,20 @@ from super_node.operations.payouts.exports import (
     MAIN_KEYS,
     Draft,
     record_files,
-    recorded_details,
     setting_keys,
 )
-from super_node.operations.payouts.lookups import totals_of
+from super_node.operations.payouts.lookups import recorded_details, totals_of
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
     PaymentFileError,
-    carries_currency,
+    can_express,
     check_format,
 )
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.payouts.runs import ChangedError
 from super_node.operations.payouts.statements import PayoutStatements
+from super_node.operations.payouts.token_accounts import contracts_among
 from super_node.pay.period_text import period_span
 from super_node.pay.statement import ANONYMOUS_FILE
 from super_node.pay.transfers import PayerError, Transfer
@@ -84,34 +84,71 @@ class PlannedFile(NamedTuple):
     @property
     def awaits_download(self) -> bool:
         """Whether it is a file that has a payment to send, and that would pay nobody twice."""
-        states = {payment.state for payment in self.payments}
-        return bool(self.format) and PaymentState.DUE in states and PaymentState.PAID not in states
+        if not self.format or any(payment.state == PaymentState.PAID for payment in self.payments):
+            return False
+        return any(_is_unsent(payment) for payment in self.payments)
 
 
-def planned_files(payout: PeriodPayout) -> list[PlannedFile]:
-    """Return how a payout's payments are sent."""
-    exports = {form: latest_export(payout.books, form) for form in (*FORMATS, "")}
-    recorded = payout.books.exports if payout.books else []
-    issues = Counter(export.file.format for export in recorded if export.file)
-    usable = [form for form in FORMATS if carries_currency(form, payout.plan.currency)]
+class SendingPlan(NamedTuple):
+    """How a payout's payments are sent. unpayable: those to a token's contract, which must not be sent."""
+
+    files: list[PlannedFile]
+    by_hand: list[ListedPayment]
+    unpayable: list[ListedPayment]
+
+
+def plan_sending(cluster: Asker, books: BookedPayout, payments: Sequence[ListedPayment]) -> SendingPlan:
+    """Return how a payout's payments are sent, or were to be sent before an undo. Raises ClusterError."""
+    contracts = set()
+    if not books.is_imported:  # its files have every payment
+        contracts = contracts_among(cluster, [payment.account for payment in payments], books)
+
+    payable = []
+    unpayable = []
+    for payment in payments:
+        if _is_unsent(payment) and payment.account in contracts:
+            unpayable.append(payment)
+        else:
+            payable.append(payment)
+
+    planned = _planned_files(books, payable)
+    by_hand = []
+    for file in planned:
+        if not file.awaits_download:
+            by_hand += [payment for payment in file.payments if _is_unsent(payment)]
+    return SendingPlan([file for file in planned if file.format], by_hand, unpayable)
+
+
+def _is_unsent(payment: ListedPayment) -> bool:
+    """Whether a payment is due, or was due when its payout was undone."""
+    if payment.state == PaymentState.CANCELLED:
+        return payment.file is None
+    return payment.state == PaymentState.DUE
+
+
+def _planned_files(books: BookedPayout, payments: Iterable[ListedPayment]) -> list[PlannedFile]:
+    exports = {form: latest_export(books, form) for form in (*FORMATS, "")}
+    issues = Counter(export.file.format for export in books.exports if export.file)
+    usable = [form for form in FORMATS if can_express(form, books.opened.currency, books.opened.decimals)]
     by_format: dict[str, list[ListedPayment]] = {form: [] for form in exports}
-    for payment in payout.payments:
-        is_due = payment.state == PaymentState.DUE
-        if not (payment.file or payment.recipient or is_due):
+    for payment in payments:
+        is_unsent = _is_unsent(payment)
+        if not (payment.file or payment.recipient or is_unsent):
             continue
         form = _format_for(Transfer(payment.owner, "", payment.account, payment.amount), usable)
         if payment.file is None and exports[form]:  # the file was made without it
             form = ""
-        if not is_due and payment.recipient is None and payment.exports < issues[form]:
+        if not is_unsent and payment.recipient is None and payment.exports < issues[form]:
             continue  # a reissue has left it out
-        if form or is_due:
+        if form or is_unsent:
             by_format[form].append(payment)
 
-    return [
-        PlannedFile(form, payments, sum_of([payment.amount for payment in payments]), exports[form])
-        for form, payments in by_format.items()
-        if payments
-    ]
+    planned = []
+    for form, in_file in by_format.items():
+        if in_file:
+            total = sum_of([payment.amount for payment in in_file])
+            planned.append(PlannedFile(form, in_file, total, exports[form]))
+    return planned
 
 
 def _format_for(transfer: Transfer, formats: Iterable[str]) -> str:
@@ -167,7 +204,7 @@ def with_details(
     }
     file_settings = settings_from({"payouts": section}).payouts
     try:
-        check_format(form, file_settings, payout.plan, needs_unit=False)
+        check_format(form, file_settings, payout.plan, payout.plan_origin, needs_unit=False)
     except PayerError as error:
         raise ConfigError(f"payouts.{error.key}", error.problem) from error
     except ValueError as error:

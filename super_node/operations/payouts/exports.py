@@ -26,8 +26,9 @@ from super_node.ledger.money.journal import ENTRIES_A_PAGE, WITH_OWN_IDS, Paymen
 from super_node.ledger.money.journal_kinds import JournalAction
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger_client import LedgerClient
-from super_node.operations.payouts import approvals, money_list, payment_files, runs
+from super_node.operations.payouts import approvals, money_list, payment_files, runs, token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
+from super_node.operations.payouts.lookups import recorded_details
 from super_node.operations.payouts.payment_files import (
     FORMATS,
     FileRequest,
@@ -65,6 +66,7 @@ class Draft(NamedTuple):
     files: PaymentFiles
     unrecorded: list[PaymentFile]
     issue: int  # of a new SEPA file
+    concerns: list[Concern]  # about the accounts
 
 
 def draft_files(
@@ -98,7 +100,7 @@ def draft_files(
     for format_name, export in latest.items():
         if to_repeat := _to_repeat(payout, request, order, export):
             repeated[format_name] = to_repeat
-    payment_files.check(request, settings, payout.plan, skip=repeated)
+    payment_files.check(request, settings, payout.plan, payout.plan_origin, skip=repeated)
 
     already_exported: dict[str, tuple[PaymentOrder, Sequence[Transfer]]] = {}
     for format_name in sorted(latest.keys() - repeated):
@@ -110,7 +112,17 @@ def draft_files(
 
     # The other formats take the payments that no file has yet.
     waiting = [payment for payment in payout.payments if payment.file is None]
-    files = payment_files.assemble(request, order, _transfers(waiting), already_exported=already_exported)
+    accounts = [payment.account for payment in payout.payments]
+    contracts = token_accounts.contracts_among(cluster, accounts, books, settings.token)
+    new_transfers = _transfers(waiting)
+    payable = [transfer for transfer in new_transfers if transfer.account not in contracts]
+    files = payment_files.assemble(request, order, payable, already_exported=already_exported)
+
+    concerns = _contracts_in(files, contracts)
+    for transfer in new_transfers:
+        if transfer.account in contracts:
+            files.export.left_out.append(LeftOut(transfer.owner, transfer.amount, token_accounts.REASON))
+            concerns.append(token_accounts.left_out(transfer.owner, transfer.account))
     files.export.left_out.extend(_left_out(payment) for payment in waiting if payment.recipient is None)
 
     unrecorded = [
@@ -133,7 +145,13 @@ def draft_files(
             "upload the file only if they have not"
         )
         files.risks.append(warning(ConcernCode.ALREADY_PAID, text))
-    return Draft(payout, request, files, unrecorded, order.issue)
+    return Draft(payout, request, files, unrecorded, order.issue, concerns)
+
+
+def _contracts_in(files: PaymentFiles, contracts: Container[str]) -> list[Concern]:
+    """Return a concern for each payment to a token's contract that an earlier export has put into a file."""
+    transfers = [transfer for transfer in files.all_transfers if transfer.account in contracts]
+    return [token_accounts.in_file(transfer.owner, transfer.account) for transfer in transfers]
 
 
 def _latest_exports(books: BookedPayout, request: FileRequest) -> dict[str, ListedTransaction]:
@@ -306,14 +324,6 @@ def _has_other_payer(order: PaymentOrder, format_name: str, recorded: PayoutSett
     return any(getattr(settings, key) != getattr(recorded, key) for key in setting_keys(format_name))
 
 
-def recorded_details(export: ListedTransaction) -> PayoutSettings | None:
-    """Return the settings that an export was made with, if they are valid."""
-    try:
-        return msgspec.json.decode(export.file.settings, type=PayoutSettings) if export.file else None
-    except msgspec.MsgspecError:
-        return None
-
-
 def _exported_in(payout: PeriodPayout, format_name: str) -> list[ListedPayment]:
     """Return the payments that a recorded file of this format has."""
     exported = [payment for payment in payout.payments if payment.file is not None]
@@ -414,7 +424,7 @@ def _draft_without_books(
         defaults = PayoutSettings()
         newer = {key: getattr(defaults, key) for key in chain.from_iterable(_KEYS_SINCE_0_10.values())}
         order = order._replace(settings=msgspec.structs.replace(order.settings, **newer))
-    payment_files.check(request, order.settings, payout.plan, any_unit=any_unit)
+    payment_files.check(request, order.settings, payout.plan, payout.plan_origin, any_unit=any_unit)
     transfers = [Transfer(row.owner, row.name, row.account, row.amount) for row in payout.result.payments]
     files = payment_files.assemble(request, order, transfers, any_unit=any_unit)
 
@@ -445,7 +455,10 @@ def _draft_without_books(
             file = _file(request, order, format_name)
             if not _is_recorded(payout.books, file, order.issue):
                 unrecorded.append(file)
-    return Draft(payout, request, files, unrecorded, order.issue)
+
+    in_files = [transfer.account for transfer in files.all_transfers]
+    contracts = token_accounts.contracts_among(cluster, in_files, payout.books, order.settings.token)
+    return Draft(payout, request, files, unrecorded, order.issue, _contracts_in(files, contracts))
 
 
 def _is_recorded(books: BookedPayout, file: PaymentFile, issue: int) -> bool:

@@ -17,7 +17,7 @@ from super_node.operations.payouts import money_list, payment_files, runs
 from super_node.operations.payouts.back_pay import back_pay_as_owed
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import frozen_plan
-from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
+from super_node.operations.payouts.payment_files import NO_FILES, FileRequest, PlanOrigin
 from super_node.operations.payouts.period_payout import PeriodPayout, record_result, with_books
 from super_node.operations.payouts.runs import Run, RunState
 from super_node.operations.payouts.settlement import Settlement
@@ -61,7 +61,7 @@ def pay_owed(
     else:
         selected = _ids(cluster, owners)
         plan = frozen_plan(existing) if existing else _plan(cluster, settings, currency, selected)
-        payment_files.check(files, settings, plan)
+        payment_files.check(files, settings, plan, PlanOrigin("", name if existing else ""))
         result, warnings = _payments(cluster, plan, selected, back_pay=back_pay)
         if dry_run:
             return PeriodPayout(name, runs.DRY_RUN, _NO_PERIOD, plan, result, warnings)

@@ -13,9 +13,10 @@ import msgspec
 from super_node.clients import accounts
 from super_node.ledger.enrollment.account_syntax import OTHER
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
+from super_node.operations.payouts.plan_advice import plan_advice
 from super_node.pay import paypal, safe, sepa
 from super_node.pay.plan import Plan
-from super_node.pay.transfers import Format, PayerError, PaymentOrder, Transfer, parts, total_of
+from super_node.pay.transfers import Format, PayerError, PaymentOrder, PlanMismatch, Transfer, parts, total_of
 from super_node.runtime.wording import owner_label, worded
 from super_node.runtime.zones import zone_named
 from super_node.settings import PayoutSettings
@@ -45,6 +46,13 @@ class FileRequest(NamedTuple):
 
 
 NO_FILES = FileRequest({})
+
+
+class PlanOrigin(NamedTuple):
+    """Where a plan can be changed. period: "" for what is owed. payout: "" until it has frozen the plan."""
+
+    period: str
+    payout: str = ""
 
 
 class FileSummary(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -98,6 +106,7 @@ def check(
     request: FileRequest,
     settings: PayoutSettings,
     plan: Plan,
+    origin: PlanOrigin,
     *,
     any_unit: bool = False,
     skip: Collection[str] = (),
@@ -112,14 +121,18 @@ def check(
         if name in skip:
             continue
         try:
-            check_format(name, settings, plan, needs_unit=needs_unit)
+            check_format(name, settings, plan, origin, needs_unit=needs_unit)
         except ValueError as error:
             raise PaymentFileError(worded(f"--{name}: {error}", page=str(error))) from error
 
 
-def check_format(name: str, settings: PayoutSettings, plan: Plan, *, needs_unit: bool) -> None:
+def check_format(
+    name: str, settings: PayoutSettings, plan: Plan, origin: PlanOrigin, *, needs_unit: bool
+) -> None:
     """Raise ValueError if a format cannot express the plan, or PayerError for one of the payer's details."""
-    FORMATS[name].check(settings, plan.currency, plan.decimals)
+    if mismatch := FORMATS[name].plan_mismatch(plan.currency, plan.decimals):
+        raise ValueError(mismatch_text(mismatch, origin))
+    FORMATS[name].check(settings, plan.currency)
     if needs_unit and (problem := FORMATS[name].wrong_unit(settings, plan.currency)):
         raise ValueError(problem)
 
@@ -127,6 +140,26 @@ def check_format(name: str, settings: PayoutSettings, plan: Plan, *, needs_unit:
         _verify_checksum("payer_iban", sepa.compact(settings.payer_iban))
     elif name == "safe":
         _verify_checksum("token", settings.token or "")
+
+
+def mismatch_text(mismatch: PlanMismatch, origin: PlanOrigin) -> str:
+    """Return the problem with the fixes that reach this payout."""
+    problem = f"{mismatch.problem}: pay those owners by hand from the list"
+    if mismatch.max_decimals is None:
+        if not origin.period:  # a balance keeps its currency
+            return problem
+        return f"{problem}, or {plan_advice('another currency', origin.period, origin.payout)}"
+
+    decimals = mismatch.max_decimals
+    if origin.period:
+        change = worded(f"payouts.decimals set to {decimals}", page=f"{decimals} decimals")
+        return f"{problem}, or {plan_advice(change, origin.period, origin.payout)}"
+
+    # A payout of what is owed has the decimals of the books, which only a period's payout changes.
+    fix = worded(f"run `settings set payouts.decimals {decimals}`", page=f"give the plan {decimals} decimals")
+    if origin.payout:
+        fix = f"undo this payout, {fix}"
+    return f"{problem}, or {fix}, and leave the amounts to the payout of the running period"
 
 
 def _verify_checksum(key: str, account: str) -> None:
@@ -245,6 +278,6 @@ def _sepa_warnings(order: PaymentOrder, payments: Sequence[Transfer]) -> Iterato
         yield f"the SEPA file has the id instead of a name without letters or digits: {', '.join(nameless)}"
 
 
-def carries_currency(form: str, currency: str) -> bool:
-    """Return whether a format can pay in this currency."""
-    return not FORMATS[form].wrong_unit(PayoutSettings(), currency)
+def can_express(form: str, currency: str, decimals: int) -> bool:
+    """Return whether a format can pay amounts in this currency, with this many decimals."""
+    return FORMATS[form].plan_mismatch(currency, decimals) is None

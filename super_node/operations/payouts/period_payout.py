@@ -29,7 +29,7 @@ from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import payment_files, runs
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.lookups import frozen_plan
-from super_node.operations.payouts.payment_files import NO_FILES, FileRequest
+from super_node.operations.payouts.payment_files import NO_FILES, FileRequest, PlanOrigin
 from super_node.operations.payouts.periods import find_period
 from super_node.operations.payouts.runs import Run, RunState
 from super_node.operations.payouts.settlement import Settlement
@@ -69,6 +69,11 @@ class PeriodPayout(NamedTuple):
         if self.recorded is None:
             return 0
         return (self.recorded.begun_at or 0) // 1000
+
+    @property
+    def plan_origin(self) -> PlanOrigin:
+        """Where the plan can be changed. The preview of an interrupted payout has a frozen plan too."""
+        return PlanOrigin(self.period.name, self.name if self.recorded else self.period.payout or "")
 
     @property
     def needs_approval(self) -> bool:
@@ -174,7 +179,7 @@ def pay_period(
     if existing is None:
         # Steps 1 and 2. Compute first, so that a faulty plan or a missing permission claims nothing.
         plan, unit, warnings = choose_plan(settlement.period_plan, settings, pool, variables)
-        payment_files.check(files, settings, plan)
+        payment_files.check(files, settings, plan, PlanOrigin(period.name))
         if problem := _wrong_length(unit, pool, period, plan):
             raise PlanError(problem)
         precomputed = _Precomputed(_read_inputs(cluster, name), plan, settlement.compute(plan))
@@ -335,7 +340,7 @@ def _preview(
     plan, unit, warnings = choose_plan(
         settlement.period_plan, settings, pool, variables, prefer_settings=period.payout is not None
     )
-    payment_files.check(files, settings, plan)
+    payment_files.check(files, settings, plan, PlanOrigin(period.name, period.payout or ""))
     result = settlement.compute(plan)
 
     run = _dry_run(period)._replace(claims=_claims(result), claimed_before=_claimed_before(existing))

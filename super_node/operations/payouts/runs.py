@@ -4,29 +4,25 @@ from __future__ import annotations
 
 import hashlib
 import secrets
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from datetime import date
 from enum import StrEnum
 from typing import NamedTuple
 
 import msgspec
 
-from super_node.ledger.enrollment.account_syntax import OTHER
-from super_node.ledger.money.book_replies import BookedPayout
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.payout_replies import ClaimBatch, ClaimedPoints, PayoutDescription, PayoutStatus
 from super_node.ledger_client import LedgerClient
 from super_node.ledger_client.reward import all_batches
 from super_node.operations.books import noon_of, zone_of_books
 from super_node.operations.payouts.lookups import totals_of
-from super_node.operations.payouts.money_list import abridged
 from super_node.operations.payouts.periods import period_name
 from super_node.pay.compute import PayoutResult
 from super_node.pay.currency_units import display
-from super_node.runtime.asking import Asker, ClusterError, NoPermissionError
+from super_node.runtime.asking import Asker, ClusterError
 from super_node.runtime.formatting import counted, utc_minute
 from super_node.runtime.progress import Progress, quiet
-from super_node.runtime.wording import moment_label, owner_label, payout_label, worded
 
 PAY_ONCE = ". If the other run prints this list too, pay it once"
 
@@ -150,71 +146,9 @@ def payouts_before(newest_first: list[PayoutDescription], name: str) -> list[Pay
     return []
 
 
-def _payable_by_hand(cluster: Asker, books: BookedPayout) -> list[str]:
-    """Return the owners of the unconfirmed payments to `other:` accounts, which no export records."""
-    if books.lacks_approval and not books.approved:
-        return []
-
-    owners = []
-    for payment in LedgerClient(cluster).money.all_payments(payout=books.opened.payout):
-        counts_as_unsent = is_unconfirmed(payment.state) and not payment.state.is_sent
-        if counts_as_unsent and payment.account.startswith(OTHER):
-            owners.append(payment.owner)
-    return owners
-
-
 def is_unconfirmed(state: PaymentState) -> bool:
     """Whether neither a user nor the bank has reported what became of a payment."""
     return state.is_open or state == PaymentState.CANCELLED
-
-
-def uploaded_files(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list[str]:
-    """Return a warning for each file of these payouts that a bank may execute although the payout is
-    undone."""
-    warnings = []
-    for payout in payouts:
-        if not payout.totals:
-            continue
-        try:
-            books = LedgerClient(cluster).money.payout(payout.name)
-        except NoPermissionError:  # an undo requires no permission to read the books
-            warnings.append(
-                f"this user may not read whether payout {payout.name} has been exported. If a file was "
-                "uploaded, a new payout pays its owners twice"
-            )
-            continue
-        if books and any(count for state, count in books.states.items() if is_unconfirmed(state)):
-            warnings.extend(_double_payment_warnings(cluster, payout.name, books))
-    return warnings
-
-
-def _double_payment_warnings(cluster: Asker, name: str, books: BookedPayout) -> Iterator[str]:
-    if by_hand := _payable_by_hand(cluster, books):
-        yield (
-            f"these owners may have been paid by hand from the list of {payout_label(name)}: "
-            f"{abridged(by_hand, owner_label)}. Confirm such payments, or a new payout pays them twice"
-        )
-
-    files = [
-        f"{export.file.name} (written by {export.user} on {moment_label(export.at)})"
-        for export in books.exports
-        if export.file
-    ]
-    if books.is_imported:
-        files.append("any payment file that release 0.9.0 wrote")
-
-    if files:
-        exported = worded("exported to", page="downloaded as")
-        fix = worded(
-            "use `money return` and `payout NAME --owed` instead; to record a transfer that was "
-            "made all the same, use `money confirm --reason`",
-            page="mark that payment as returned and pay what is owed instead. If a cancelled "
-            "payment was sent all the same, mark it as paid",
-        )
-        yield (
-            f"{payout_label(name)} has been {exported} {', '.join(files)}. If a file was uploaded, a "
-            f"new payout pays its owners twice. To pay one owner again, {fix}"
-        )
 
 
 def settle_payments(

@@ -19,8 +19,9 @@ from super_node.ledger.money.plan_replies import PeriodPlan
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts.lookups import frozen_plan, totals_of
+from super_node.operations.payouts.plan_advice import plan_advice
 from super_node.pay.back_pay import back_pay_of, fitted_to, funded_from_unspent
-from super_node.pay.compute import Payee, PayoutResult, back_pay_by_budget, compute
+from super_node.pay.compute import BudgetError, Payee, PayoutResult, PlanError, back_pay_by_budget, compute
 from super_node.pay.currency_units import display, to_money, to_units
 from super_node.pay.plan import Plan
 from super_node.runtime.asking import Asker, ClusterError
@@ -91,7 +92,11 @@ class Settlement:
         # Before rules 11, compute as records before version 3 did: a node of 0.10.0 may recompute the result.
         has_rules_11 = self.period_plan is not None and self.period_plan.has_rules_11
         length_ms = self.period.length_ms
-        result = compute(plan, length_ms, shares, payees, back_pay, counts_maintenance=has_rules_11)
+        try:
+            result = compute(plan, length_ms, shares, payees, back_pay, counts_maintenance=has_rules_11)
+        except BudgetError as error:
+            advice = plan_advice("that budget", self.period.name, self.period.payout or "")
+            raise PlanError(f"{error}. To do so, {advice}") from error
 
         if back_pay_by_budget(plan, back_pay).total():
             without_back_pay = compute(plan, length_ms, shares, payees, counts_maintenance=has_rules_11)

@@ -11,6 +11,7 @@ from werkzeug import Response
 from super_node.database.report import Records, ReportError
 from super_node.operations.payouts import downloads, exports
 from super_node.operations.payouts.concerns import concerns, with_files
+from super_node.operations.payouts.lookups import recorded_details
 from super_node.operations.payouts.payment_files import FORMATS
 from super_node.operations.payouts.review import version_of
 from super_node.operations.payouts.statements import StatementError, assemble_statements
@@ -51,7 +52,7 @@ def payment_file() -> Response:
     with money_refusals(form, fields), suppress(*unasked):
         execute_on = form.execute_on.data
         if earlier and planned and is_repeat:
-            settings = exports.recorded_details(earlier) or settings
+            settings = recorded_details(earlier) or settings
             execute_on = planned
         else:
             settings = downloads.with_details(settings, payout, kind, form.data)

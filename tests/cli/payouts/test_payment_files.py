@@ -12,7 +12,13 @@ from msgspec.structs import replace
 
 from super_node.cli.payouts import payment_files
 from super_node.ledger.money.payments import Payment
-from super_node.operations.payouts.payment_files import Export, FileRequest, PaymentFileError, assemble
+from super_node.operations.payouts.payment_files import (
+    Export,
+    FileRequest,
+    PaymentFileError,
+    PlanOrigin,
+    assemble,
+)
 from super_node.operations.payouts.payment_files import check as check_formats
 from super_node.pay.plan import plan_of
 from super_node.settings import PayoutSettings
@@ -46,7 +52,7 @@ def parsed(line: str) -> FileRequest:
 def check(line: str, *, new: bool = False, **changes: Any) -> None:
     settings = replace(SETTINGS, **{"currency": "EUR", **changes})
     payment_files.check_paths(parsed(line), "dec", new=new)
-    check_formats(parsed(line), settings, plan_of(settings, "100"))
+    check_formats(parsed(line), settings, plan_of(settings, "100"), PlanOrigin("2026-12"))
 
 
 def write(line: str, payments: list[Payment], currency: str = "EUR") -> Export:

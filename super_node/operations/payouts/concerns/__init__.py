@@ -6,6 +6,7 @@
     bank.py       overpayments, and the bank's bookings that are in no balance
     gaps.py       times of which the cluster has no record
     amounts.py    what follows from the plan and the result
+    undone.py     what may have been sent of an undone payout
 
 Everything is read from the ledger, so nothing depends on MongoDB. An ordinary month has no concerns.
 """
@@ -20,8 +21,8 @@ from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.points.payout_replies import PayoutDescription
 from super_node.ledger_client import LedgerClient
 from super_node.operations.payouts import runs
-from super_node.operations.payouts.concern import Concern, ConcernCode, warning
-from super_node.operations.payouts.concerns import actions, amounts, bank, gaps, payees
+from super_node.operations.payouts.concern import Concern, ConcernCode
+from super_node.operations.payouts.concerns import actions, amounts, bank, gaps, payees, undone
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import Draft
 from super_node.operations.payouts.money_list import abridged
@@ -74,6 +75,8 @@ def concerns_in(scope: Scope, progress: Progress, *, with_actions: bool) -> list
     if scope.is_open:
         all_concerns += amounts.unpaid_services(payout)
         all_concerns += amounts.corrections(payout)
+        all_concerns += amounts.surplus_decimals(scope)
+        all_concerns += payees.token_contracts(scope)
         all_concerns += _look_up(scope, progress)
         if with_actions:
             with suppress(NoPermissionError, OldRulesError):  # the lookup of a gap has reported that
@@ -107,7 +110,7 @@ def _forbidden(subject: str, permission: str) -> Concern:
 def with_files(about_payout: Sequence[Concern], draft: Draft, settings: PayoutSettings) -> list[Concern]:
     """Return a payout's concerns together with those about its drafted payment files."""
     today = datetime.now(zone_named(settings.timezone)).date()
-    about_files = draft.files.risks + list(_of_files(draft, today))
+    about_files = [*draft.files.risks, *draft.concerns, *_of_files(draft, today)]
     texts = {concern.text for concern in about_files}
     return [concern for concern in about_payout if concern.text not in texts] + about_files
 
@@ -143,7 +146,10 @@ def before_paying(cluster: Asker, period: str, name: str) -> list[Concern]:
 
 def of_undoing(cluster: Asker, payouts: Iterable[PayoutDescription]) -> list[Concern]:
     """Return the concerns about payouts that are undone, or are about to be."""
-    return [warning(ConcernCode.UNDONE_EXPORT, text) for text in runs.uploaded_files(cluster, payouts)]
+    about_payouts: list[Concern] = []
+    for payout in payouts:
+        about_payouts += undone.double_payments(cluster, payout)
+    return about_payouts
 
 
 def of_points(cluster: Asker, settings: PayoutSettings) -> list[Concern]:

@@ -24,8 +24,7 @@ from super_node.ledger.money.plans import read_plan
 from super_node.operations.payouts.concern import Concern, ConcernCode
 from super_node.operations.payouts.concerns.corrections import corrections_in
 from super_node.operations.payouts.concerns.scope import Scope
-from super_node.operations.payouts.exports import recorded_details
-from super_node.operations.payouts.lookups import frozen_plan, totals_of
+from super_node.operations.payouts.lookups import frozen_plan, recorded_details, totals_of
 from super_node.operations.payouts.money_list import abridged
 from super_node.pay.currency_units import display
 from super_node.pay.plan import Plan, in_words

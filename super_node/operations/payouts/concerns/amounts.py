@@ -13,6 +13,7 @@ from super_node.ledger.money.payments import BackPay, Line
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.money_list import abridged
+from super_node.operations.payouts.payment_files import FORMATS, mismatch_text
 from super_node.operations.payouts.period_payout import PeriodPayout
 from super_node.operations.unmeasured import parse_unmeasured
 from super_node.pay.compute import base_of
@@ -162,6 +163,19 @@ def corrections(payout: PeriodPayout) -> Iterator[Concern]:
             "the payout and make it again. Otherwise the next payout has the back pay, which can reduce "
             "its pool",
         )
+
+
+def surplus_decimals(scope: Scope) -> Iterator[Concern]:
+    """Yield the formats that could pay some owners if the plan had fewer decimals."""
+    payout = scope.payout
+    for form in FORMATS.values():
+        mismatch = form.plan_mismatch(payout.plan.currency, payout.plan.decimals)
+        if mismatch is None or mismatch.max_decimals is None:
+            continue
+        owners = [owner for owner, account in scope.unsent.items() if form.ACCOUNT.fullmatch(account)]
+        if owners:
+            text = f"no file can pay {abridged(owners, owner_label)}, because "
+            yield Concern(ConcernCode.DECIMALS, text + mismatch_text(mismatch, payout.plan_origin), owners)
 
 
 def skipped_checks(scope: Scope) -> Iterator[Concern]:

@@ -13,6 +13,7 @@ from super_node.ledger.money.journal import exact, is_zero, sum_of
 from super_node.ledger.money.journal_kinds import JournalAction, JournalEntryKind
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.money.payments import UNOWNED, HoldReason
+from super_node.operations.payouts import token_accounts
 from super_node.operations.payouts.concern import Concern, ConcernCode, warning
 from super_node.operations.payouts.concerns.scope import Scope
 from super_node.operations.payouts.exports import overdrawn
@@ -95,6 +96,18 @@ def due_payments(payout: PeriodPayout) -> Iterator[Concern]:
         )
         text = f"{state}: {abridged(named)}. If you have paid one by hand, {fix}"
         yield warning(ConcernCode.STILL_DUE, text, [payment.owner for payment in due])
+
+
+def token_contracts(scope: Scope) -> Iterator[Concern]:
+    """Yield the unsent payments that no file takes, because their accounts are a token's contract."""
+    books = scope.payout.books
+    if scope.payout.recorded and (books is None or books.is_imported):  # its files have every payment
+        return
+
+    contracts = token_accounts.contracts_among(scope.cluster, scope.unsent.values(), books)
+    for owner, account in scope.unsent.items():
+        if account in contracts:
+            yield token_accounts.left_out(owner, account)
 
 
 def reopened_payments(payout: PeriodPayout) -> Iterator[Concern]:

@@ -84,7 +84,10 @@ def choose_plan(
 
     is_overridden = planned.is_overridden_by(chosen)
     if is_overridden and planned.approval:
-        problem = "can change only the pool while payouts require approval: use `plan set`"
+        problem = (
+            "can change only the pool while payouts require approval: "
+            f"use `plan set FILE --from {planned.period}`"
+        )
         raise ConfigError(variables.names, problem, "environment")
     if is_overridden or (pool is None and chosen != plan):
         if "period" in variables.keys:
@@ -137,7 +140,8 @@ def _repetition_warning(planned: PeriodPlan, variables: PlanVariables, ignored: 
         raise ConfigError(ignored, problem, "environment")
     return (
         f"the environment ({ignored}) only repeats config.yaml, so it does not change the plan of period "
-        f"{planned.period}: unset it. To pay other amounts, give --pool or use `plan set`"
+        f"{planned.period}: unset it. To pay other amounts, give --pool or use "
+        f"`plan set FILE --from {planned.period}`"
     )
 
 

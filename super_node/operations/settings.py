@@ -386,7 +386,7 @@ def change_all(cluster: Asker, settings: Settings, given: Mapping[str, Any]) -> 
     payouts = with_values(settings, {key: to_json(value) for key, value in values.items()}).payouts
     if payouts.payer_iban and not values.keys().isdisjoint(PAYER_KEYS):
         try:
-            sepa.check(payouts, "EUR", 2)
+            sepa.check(payouts, "EUR")
         except PayerError as error:
             raise ConfigError(f"payouts.{error.key}", error.problem) from error
     # The IBAN goes first, because the node may reject its checksum.

@@ -9,6 +9,7 @@ from urllib.parse import urlencode
 
 from super_node.ledger.enrollment.logins import LoginRole
 from super_node.ledger.field_types import DAY_MS
+from super_node.ledger.money.journal import decimals_of
 from super_node.ledger.money.payment_states import PaymentState
 from super_node.ledger.notification.work_replies import (
     MAX_LISTED_OWNERS,
@@ -17,7 +18,7 @@ from super_node.ledger.notification.work_replies import (
     PayoutInForce,
     WorkFacts,
 )
-from super_node.operations.payouts.payment_files import carries_currency
+from super_node.operations.payouts.payment_files import can_express
 from super_node.pay.currency_units import display
 from super_node.runtime.formatting import counted, listed
 from super_node.runtime.titles import payout_phrase, period_title
@@ -272,7 +273,8 @@ def _sending(payout: PayoutInForce) -> Task:
     remaining = payout.remaining
     if remaining is None or remaining.formats is None:
         return task
-    if any(carries_currency(name, remaining.currency) for name in remaining.formats):
+    decimals = decimals_of(remaining.unsent)
+    if any(can_express(name, remaining.currency, decimals) for name in remaining.formats):
         return task
 
     count = payout.states[PaymentState.DUE]

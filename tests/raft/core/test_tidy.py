@@ -209,7 +209,7 @@ def test_a_result_flows_from_measurement_to_points_to_money() -> None:
 
 
 def test_the_interfaces_only_render_a_payouts_concerns() -> None:
-    deciding = {"Concern", "warning", "uploaded_files", "undone_payouts", "overdrawn", "all_open_requests"}
+    deciding = {"Concern", "warning", "double_payments", "undone_payouts", "overdrawn", "all_open_requests"}
     graph = import_graph()
     for path in (each for each in SOURCES if part_of(name_of(each)) in ("cli", "web")):
         imported = graph[name_of(path)]

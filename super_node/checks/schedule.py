@@ -39,7 +39,8 @@ from super_node.checks.result import Result, combine
 from super_node.checks.rounds import Order, Round, RoundReport, Trial, Tried, back_by_s
 from super_node.checks.start_queue import StartQueue
 from super_node.ledger.measurement.check_types import Check, Endpoint
-from super_node.ledger.measurement.findings import PASSED, FindingCode, pack
+from super_node.ledger.measurement.findings import JOINED_LATE, PASSED, FindingCode, pack
+from super_node.runtime.rules import Rules
 
 TICK_S = (0.005, 0.05)  # shortest, longest. Probes start at ticks: several together cost less than each alone
 WATCH_S = 0.2  # between ticks that start nothing and only detect stalls, at most
@@ -61,7 +62,7 @@ _TOO_LATE = (
     "its probe could not start in time: this machine is slow, checks.at_once is too low, "
     "or many probes of its host were due at once"
 )
-_JOINED_LATE = "this node joined the interval late, as it does after a start or a full disk"
+_LATE_START = "this node joined the interval late, as it does after a start or a full disk"
 _DELAYED = "its probe was delayed: this machine is short of CPU time, or many names resolve slowly"
 
 
@@ -446,7 +447,8 @@ class Schedule:
                     task.cancel()
             result = Result(FindingCode.BUSY, note=note)
             if note == _TOO_LATE and self._joined_late and not job.trial:
-                result = Result(FindingCode.NOTHING, note=_JOINED_LATE)
+                number = JOINED_LATE if job.rules >= Rules.LATE_STARTS else 0
+                result = Result(FindingCode.BUSY, number, note=_LATE_START)
             self._finish(job, result)
 
     def _finish(self, job: _Job, result: Result) -> None:

@@ -7,7 +7,7 @@ does not arrive in time counts as not probed.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from super_node.checks.rounds import Round, Tester
@@ -19,7 +19,6 @@ from super_node.ledger.enrollment.terms import MAX_CHECKS
 from super_node.ledger.measurement.check_types import Check
 from super_node.ledger.measurement.findings import FINDING, FindingCode, Findings, pack
 from super_node.ledger.measurement.intervals import OpenInterval
-from super_node.ledger.measurement.why import Why
 from super_node.raft.core.invariants import ProtocolViolation
 from super_node.raft.peers.messages import Found
 from super_node.raft.worker.clock import TOLERANCE_MS
@@ -28,7 +27,6 @@ from super_node.runtime.rules import Rules
 
 MAX_FINDINGS = 3 * MAX_CHECKS  # per node and interval; a node may send its findings twice
 MANY_CHECKS = 2000  # more are collected in two iterations
-MOST_LEFT_OUT = 2  # interrupted turns of a service in a row; a third would end an alert about an overload
 PING_TIMEOUT = 0.25  # share of an interval after which a member is reported as silent, until it replies
 
 
@@ -224,11 +222,8 @@ class HealthChecks:
         latest = self._received | {self._state.node_id: (self._own.number, self._own.found)}
         return {node: found for node, (number, found) in latest.items() if number == interval.number}
 
-    def findings(self, interval: OpenInterval, pinged_ms: float, *, was_interrupted: bool) -> Findings:
-        """Return all nodes' findings for ~CLOSE. This leader's pings count from `pinged_ms` on.
-
-        was_interrupted: the cluster was unavailable for a part of the interval. The services that no node has
-        probed are then left out. They are unmeasured either way, but do not count as a sign of overload."""
+    def findings(self, interval: OpenInterval, pinged_ms: float) -> Findings:
+        """Return all nodes' findings for ~CLOSE. This leader's pings count from `pinged_ms` on."""
         state = self._state
         self._take_found()
         # A member that was removed meanwhile has had its turn all the same.
@@ -237,27 +232,8 @@ class HealthChecks:
         pongs = {name: self._pong(node, pinged_ms) for name, node in members.items() if node != state.node_id}
         found = self._found_in(interval)
         found[state.node_id] = found.get(state.node_id, {}) | pongs
-        by_voter = {node: found.get(node, {}) for node in state.configuration.voters}
-
-        services = self._services(interval)
-        if was_interrupted:
-            services = [name for name in services if not self._may_leave_out(name, by_voter)]
-        return Findings.of([*members, *services], by_voter)
-
-    def _may_leave_out(self, name: str, by_voter: dict[int, dict[str, bytes]]) -> bool:
-        """Whether no voter has a result for a service. The operator must be notified if that lasts."""
-        if _has_result(found[name] for found in by_voter.values() if name in found):
-            return False
-
-        trail = self._machine.ledger.trails.get(name)
-        if trail is None or len(trail.latest) < MOST_LEFT_OUT:
-            return True
-        return any(_has_result(Why.decode(turn).found.values()) for turn in trail.latest[:MOST_LEFT_OUT])
-
-
-def _has_result(findings: Iterable[bytes]) -> bool:
-    """Whether any node has probed the service, or has found that it cannot probe the service."""
-    return any(finding[0] not in (FindingCode.NOTHING, FindingCode.BUSY) for finding in findings)
+        names = [*members, *self._services(interval)]
+        return Findings.of(names, {node: found.get(node, {}) for node in state.configuration.voters})
 
 
 def _may_be_decided(findings: list[bytes | None]) -> bool:

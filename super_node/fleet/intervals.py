@@ -186,11 +186,10 @@ class IntervalKeeper:
         if command[0] != b"~PIECE":
             self._log_warnings(interval)
         if command[0] == b"~CLOSE" and by_majority and interval is not None:
-            was_interrupted = self._excused or interval.excuse is not None
-            findings = self._health_checks.findings(
-                interval, self._opened_ms, was_interrupted=was_interrupted
-            )
-            command += [FOUND, msgspec.msgpack.encode(findings)]
+            command += [
+                FOUND,
+                msgspec.msgpack.encode(self._health_checks.findings(interval, self._opened_ms)),
+            ]
         if command[0] == b"~OPEN":
             self._propose_open(command, now, at_ms)
         else:

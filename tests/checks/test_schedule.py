@@ -26,6 +26,7 @@ from super_node.checks.result import Result
 from super_node.checks.rounds import MOST_TRIALS, Order, Round, RoundReport, Trial, Tried, back_by_s
 from super_node.checks.schedule import Schedule
 from super_node.ledger.measurement.check_types import Check
+from super_node.ledger.measurement.descriptions import describe
 from super_node.ledger.measurement.findings import (
     FINDING,
     REFERENCE_ANSWERED,
@@ -366,7 +367,8 @@ def test_a_late_round_counts_passes_and_misses_or_neither(world: World, passed_s
 
 def test_a_node_that_starts_at_the_end_of_an_interval_is_not_busy(world: World) -> None:
     found = world.run(Round(7, 60_000, 56_000, named([taking(0.01)]), b"seed"), passed_s=56)
-    assert found["0"].saw == FindingCode.NOTHING
+    code, description = describe(found["0"].saw, found["0"].number)
+    assert (code, "busy" in description) == ("busy", False)
 
 
 def test_tests_wait_for_a_slot_and_are_no_miss_without_one(world: World) -> None:

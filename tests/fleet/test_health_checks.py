@@ -10,7 +10,6 @@ import pytest
 from super_node.checks.rounds import Round
 from super_node.fleet.health_checks import MAX_FINDINGS, PING_TIMEOUT
 from super_node.ledger.measurement.findings import FindingCode, pack
-from super_node.ledger.measurement.unmeasured import LASTING_TURNS
 from super_node.machine.sessions import encode_batch
 from super_node.raft.core.configuration import Configuration
 from super_node.raft.core.messages import Entry, EntryKind
@@ -226,28 +225,6 @@ def test_a_new_leader_holds_the_close_for_a_bounded_time() -> None:
     bench = new_leader(Rounds())
     pass_time(bench, INTERVAL_MS)
     assert outcome(bench, "web") == "excused"
-
-
-@pytest.mark.parametrize(
-    ("interruptions", "is_notified"), [(LASTING_TURNS, False), (2 * LASTING_TURNS, True)]
-)
-def test_interrupted_intervals_are_no_sign_of_overload_unless_they_last(
-    interruptions: int, is_notified: bool
-) -> None:
-    bench = leader(Rounds(), Rules.OUTAGE_NOTICES)
-    for _ in range(interruptions):
-        pass_time(bench, 100)
-        bench.node.fleet.stalled()
-        run_interval(bench)
-        assert outcome(bench, "web") == "excused"
-    assert bool(bench.machine.ledger.notices.lasting_unmeasured()) == is_notified
-
-
-def test_a_new_leader_does_not_call_the_nodes_busy() -> None:
-    bench = new_leader(Rounds(), own=pack(FindingCode.BUSY, 0, 0, 0))
-    pass_time(bench, INTERVAL_MS)
-    assert outcome(bench, "web") == "excused"
-    assert not bench.machine.ledger.trails["web"].whys()[1].found
 
 
 def test_every_interval_has_a_new_seed_for_the_probes() -> None:

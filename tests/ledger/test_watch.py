@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from super_node.ledger.notification.watch import STEADY_TURNS
+from super_node.runtime.rules import Rules
 from tests.ledger.findings_support import check, close, judge
 from tests.ledger.ledger_driver import Driver
 from tests.ledger.test_snapshot import restored
@@ -134,6 +135,19 @@ def test_unmeasured_services_are_noted_once_and_so_is_the_end(
     for _ in range(2):
         judge(book, a=well, b=well)
     assert kinds(book) == "unmeasured measured" and book.ledger.notices.lasting_unmeasured() == ""
+
+
+@pytest.mark.parametrize(
+    ("rules", "wanted"), [(Rules.LATE_STARTS, ""), (Rules.LATE_STARTS - 1, "unmeasured")]
+)
+def test_starts_in_a_row_are_no_overload(rules: int, wanted: str) -> None:
+    book = service(rules)
+    for _ in range(4):
+        book.open()
+        book.term += 1
+        close(book, {"a": "b??"})
+    assert kinds(book) == wanted
+    assert kinds(book, "bbb") == "unmeasured"
 
 
 def test_a_cause_is_not_over_while_its_services_are_not_probed() -> None:

@@ -6,6 +6,7 @@ from functools import lru_cache
 
 from super_node.ledger.measurement.check_types import Check, Endpoint
 from super_node.ledger.measurement.findings import (
+    JOINED_LATE,
     LARGEST_NUMBER,
     MOVED,
     Fault,
@@ -146,6 +147,7 @@ _DETAILS: dict[tuple[int, int], str] = {
 }
 # Since Rules.PARTIAL_CHECKS.
 _DETAILS_11 = _DETAILS | {
+    (FindingCode.BUSY, JOINED_LATE): "not probed, as this node had just started or resumed",
     (FindingCode.FORBIDDEN, MOVED): (
         "moved to an address that checks.networks does not allow (DNS or redirect)"
     ),

@@ -96,6 +96,7 @@ class Fault(IntEnum):
 REFERENCE_ANSWERED = 1  # the node reached one of its checks.reference at that time, so its network works
 # The number of FORBIDDEN and UNDIALABLE since Rules.PARTIAL_CHECKS: see checks/last_addresses.py.
 NOT_MOVED, MOVED = 1, 2
+JOINED_LATE = 1  # the number of BUSY since Rules.LATE_STARTS: the node had too little of the interval left
 # The log has indexes into this tuple.
 SKIPPED = (FindingCode.FORBIDDEN, FindingCode.UNDIALABLE, FindingCode.OFFLINE, FindingCode.UNUSABLE)
 CERTIFICATE_NOTICE_DAYS = 14  # how long before a certificate fails the check its owner is notified

@@ -317,16 +317,18 @@ class Notices:
         interval: OpenInterval,
         undecided: Mapping[str, Sequence[str]],
         probed: int,
-        in_maintenance: set[str],
+        exempt: set[str],
         outcomes: Mapping[str, int],
     ) -> None:
-        """Note which of an interval's probed services were not measured. undecided: their ids by cause."""
+        """Note which of an interval's probed services were not measured. undecided: their ids by cause.
+
+        exempt: the services whose turns show no cause, because of maintenance or a change of leader."""
         self.probed += probed
         for cause in filter(undecided.get, undecided):
             self.unmeasured.setdefault(cause, unmeasured.Unmeasured())
-        not_probed = in_maintenance.union(undecided.get(unmeasured.OVERLOADED, ()))
+        not_probed = exempt.union(undecided.get(unmeasured.OVERLOADED, ()))
         for cause, affected in self.unmeasured.items():
-            unknown = in_maintenance if cause == unmeasured.OVERLOADED else not_probed
+            unknown = exempt if cause == unmeasured.OVERLOADED else not_probed
             if cause.startswith(unmeasured.PARTLY):  # only a pass shows whether a check was skipped
                 unknown = unknown.union(name for name in affected.examples if outcomes.get(name, HIT) != HIT)
             affected.add(undecided.get(cause, ()), unknown)

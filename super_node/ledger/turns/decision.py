@@ -74,9 +74,10 @@ def decide_turns(
         if context.rules >= Rules.PARTIAL_CHECKS:
             by_cause |= unmeasured.partly_by_cause(findings, probe_outcomes)
         probed_count += job_count + len(locked_out)
-        ledger.notices.services_probed(
-            context, interval, by_cause, probed_count, in_maintenance, probe_outcomes
-        )
+        exempt = in_maintenance
+        if context.rules >= Rules.LATE_STARTS and interval.term != context.term:
+            exempt = in_maintenance.union(by_cause.pop(unmeasured.OVERLOADED, ()))
+        ledger.notices.services_probed(context, interval, by_cause, probed_count, exempt, probe_outcomes)
 
     # A banned service is still measured, but it neither earns nor loses points.
     banned = {}
